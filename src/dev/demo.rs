@@ -12,7 +12,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// Number of racks. In the first rack, some BMCs are made to fail. The second rack loses its power.
-/// The machines of the last rack are deployed.
+/// The machines of the third rack are inspected and have a baseline. Those of the last rack are
+/// deployed.
 const RACKS: u32 = 4;
 
 /// Time for the user to watch the outage on the dashboard, or to tell baton to power the machines
@@ -45,6 +46,26 @@ async fn expect_success(
     }
 }
 
+/// Inspects machines, and gives them a baseline from which their BIOS settings differ.
+async fn inspect_and_compare(api: &Api, machines: Range<u32>) -> Result<(), Failure> {
+    let settings = json!([{"name": "BootRetry", "value": "Disabled"}]);
+    let step = json!({"interface": "bios", "step": "apply_configuration", "order": 1, "args": {"settings": settings}});
+    let runbook = json!({"name": "CUSTOM_WEB", "steps": [step], "extra": {"baseline": true}});
+    // No retry: the response is 409 if the data directory has the runbook from an earlier run.
+    api.send(&Method::POST, "/v1/runbooks", &runbook).await?;
+    for number in machines {
+        let path = format!("/v1/nodes/sim-{number:05}/traits/CUSTOM_WEB");
+        api.send_with_retries(Method::PUT, &path, Value::Null)
+            .await?;
+        let path = format!("/v1/nodes/sim-{number:05}/states/provision");
+        for target in ["manage", "inspect"] {
+            api.send_with_retries(Method::PUT, &path, json!({"target": target}))
+                .await?;
+        }
+    }
+    Ok(())
+}
+
 /// Starts the deployments and injects faults into some BMCs. Does not wait for the results.
 pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Result<(), Failure> {
     let api = Api::new(ports.api(1));
@@ -59,6 +80,7 @@ pub(super) async fn begin(ports: &Ports, images: &DevImages, nodes: u32) -> Resu
         api.send_with_retries(Method::PUT, &path, json!({"target": "active"}))
             .await?;
     }
+    inspect_and_compare(&api, rack(3, nodes)).await?;
     let broken = rack(1, nodes);
     if broken.len() < 3 {
         return Ok(());

@@ -25,6 +25,8 @@ VIEWS = {
     "#/": "Needs attention",
     "#/fleet": "10 nodes",
     "#/fleet?select=maintenance%3Dyes": "1 of 10 nodes",
+    "#/racks": "1 with 10 machines",
+    "#/add": "Add machines from a file",
     "#/baselines": "setting BootRetryEnabled" + MARKUP,
     "#/baselines/1": "skipped: its state has changed",
     "#/cluster": "conductor-2",
@@ -64,6 +66,7 @@ for path, methods in described["paths"].items():
     answer = methods.get("get", {}).get("responses", {}).get("200", {}).get("content", {}).get("application/json")
     if answer:
         asked = path.replace("{node}", "sim-00009").replace("{action}", "on?select=*").replace("{rollout}", "1")
+        asked = asked.replace("/details", "/details?nodes=sim-00009")
         jsonschema.validate(json.loads(ask(asked)), answer["schema"])
 
 ask("/v1/nodes/sim-00003/maintenance", "PUT", {"reason": MARKUP})
@@ -96,6 +99,13 @@ with sync_playwright() as playwright:
     page.route("**/sim-00005/sensors", lambda route: route.fulfill(json=told))
     page.reload()
     expect(log).to_contain_text(re.compile(f"the newest 1 of 4,096.*{re.escape(MARKUP)}"), timeout=20000)
+
+    # What holds a machine up is at the top of its view.
+    known = json.loads(ask("/admin/v1/nodes/sim-00005"))
+    known["live"] |= {"boot_problem": MARKUP, "bmc_error": "user `root` is locked", "waiting_for": "the agent"}
+    page.route("**/admin/v1/nodes/sim-00005", lambda route: route.fulfill(json=known))
+    notices = [f"Boot: {MARKUP}", "Cause: user root is locked", "Waiting for: the agent"]
+    expect(page.locator(".notice")).to_have_text(notices, timeout=20000)
 
     # The table is in the order of a column. A typing error is no failure of the conductor.
     page.goto(base + "/#/fleet")
@@ -132,6 +142,24 @@ with sync_playwright() as playwright:
     expect(page.locator("#view")).to_contain_text("power on", timeout=20000)
     assert json.loads(ask("/v1/nodes/sim-00003"))["power_state"] == "power off"
 
+    # Check boxes choose among the rows. A machine in maintenance is not switched, even if it is the only one.
+    page.goto(base + "/#/fleet")
+    page.get_by_label("Select all rows").check()
+    page.get_by_label("Select sim-00002").click()
+    page.get_by_label("Select sim-00008").click(modifiers=["Shift"])
+    page.get_by_role("button", name="Set rack").click()
+    page.locator("#ask-input").fill("r9")
+    page.locator("#ask-yes").click()
+    expect(page.locator("tr", has_text="r9")).to_contain_text(["sim-00000", "sim-00001", "sim-00009"], timeout=20000)
+    expect(page.locator("tr", has_text="r9")).to_have_count(3)
+    page.get_by_role("button", name="Clear").click()
+    page.get_by_label("Select sim-00003").check()
+    page.get_by_role("button", name="Power on").click()
+    expect(page.locator("#trouble")).to_contain_text("All selected machines are in maintenance")
+    page.locator("#trouble button").click()
+    # The table says what is wrong, and not only by a colour.
+    expect(page.locator("tr", has_text="sim-00005")).to_contain_text("hardware health Critical", timeout=20000)
+
     # A machine that is switched off during a hold waits, until the button starts it.
     page.goto(base + "/")
     page.get_by_role("button", name="Hold corrections").click()
@@ -145,7 +173,7 @@ with sync_playwright() as playwright:
     expect(page.locator("#view")).to_contain_text("switched off while corrections were held", timeout=20000)
     assert not Axe().run(page).response["violations"]
     page.get_by_role("button", name="Resume all").click()
-    expect(page.locator("#ask-text")).to_contain_text("1 machines: sim-00001")
+    expect(page.locator("#ask-text")).to_contain_text("1 machine: sim-00001")
     page.locator("#ask-yes").click()
     expect(page.locator("#view")).to_contain_text("not held", timeout=20000)
     page.goto(base + "/#/node/sim-00001")

@@ -1,7 +1,7 @@
 //! The dashboard in a browser, the Prometheus alert rules, and the export of traces.
 
 use crate::rack::{Conductor, Endpoint};
-use crate::support::{Dev, eventually, exchange, on_path};
+use crate::support::{Dev, eventually, exchange, get, on_path};
 use serde_json::json;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -32,6 +32,35 @@ fn the_page_works_in_a_browser() {
         writeln!(input).expect("it listens");
     }
     assert!(browser.wait().expect("it ends").success());
+    dev.stop();
+}
+
+#[test]
+fn machines_are_added_and_deployed_in_a_browser_with_a_login() {
+    let data = tempfile::tempdir().expect("a directory");
+    let mut dev = Dev::start_with(4, data.path(), &["--step-delay", "300"]);
+    let users = data.path().join("users");
+    // The password is `sesame`.
+    let user = "me:$2b$04$p8Lv1mQ7IpaejVgD7OsuZ.Up4z.0OvsrQ41IV7Tz3CKkgbLoorwDi";
+    std::fs::write(&users, user).expect("writable");
+    let command = dev.terminate(2);
+    let login = [
+        ("BATON__DEFAULT__AUTH_STRATEGY", Path::new("http_basic")),
+        ("BATON__DEFAULT__HTTP_BASIC_AUTH_USER_FILE", &users),
+    ];
+    dev.restart_with(&command, &login);
+    eventually("the conductor with a login", || {
+        let members = get(dev.admin(2), "/admin/v1/members")?;
+        let mut members = members["members"].as_array()?.iter();
+        members.all(|one| one["status"] == "up").then_some(())
+    });
+    let tools = on_path(Path::new("keystone-manage")).expect("run scripts/setup");
+    let browser = Command::new(tools.with_file_name("python3"))
+        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/page_site.py"))
+        .args([2, 1].map(|one| format!("http://127.0.0.1:{}", dev.admin(one))))
+        .arg(format!("file://{}/images/disk.raw", data.path().display()))
+        .status();
+    assert!(browser.expect("Python starts").success());
     dev.stop();
 }
 

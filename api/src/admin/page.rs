@@ -13,9 +13,10 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 16] = files! {
+static FILES: [(&str, &str, &str); 23] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
+    "add.js": "text/javascript; charset=utf-8",
     "app.js": "text/javascript; charset=utf-8",
     "attention.js": "text/javascript; charset=utf-8",
     "baselines.js": "text/javascript; charset=utf-8",
@@ -23,12 +24,18 @@ static FILES: [(&str, &str, &str); 16] = files! {
     "cluster.js": "text/javascript; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
     "corrections.js": "text/javascript; charset=utf-8",
+    "deploy.js": "text/javascript; charset=utf-8",
+    "details.js": "text/javascript; charset=utf-8",
     "draw.js": "text/javascript; charset=utf-8",
     "firmware.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",
+    "nodes.js": "text/javascript; charset=utf-8",
+    "progress.js": "text/javascript; charset=utf-8",
+    "racks.js": "text/javascript; charset=utf-8",
     "rollouts.js": "text/javascript; charset=utf-8",
     "sensors.js": "text/javascript; charset=utf-8",
+    "status.js": "text/javascript; charset=utf-8",
     "terminal.js": "text/javascript; charset=utf-8",
 };
 

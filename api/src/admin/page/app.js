@@ -1,14 +1,16 @@
 // The dashboard: which view is shown, and when it is drawn anew.
 
 import { $, ask, count, el, offline } from './draw.js';
+import { add } from './add.js';
 import { attention } from './attention.js';
 import { baselines } from './baselines.js';
 import { cluster } from './cluster.js';
 import { fleet } from './fleet.js';
 import { machine } from './machine.js';
+import { racks } from './racks.js';
 
 const EVERY_MS = 2000;
-const VIEWS = { '': attention, fleet, baselines, cluster, node: machine };
+const VIEWS = { '': attention, fleet, racks, baselines, cluster, add, node: machine };
 
 let view = null;
 let others = [];
@@ -60,7 +62,7 @@ const refresh = async () => {
     const members = await ask('/admin/v1/members');
     others = members.members.filter((one) => one.id !== members.me && one.status && one.status !== 'down');
     verdict(members);
-    await shown.refresh(members);
+    await shown.refresh?.(members);
     offline();
   } catch (error) {
     $('dot').className = 'dot bad';
@@ -77,12 +79,12 @@ $('search').addEventListener('submit', (event) => {
   location.hash = `#/fleet${select ? `?${new URLSearchParams({ select })}` : ''}`;
 });
 document.addEventListener('keydown', (event) => {
-  if (event.key === '/' && !event.target.closest('input, dialog')) {
+  if (event.key === '/' && !event.target.closest('input, textarea, dialog')) {
     event.preventDefault();
     $('select').focus();
   }
 });
-addEventListener('hashchange', () => { open(); $('view').focus(); });
+addEventListener('hashchange', () => { open(); $('view').focus({ preventScroll: true }); scrollTo(0, 0); });
 document.addEventListener('visibilitychange', refresh);
 setInterval(refresh, EVERY_MS);
 open();

@@ -1,10 +1,10 @@
 // What needs attention, and the fleet in numbers.
 
+import { welcome } from './add.js';
 import { corrections, decisions } from './corrections.js';
-import { ask, count, drawer, el, heading, node, section, since, span } from './draw.js';
+import { ask, count, drawer, el, fleetLink, heading, node, prose, section, since, span } from './draw.js';
+import { mark, stage } from './status.js';
 
-const BUSY = new Set(['verifying', 'cleaning', 'deploying', 'deleting', 'inspecting', 'adopting', 'rescuing', 'unrescuing', 'servicing']);
-const FINE = new Set(['active', 'available', 'manageable', 'rescue']);
 const NAMES = 8;
 
 const figure = (title, big, note, tone) => el('div', { class: 'figure' },
@@ -27,23 +27,22 @@ const states = (summary) => {
   const rows = Object.entries(summary.provision_state).sort((a, b) => b[1] - a[1]);
   const most = Math.max(1, ...rows.map(([, n]) => n));
   const bars = rows.flatMap(([state, n]) => {
-    const kind = BUSY.has(state) ? 'busy' : state.includes('failed') || state === 'error' ? 'failed' : FINE.has(state) ? 'fine' : '';
-    const select = new URLSearchParams({ select: `state=${state.replaceAll(' ', '-')}` });
-    return [el('a', { href: `#/fleet?${select}` }, state),
-      el('div', { class: 'bar' }, el('i', { class: kind, width: `${(100 * n / most).toFixed(2)}%` })), el('b', {}, count(n))];
+    const status = stage(state);
+    return [el('span', { class: 'marked' }, mark(status), el('a', { href: fleetLink(`state=${state.replaceAll(' ', '-')}`) }, state)),
+      el('div', { class: 'bar' }, el('i', { class: status.kind, width: `${(100 * n / most).toFixed(2)}%` })), el('b', {}, count(n))];
   });
-  return section('Provision states', null, el('div', { class: 'bars' }, bars.length ? bars : 'No node is enrolled.'));
+  return section('Provision states', null, el('div', { class: 'bars' }, bars));
 };
 
 const problem = (one) => {
   const isWhole = one.names.length === one.count;
   // With spaces between them, the names would make a bulk action switch machines in maintenance.
   const exact = isWhole ? `${one.names.join(',')}, ${one.select}` : one.select;
-  const select = one.select && `#/fleet?${new URLSearchParams({ select: exact })}`;
+  const select = one.select && fleetLink(exact);
   const others = one.count - Math.min(one.names.length, NAMES);
   return el('li', {},
-    el('h3', {}, el('b', { class: 'number' }, count(one.count)), one.what, one.since && el('small', {}, ` for ${since(one.since)}`)),
-    el('p', {}, one.help.split('`').map((part, at) => (at % 2 ? el('code', {}, part) : part))),
+    el('h3', {}, el('b', { class: 'number' }, count(one.count)), prose(one.what), one.since && el('small', {}, ` for ${since(one.since)}`)),
+    el('p', {}, prose(one.help)),
     el('p', { class: 'names' },
       one.names.slice(0, NAMES).map((name) => [one.select ? node(name) : el('span', { class: 'mono' }, name), ' ']),
       one.names.length > 0 && others > 0 && `and ${count(others)} more `,
@@ -53,6 +52,7 @@ const problem = (one) => {
 
 export const attention = ({ root }) => {
   const parts = [el('div', {}), el('div', {}), el('div', {}), el('div', {})];
+  const drawTop = drawer();
   const drawCorrections = drawer();
   const drawProblems = drawer();
   const drawStates = drawer();
@@ -61,7 +61,11 @@ export const attention = ({ root }) => {
     async refresh() {
       const [problems, summary, stale, report] = await Promise.all(
         ['attention', 'summary', 'staleness?worst=1', 'corrections'].map((what) => ask(`/admin/v1/${what}`)));
-      parts[0].replaceChildren(figures(summary, stale));
+      const isEmpty = summary.nodes === 0;
+      drawTop(isEmpty || [summary, stale], () => parts[0].replaceChildren(isEmpty ? welcome() : figures(summary, stale)));
+      parts[1].hidden = isEmpty && problems.length === 0;
+      parts[2].hidden = isEmpty;
+      parts[3].hidden = isEmpty;
       drawProblems([Math.floor(Date.now() / 60000), problems], () => parts[1].replaceChildren(
         section('Needs attention', problems.length ? null : 'no problems', el('ul', { class: 'problems' }, problems.map(problem)))));
       drawCorrections(report, () => parts[2].replaceChildren(corrections(report)));

@@ -39,7 +39,9 @@ export const baselines = ({ root, rest }) => {
       const told = await ask('/admin/v1/baselines');
       due = Date.now() + EVERY_MS;
       draw(told, () => parts[1].replaceChildren(...told.baselines.map(baseline), told.total === 0
-        ? el('p', {}, 'No runbook is a baseline. To compare machines with one: ', el('code', {}, 'baremetal runbook set RUNBOOK --extra baseline=true'))
+        ? section('No baselines yet', null,
+          note('A baseline is a runbook with the BIOS settings and firmware versions that machines should have. This view shows the machines that differ, and the rollouts that change them.'),
+          note('To make a runbook a baseline: ', el('code', {}, 'baremetal runbook set RUNBOOK --extra baseline=true')))
         : el('p', {}, told.total > told.baselines.length && `${count(told.baselines.length)} of ${count(told.total)} baselines. `,
           'These are recorded values. ', el('code', {}, 'baton baseline --read'), ' gets the current ones from the BMCs.')));
     },

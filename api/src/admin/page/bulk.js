@@ -1,11 +1,11 @@
 // Bulk actions. The conductor chooses the machines and runs the action, as it does for `baton power`.
 
-import { ask, confirm, count, el, lines, trouble } from './draw.js';
+import { ask, confirm, count, el, machines, trouble } from './draw.js';
+import { follow } from './progress.js';
 
 const NAMES = 20;
-/** Failures that are listed. An emergency power-off does not stop, so it can have thousands. */
-const FAILURES_SHOWN = 200;
 
+/** An action can also have a `form`. It takes the preview, and returns `fields` for the dialog, and their `values` for the request. */
 export const ACTIONS = [
   { name: 'on', title: 'Power on', note: 'Starts are paced for each rack.' },
   { name: 'off', title: 'Power off' },
@@ -17,42 +17,38 @@ export const ACTIONS = [
 ];
 
 /** `3 machines: a, b, c.` */
-export const machines = (names) => `${count(names.length)} machines: ${names.slice(0, NAMES).join(', ')}${names.length > NAMES ? ` and ${count(names.length - NAMES)} more` : ''}.`;
+export const listed = (names) => `${machines(names.length)}: ${names.slice(0, NAMES).join(', ')}${names.length > NAMES ? ` and ${count(names.length - NAMES)} more` : ''}.`;
+
+/** The selector for these nodes. The last comma keeps a single name from including a machine in maintenance. */
+export const selector = (names) => `${names.join(',')},`;
 
 const question = (plan, note) => {
   const special = ['active', 'protected', 'in_maintenance', 'locked'].filter((key) => plan[key]).map((key) => `${count(plan[key])} ${key.replace('_', ' ')}`);
   return [
-    machines(plan.names),
+    listed(plan.names),
     special.length > 0 && el('b', {}, `Of these: ${special.join(', ')}.`),
     plan.skipped > 0 && `Skipped because they are in maintenance: ${count(plan.skipped)}.`,
     note,
   ].filter(Boolean).map((line) => el('p', {}, line));
 };
 
-/** Asks for confirmation, runs the action, and reports its progress with `show`. */
-export const run = async ({ name, title, note, needsReason, isEmergency, did = 'done' }, select, show) => {
+/** Asks for confirmation, and runs the action. Calls `onStart` if the user agrees. */
+export const run = async (action, select, onStart) => {
+  const { name, title, note, needsReason, isEmergency, yes = title } = action;
   const path = `/admin/v1/bulk/${name}`;
-  const failed = [];
-  let [done, result] = [0, null];
+  let plan;
   try {
-    const plan = await ask(`${path}?${new URLSearchParams({ select })}`);
-    if (plan.names.length === 0) {
-      trouble(plan.skipped ? 'All selected machines are in maintenance. Name a machine to include it.' : 'No node matches.');
-      return;
-    }
-    const agreed = await confirm(`${title}?`, question(plan, note), title, Boolean(needsReason));
-    if (!agreed) return;
-    const body = { select, digest: isEmergency ? undefined : plan.digest, reason: needsReason ? agreed : undefined };
-    await lines(path, body, (line) => {
-      if (!line.node) result = line;
-      else if (line.error) failed.push(`${line.node}: ${line.error}`);
-      else done += 1;
-      show(`${title}: ${count(done)} of ${count(result?.total ?? plan.names.length)} ${did}${failed.length ? `, ${count(failed.length)} failed` : ''}`);
-    });
-    if (!result) failed.unshift('The connection to the conductor was lost.');
-    else if (result.stopped) failed.unshift(`Stopped: ${count(result.total - result.done - result.failed)} machines were skipped.`);
+    plan = await ask(`${path}?${new URLSearchParams({ select })}`);
   } catch (error) {
-    failed.unshift(error.message);
+    return trouble(error.message);
   }
-  if (failed.length) trouble(failed.slice(0, FAILURES_SHOWN).map((line) => [line, el('br')]));
+  if (plan.names.length === 0) {
+    return trouble(plan.skipped ? 'All selected machines are in maintenance. End it, or type the name of a machine to include it.' : 'No node matches.');
+  }
+  const form = action.form?.(plan);
+  const agreed = await confirm(`${title}?`, [...question(plan, note), ...form?.fields ?? []], yes, Boolean(needsReason));
+  if (!agreed) return undefined;
+  onStart?.();
+  const body = { select, digest: isEmergency ? undefined : plan.digest, reason: needsReason ? agreed : undefined, ...form?.values() };
+  return follow(action, path, body, plan.names.length);
 };

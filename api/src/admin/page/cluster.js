@@ -1,17 +1,23 @@
 // The conductors, and the locks that their work holds.
 
-import { ask, bytes, confirm, count, drawer, el, heading, node, section, span, table, tag, trouble } from './draw.js';
+import { ask, bytes, confirm, count, deadline, drawer, el, heading, node, section, since, span, table, tag, trouble } from './draw.js';
 
 const ROLES = [['Host'], ['Role'], ['State'], ['Version'], ['Feature level', 'number'], ['Nodes', 'number'], ['Group'], ['Rack'], ['Log lag', 'number'], ['Last contact', 'number'], ['Address', 'mono']];
 const LOCKS = [['Node'], ['Operation'], ['Step'], ['Conductor'], ['Age', 'number'], ['Deadline'], ['Request', 'mono'], ['', 'number']];
 
-const member = (members) => (one) => [
+/** Only the leader knows when it has last heard of a conductor, but all know since when one is down. */
+const lastContact = (one, leases) => {
+  if (one.status === 'down') return `${since(leases.find((lease) => lease.id === one.id)?.status_since)} ago`;
+  return one.leader || one.heard_ms === null ? '–' : `${span(one.heard_ms)} ago`;
+};
+
+const member = (members, leases) => (one) => [
   [one.host ?? `conductor ${one.id}`, one.id === members.me && el('span', { class: 'sub' }, 'this conductor')],
   tag(one.leader ? 'leader' : one.role ?? 'not a member', one.leader && 'leader'),
   tag(one.status ?? 'not started', { down: 'bad', draining: 'warn' }[one.status]),
   one.version ?? '–', one.feature_level ?? '–',
   count(one.nodes), one.conductor_group || '–', one.rack || '–',
-  one.behind === null ? '–' : count(one.behind), one.leader ? '–' : span(one.heard_ms), one.address ?? '–'];
+  one.behind === null ? '–' : count(one.behind), lastContact(one, leases), one.address ?? '–'];
 
 const breakLock = async (lock) => {
   const name = lock.name ?? lock.node;
@@ -31,7 +37,7 @@ const breakLock = async (lock) => {
 
 const lock = (one) => [
   node(one.name ?? one.node), [one.purpose, el('span', { class: 'sub' }, one.action)], one.step ?? '–', one.holder, span(one.age_ms),
-  one.overdue ? el('span', { class: 'bad-text' }, 'exceeded') : `in ${span(one.remaining_ms)}`,
+  one.overdue ? el('span', { class: 'bad-text' }, 'exceeded') : deadline(one) ?? 'for each step',
   one.request_id ? `${one.request_id.slice(0, 12)}…` : '–',
   el('button', { class: 'danger', type: 'button', onclick: () => breakLock(one) }, 'Break')];
 
@@ -41,9 +47,9 @@ export const cluster = ({ root }) => {
   root.replaceChildren(heading('Cluster'), ...parts);
   return {
     async refresh(members) {
-      const [own, locks] = await Promise.all([ask('/admin/v1/cluster'), ask('/admin/v1/locks')]);
+      const [own, locks, { leases }] = await Promise.all(['cluster', 'locks', 'leases'].map((what) => ask(`/admin/v1/${what}`)));
       parts[0].replaceChildren(section('Conductors', `feature level ${members.feature_level} · log ${count(own.last_log)}, applied ${count(own.applied)} · ${bytes(own.disk_bytes)} on disk`,
-        table(ROLES, members.members.map(member(members)), 'No conductor is known.')));
+        table(ROLES, members.members.map(member(members, leases)), 'No conductor is known.')));
       const shown = locks.locks.slice(0, 50);
       const minute = Math.floor(Date.now() / 60000);
       drawLocks([minute, shown.map((one) => [one.node, one.intent, one.overdue, one.step, one.break_warning])], () => parts[1].replaceChildren(

@@ -1,6 +1,6 @@
 // Power corrections: their state, and the buttons that hold, resume and accept them.
 
-import { machines } from './bulk.js';
+import { listed } from './bulk.js';
 import { ask, confirm, count, el, section, trouble } from './draw.js';
 
 const PATH = '/admin/v1/corrections';
@@ -17,7 +17,7 @@ const decide = async (verb, select) => {
   const { title, effect } = DECISIONS[verb];
   const { names, skipped, ends_hold: endsHold } = await ask(`${PATH}/${verb}`, 'POST', { select, dry_run: true });
   const text = [
-    names.length > 0 ? `${machines(names)} ${effect}` : `There is no machine to ${verb}.`,
+    names.length > 0 ? `${listed(names)} ${effect}` : `There is no machine to ${verb}.`,
     endsHold && 'The hold on all corrections ends.',
     ...skipped.slice(0, SKIPPED_SHOWN).map(({ name, why }) => `Skipped ${name}: ${why}.`),
     skipped.length > SKIPPED_SHOWN && `${count(skipped.length - SKIPPED_SHOWN)} more are skipped.`,

@@ -17,6 +17,8 @@ export const el = (tag, attributes = {}, ...children) => {
 
 export const count = (n) => Number(n ?? 0).toLocaleString('en-US');
 
+export const machines = (n) => `${count(n)} ${n === 1 ? 'machine' : 'machines'}`;
+
 export const span = (ms) => {
   if (ms === null || ms === undefined) return '–';
   if (ms < 1000) return `${Math.round(ms)} ms`;
@@ -30,6 +32,9 @@ export const span = (ms) => {
 
 /** How long ago this was. */
 export const since = (time) => span(time ? Math.max(0, Date.now() - Date.parse(time)) : null);
+
+/** When a lock expires, unless that is days away: it is then the sum of the limits of all steps, and one of those ends the work first. */
+export const deadline = (lock) => (lock.remaining_ms < 86400000 ? `in ${span(lock.remaining_ms)}` : null);
 
 export const bytes = (n) => {
   if (n === null || n === undefined) return '–';
@@ -54,6 +59,13 @@ export const section = (title, note, ...content) =>
 
 export const tag = (text, kind) => el('span', { class: `tag ${kind ?? ''}` }, text);
 
+/** A message of the conductor, in which backticks enclose commands. */
+export const prose = (text) => text.split(/`([^`]+)`/).map((part, at) => (at % 2 ? el('code', {}, part) : part));
+
+export const field = (label, input) => el('label', { class: 'field' }, label, input);
+
+export const fleetLink = (select) => `#/fleet?${new URLSearchParams({ select })}`;
+
 export const node = (name) => el('a', { class: 'mono', href: `#/node/${encodeURIComponent(name)}` }, name);
 
 /** Draws only when the data has changed, so that nothing moves away under a finger or the focus. */
@@ -67,20 +79,41 @@ export const drawer = () => {
   };
 };
 
-/** A token of Keystone, for as long as this tab is open. For users with a password, the browser asks by itself. */
-const TOKEN = 'token';
-$('signin').addEventListener('submit', (event) => {
-  event.preventDefault();
-  sessionStorage.setItem(TOKEN, $('token').value.trim());
-  $('token').value = '';
-  $('signin').hidden = true;
-  $('signout').hidden = false;
-});
-$('signout').hidden = !sessionStorage.getItem(TOKEN);
-$('signout').addEventListener('click', () => {
-  sessionStorage.removeItem(TOKEN);
-  location.reload();
-});
+const tell = (place, words) => {
+  place.replaceChildren(...words.flat(3));
+  place.hidden = words.length === 0;
+};
+
+/** What went wrong with something that the user wanted; it stays until he has read it. */
+export const trouble = (text) => {
+  tell($('trouble'), [prose(text), ' ', el('button', { type: 'button', onclick: () => tell($('trouble'), []) }, 'Close')]);
+  scrollTo(0, 0);
+};
+
+/** Whether the conductor answers. */
+export const offline = (...words) => tell($('offline'), words);
+
+/** The headers with the user's password or token of Keystone are stored for as long as this tab is open. */
+const LOGIN = 'login';
+
+/**
+ * The browser's own dialog for passwords closes when a request times out, and opens again at each refresh. A request that omits the
+ * browser's credentials opens none. They are needed only if `[admin] token` or a proxy protects the page itself.
+ */
+const credentials = fetch('/', { method: 'HEAD', credentials: 'omit', redirect: 'error' })
+  .then((reply) => (reply.ok ? 'omit' : 'same-origin'), () => 'same-origin');
+
+/** Shows the form for this `WWW-Authenticate` header. */
+const askForLogin = (challenge, wasRefused) => {
+  const form = $(challenge.startsWith('Keystone') ? 'signin-token' : 'signin-password');
+  sessionStorage.removeItem(LOGIN);
+  $('signout').hidden = true;
+  if (form.hidden) {
+    form.hidden = false;
+    form.querySelector('[role=alert]').hidden = !wasRefused;
+    form.querySelector('input').focus();
+  }
+};
 
 const parse = (text) => {
   try { return JSON.parse(text); } catch { return null; }
@@ -88,32 +121,53 @@ const parse = (text) => {
 
 /** Sends a request to the conductor. An error response is thrown, with its text. */
 const send = async (path, method, body, signal) => {
-  const token = sessionStorage.getItem(TOKEN);
+  const login = sessionStorage.getItem(LOGIN);
   const reply = await fetch(path, {
     method,
+    credentials: await credentials,
     headers: {
       'x-openstack-ironic-api-version': 'latest',
       ...(method === 'GET' ? {} : { 'content-type': 'application/json' }),
-      ...(token ? { 'x-auth-token': token } : {}),
+      ...parse(login),
     },
     body: body === undefined ? undefined : JSON.stringify(body),
     signal,
   });
   if (reply.ok) return reply;
   const told = parse(await reply.text());
-  if (reply.status === 401 && reply.headers.get('www-authenticate')?.startsWith('Keystone') && token === sessionStorage.getItem(TOKEN)) {
-    $('signin').hidden = false;
-    $('refused').hidden = !token;
-  }
+  const needsLogin = reply.status === 401 && login === sessionStorage.getItem(LOGIN);
+  if (needsLogin) askForLogin(reply.headers.get('www-authenticate') ?? '', Boolean(login));
   let fault = told?.error_message;
   try { if (typeof fault === 'string') fault = JSON.parse(fault); } catch { /* it is plain text */ }
-  const error = new Error(told?.error?.message ?? told?.error ?? fault?.faultstring ?? `${path}: HTTP ${reply.status}`);
+  const text = told?.error?.message ?? told?.error ?? fault?.faultstring ?? `${path}: HTTP ${reply.status}`;
+  const error = new Error(reply.status === 401 ? 'This needs a login. Sign in at the top of the page, and try again.' : text);
   error.status = reply.status;
   throw error;
 };
 
 /** The JSON document of a response, or null. */
-export const ask = async (path, method = 'GET', body) => parse(await (await send(path, method, body, AbortSignal.timeout(15000))).text());
+export const ask = async (path, method = 'GET', body = undefined, limitMs = 15000) => parse(await (await send(path, method, body, AbortSignal.timeout(limitMs))).text());
+
+const onSignIn = (form, headers) => form.addEventListener('submit', (event) => {
+  event.preventDefault();
+  sessionStorage.setItem(LOGIN, JSON.stringify(headers()));
+  form.reset();
+  form.hidden = true;
+  $('signout').hidden = false;
+  tell($('trouble'), []);
+  // Most views need no login, so they would not notice a wrong one. `send` shows the form again.
+  ask('/v1/nodes?limit=1').catch(() => null);
+});
+onSignIn($('signin-token'), () => ({ 'x-auth-token': $('token').value.trim() }));
+onSignIn($('signin-password'), () => {
+  const pair = new TextEncoder().encode(`${$('user').value.trim()}:${$('password').value}`);
+  return { authorization: `Basic ${btoa(String.fromCodePoint(...pair))}` };
+});
+$('signout').hidden = !sessionStorage.getItem(LOGIN);
+$('signout').addEventListener('click', () => {
+  sessionStorage.removeItem(LOGIN);
+  location.reload();
+});
 
 const readLines = async (reply, onLine) => {
   const reader = reply.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -142,28 +196,18 @@ export const events = async (path, type, signal, onEvent) => {
   }
 };
 
-/** Asks the user. `reason` is true if he has to give one, which is the answer then. */
+/** Asks the user. `reason` is true if he has to give one, which is the answer then, or the label of another text to ask for. */
 export const confirm = (title, text, yes, reason = false) => new Promise((resolve) => {
   const dialog = $('ask');
   $('ask-title').textContent = title;
   $('ask-text').replaceChildren(...[text].flat());
   $('ask-yes').textContent = yes;
   $('ask-input').value = '';
-  $('ask-input').required = reason;
+  $('ask-input').required = Boolean(reason);
+  $('ask-label').firstChild.textContent = reason === true ? 'Reason' : reason;
   $('ask-label').hidden = !reason;
   dialog.returnValue = 'no';
   $('ask-no').onclick = () => dialog.close('no');
   dialog.onclose = () => resolve(dialog.returnValue === 'yes' && (reason ? $('ask-input').value.trim() : true));
   dialog.showModal();
 });
-
-const tell = (place, words) => {
-  place.replaceChildren(...words.flat(3));
-  place.hidden = words.length === 0;
-};
-
-/** What went wrong with something that the user wanted; it stays until he has read it. */
-export const trouble = (...words) => tell($('trouble'), [words, ' ', el('button', { type: 'button', onclick: () => tell($('trouble'), []) }, 'Close')]);
-
-/** Whether the conductor answers. */
-export const offline = (...words) => tell($('offline'), words);

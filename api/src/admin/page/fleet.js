@@ -1,31 +1,23 @@
 // All machines at once, a cell for each, and what can be done to those that are selected.
 
-import { ACTIONS, run } from './bulk.js';
-import { $, ask, count, el, events, heading, node, section, table } from './draw.js';
+import { welcome } from './add.js';
+import { $, ask, count, el, events, heading, prose, section } from './draw.js';
+import { nodeTable } from './nodes.js';
+import { panels } from './progress.js';
+import { CARE, POWER, STAGES, legend, stage } from './status.js';
 
 const GAP = 14;
 const HEAD = 18;
 const CELL_MAX = 22;
-const POWER = ['unknown', 'off', 'on'];
-const CARE = ['OK', 'busy', 'in maintenance', 'needs attention'];
+/** A smaller cell has no room for a symbol. */
+const SYMBOL_CELL_MIN = 9;
 const COLOURS = {
-  attention: { of: (all, at) => all.care[at], words: () => CARE, tones: ['--fine', '--accent', '--warn', '--bad'] },
-  power: { of: (all, at) => all.power[at], words: () => POWER, tones: ['--unknown', '--off', '--on'] },
-  state: { of: (all, at) => all.state[at], words: (all) => all.states, tones: null },
+  attention: { of: (all, at) => CARE[all.care[at]], statuses: CARE },
+  power: { of: (all, at) => POWER[all.power[at]], statuses: POWER },
+  state: { of: (all, at) => stage(all.states[all.state[at]]), statuses: STAGES },
 };
 const GROUPS = { rack: ['rack', 'racks'], conductor: ['conductor', 'conductors'], group: ['group', 'groups'], state: ['state', 'states'] };
-/** What the table says of a machine. */
-const COLUMNS = [
-  ['Node', (all, at) => all.name[at]],
-  ['State', (all, at) => all.states[all.state[at]]],
-  ['Power', (all, at) => POWER[all.power[at]]],
-  ['Attention', (all, at) => CARE[all.care[at]]],
-  ['Rack', (all, at) => all.racks[all.rack[at]]],
-  ['Conductor', (all, at) => all.conductors[all.conductor[at]] || 'none'],
-  ['Group', (all, at) => all.groups[all.group[at]] || '–'],
-];
-const ROWS_MAX = 200;
-/** With more machines, the table is sorted anew only when all are read again. */
+/** With more machines, the table changes only every `READ_EVERY_MS`. */
 const FOLLOWED_MAX = 2000;
 /** More groups than this make a picture that no browser draws. */
 const GROUPS_MAX = 300;
@@ -35,7 +27,6 @@ const READ_EVERY_MS = 15000;
 /** The heading of a group is the filter that selects it. */
 const filter = (key, value) => `${key}=${value.replaceAll(' ', '-') || (key === 'conductor' ? 'none' : '')}`;
 const tone = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-const hue = (at) => `hsl(${(at * 137 + 40) % 360} 45% 55%)`;
 
 export const fleet = ({ root, query }) => {
   const select = query.get('select') ?? '';
@@ -53,33 +44,26 @@ export const fleet = ({ root, query }) => {
   const [column, words] = GROUPS[query.get('by')] ?? GROUPS.rack;
   const canvas = el('canvas', { role: 'img', 'aria-label': 'A cell for each machine', onmousemove: point, onclick: go });
   const under = el('p', { class: 'under', role: 'status' });
-  const legend = el('p', { class: 'legend' });
   const note = el('small', {});
-  const progress = el('p', { class: 'under', role: 'status' });
-  const listed = el('div', {});
   let all = null;
   let order = [];
   let cells = [];
   let size = 0;
   let read = -Infinity;
   let places = new Map();
-  let [by, down] = [0, false];
-
-  const button = (action) => el('button', {
-    type: 'button',
-    class: action.isEmergency && 'danger',
-    onclick: async () => {
-      await run(action, select, (text) => { progress.textContent = text; });
-      read = -Infinity;
-    },
-  }, action.title);
-  const buttons = el('div', { class: 'actions' },
-    select ? ACTIONS.map(button) : 'For bulk actions, enter a selector in the search field, such as node[01-40], rack=r12 or state=available.');
-  root.replaceChildren(
-    heading('Fleet'),
-    el('section', {}, el('h2', {}, 'Fleet', note), el('div', { class: 'controls' }, choice('by', GROUPS), choice('colour', COLOURS), legend),
+  const nodes = nodeTable(select, () => { read = -Infinity; });
+  const content = [
+    el('section', {}, el('h2', {}, 'Fleet', note), el('div', { class: 'controls' }, choice('by', GROUPS), choice('colour', COLOURS), legend(colour.statuses)),
       canvas, under),
-    section(select ? 'Selected nodes' : 'Nodes', null, buttons, progress, listed));
+    nodes.root];
+  const instead = el('div', { class: 'contents' });
+  root.replaceChildren(heading('Fleet'), panels, instead, ...content);
+
+  /** Shows this in place of the fleet, or the fleet again. */
+  function replace(...shown) {
+    instead.replaceChildren(...shown);
+    for (const part of content) part.hidden = shown.length > 0;
+  }
 
   /** Groups and the machines in them, by name. */
   function arrange() {
@@ -95,15 +79,15 @@ export const fleet = ({ root, query }) => {
   }
 
   function draw() {
-    if (!all) return;
+    if (!all?.total) return;
     const width = canvas.parentElement.clientWidth - 32;
     // The largest cells with which everything is as high as a screen.
     for (size = CELL_MAX; size > 3; size -= 1) {
-      const rows = order.reduce((sum, [, nodes]) => sum + Math.ceil(nodes.length / Math.floor(width / size)), 0);
+      const rows = order.reduce((sum, [, members]) => sum + Math.ceil(members.length / Math.floor(width / size)), 0);
       if (rows * size + order.length * (GAP + HEAD) < Math.max(400, innerHeight - 320)) break;
     }
     const across = Math.floor(width / size);
-    const heights = order.map(([, nodes]) => HEAD + Math.ceil(nodes.length / across) * size + GAP);
+    const heights = order.map(([, members]) => HEAD + Math.ceil(members.length / across) * size + GAP);
     const ratio = devicePixelRatio || 1;
     const height = heights.reduce((sum, one) => sum + one, 0);
     canvas.width = width * ratio;
@@ -112,54 +96,27 @@ export const fleet = ({ root, query }) => {
     canvas.style.height = `${height}px`;
     const pen = canvas.getContext('2d');
     pen.scale(ratio, ratio);
-    pen.font = '12px system-ui, sans-serif';
-    const tones = colour.tones?.map(tone);
+    const tones = new Map(colour.statuses.map((one) => [one, [tone(`--${one.kind}`), tone(`--${one.kind}-ink`)]]));
     const ink = tone('--soft');
     cells = [];
     let top = 0;
-    order.forEach(([group, nodes], number) => {
-      pen.fillStyle = ink;
-      pen.fillText(`${group === null ? 'too many groups' : filter(column, all[words][group])} · ${count(nodes.length)}`, 0, top + 12);
-      nodes.forEach((at, place) => {
+    order.forEach(([group, members], number) => {
+      Object.assign(pen, { fillStyle: ink, font: '12px system-ui, sans-serif', textAlign: 'left', textBaseline: 'alphabetic' });
+      pen.fillText(`${group === null ? 'too many groups' : filter(column, all[words][group])} · ${count(members.length)}`, 0, top + 12);
+      Object.assign(pen, { font: `bold ${Math.ceil(size * 0.7)}px system-ui, sans-serif`, textAlign: 'center', textBaseline: 'middle' });
+      members.forEach((at, place) => {
         const x = (place % across) * size;
         const y = top + HEAD + Math.floor(place / across) * size;
-        const value = colour.of(all, at);
-        pen.fillStyle = tones ? tones[value] : hue(value);
+        const status = colour.of(all, at);
+        [pen.fillStyle] = tones.get(status);
         pen.fillRect(x, y, size - 1, size - 1);
+        if (!status.symbol || size < SYMBOL_CELL_MIN) return;
+        [, pen.fillStyle] = tones.get(status);
+        pen.fillText(status.symbol, x + (size - 1) / 2, y + size / 2);
       });
-      cells.push({ top: top + HEAD, nodes, across });
+      cells.push({ top: top + HEAD, nodes: members, across });
       top += heights[number];
     });
-    const shown = colour.words(all);
-    legend.replaceChildren(...shown.flatMap((word, at) => {
-      const box = el('i', { class: 'box' });
-      box.style.background = tones ? tones[at] : hue(at);
-      return [box, `${word} `];
-    }));
-  }
-
-  /** The first machines in the order of a column, which a click on its head chooses. */
-  function list() {
-    const [, value] = COLUMNS[by];
-    const values = all.name.map((_, at) => value(all, at));
-    const before = (a, b) => (values[a] === values[b] ? all.name[a] < all.name[b] : (values[a] < values[b]) !== down);
-    const first = [...all.name.keys()].sort((a, b) => (before(a, b) ? -1 : 1)).slice(0, ROWS_MAX);
-    const head = COLUMNS.map(([title], number) => [el('button', {
-      type: 'button',
-      onclick: () => {
-        down = by === number && !down;
-        by = number;
-        list();
-      },
-    }, title, by === number && (down ? ' ↓' : ' ↑'))]);
-    const more = all.name.length - first.length;
-    listed.replaceChildren(
-      table(head, first.map((at) => COLUMNS.map(([, text], number) => (number ? text(all, at) : node(text(all, at))))), 'No node is enrolled.'),
-      more > 0 ? el('p', { class: 'none' }, `and ${count(more)} more`) : '');
-  }
-
-  function follow() {
-    if (all.name.length <= FOLLOWED_MAX && !listed.contains(document.activeElement)) list();
   }
 
   function find(event) {
@@ -172,7 +129,7 @@ export const fleet = ({ root, query }) => {
   function point(event) {
     const at = find(event);
     under.textContent = at === undefined ? '' :
-      `${all.name[at]} · ${all.states[all.state[at]]} · power ${POWER[all.power[at]]} · ${all.conductors[all.conductor[at]] || 'no conductor'}`;
+      `${all.name[at]} · ${all.states[all.state[at]]} · power ${POWER[all.power[at]].word} · ${CARE[all.care[at]].word} · ${all.conductors[all.conductor[at]] || 'no conductor'}`;
   }
   function go(event) {
     const at = find(event);
@@ -186,39 +143,45 @@ export const fleet = ({ root, query }) => {
   let drawing = null;
   events('/admin/v1/watch', 'node', changes.signal, (changed) => {
     const at = places.get(changed.name ?? changed.uuid);
+    // A small fleet is read again at the next refresh, for new nodes and for the details.
+    if (all?.total <= FOLLOWED_MAX && read < Infinity) read = -Infinity;
     if (at === undefined) return;
     const state = all.states.indexOf(changed.provision_state);
     all.state[at] = state < 0 ? all.states.push(changed.provision_state) - 1 : state;
     all.power[at] = { 'power on': 2, 'power off': 1 }[changed.power_state] ?? 0;
     all.care[at] = changed.care;
-    drawing ??= setTimeout(() => { drawing = null; draw(); follow(); }, 100);
+    drawing ??= setTimeout(() => { drawing = null; draw(); }, 100);
   });
   const resized = new ResizeObserver(() => draw());
   resized.observe(root);
 
   async function refresh() {
     if (performance.now() - read < READ_EVERY_MS) return;
+    read = performance.now();
     try {
       all = await ask(`/admin/v1/fleet?${new URLSearchParams({ select })}`);
     } catch (error) {
+      read = -Infinity;
       // What was typed is wrong, and the conductor is well.
       if (error.status !== 400 && error.status !== 404) throw error;
-      buttons.replaceChildren(error.message);
+      replace(section('Fleet', null, el('p', { class: 'none' }, prose(error.message))));
       read = Infinity;
       return;
     }
-    read = performance.now();
+    if (all.total === 0) replace(welcome()); else replace();
     places = new Map(all.name.map((name, at) => [name, at]));
     note.textContent = select ? `${count(all.name.length)} of ${count(all.total)} nodes match ${select}${all.warning ? `; ${all.warning}` : ''}` : `${count(all.total)} nodes`;
     arrange();
-    list();
+    nodes.show(all);
     draw();
+    await nodes.readDetails();
   }
 
   return {
     refresh,
     close() {
       changes.abort();
+      clearTimeout(drawing);
       resized.disconnect();
       $('select').blur();
     },

@@ -1,18 +1,29 @@
 // One machine: what it does, what it waits for, what happened, and what differs from another one.
 
+import { run } from './bulk.js';
 import { serialConsole } from './console.js';
-import { ask, confirm, drawer, el, section, since, span, table, tag, trouble } from './draw.js';
+import { DEPLOY } from './deploy.js';
+import { diskSize, disks, loadDetails, memory } from './details.js';
+import { ask, confirm, deadline, drawer, el, fleetLink, prose, section, since, span, table, tag, trouble } from './draw.js';
 import { firmwareAndRaid } from './firmware.js';
 import { healthTag, sensors } from './sensors.js';
+import { CARE, marked, stage } from './status.js';
 
 const VERBS = {
   enroll: ['manage'], manageable: ['provide', 'inspect'], available: ['manage'], 'clean failed': ['manage'],
   'inspect failed': ['manage'], 'adopt failed': ['manage'], 'clean wait': ['abort'], 'inspect wait': ['abort'],
-  'deploy failed': ['active', 'deleted'], 'clean hold': ['abort', 'unhold'], 'deploy hold': ['unhold'], 'service hold': ['abort', 'unhold'], 'service wait': ['abort'],
+  active: ['deleted'], 'wait call-back': ['deleted'], 'deploy failed': ['active', 'deleted'],
+  'clean hold': ['abort', 'unhold'], 'deploy hold': ['unhold'], 'service hold': ['abort', 'unhold'], 'service wait': ['abort'],
 };
 
-/** Where Ironic's word does not say what a button does. */
-const LABELS = { active: 'Deploy again', deleted: 'Undeploy' };
+const LABELS = {
+  manage: 'Make manageable', provide: 'Make available', inspect: 'Inspect hardware', abort: 'Abort', unhold: 'Continue', active: 'Retry deployment', deleted: 'Undeploy',
+};
+const EFFECTS = {
+  provide: 'With automated cleaning, its disks are erased.', active: 'Its disks are erased.', deleted: 'It is switched off. With automated cleaning, its disks are erased.',
+};
+/** The states in which the bulk action `deploy` begins. */
+const DEPLOYABLE = new Set(['enroll', 'manageable', 'available', 'active', 'deploy failed', 'inspect failed']);
 
 const fact = (name, ...value) => [el('dt', {}, name), el('dd', {}, value)];
 
@@ -21,19 +32,26 @@ const flat = (value, path = '') => (value !== null && typeof value === 'object' 
   ? Object.entries(value).flatMap(([key, inner]) => flat(inner, path ? `${path}/${key}` : key))
   : [[path, JSON.stringify(value)]]);
 
-const size = (n) => (n ? `${Math.round(n / 2 ** 30)} GiB` : 'unknown size');
-
-/** What an inspection has found, in a few words. */
-const hardware = ({ inventory }) => {
-  const { system_vendor: maker, cpu, memory, disks, interfaces } = inventory;
+/** `inventory` is that of the last inspection. It needs a login, and only adds to the details. */
+const hardware = (details, inventory) => {
+  const drives = inventory?.disks?.map((disk) => el('div', {}, [disk.name, disk.model, disk.size && diskSize(disk.size)].filter(Boolean).join(', ')));
+  const cards = inventory?.interfaces?.map((one) => el('div', {}, `${one.name ?? ''} `, el('span', { class: 'mono' }, one.mac_address ?? '')));
+  const serial = inventory?.system_vendor?.serial_number;
   return [
-    maker && fact('Machine', [maker.manufacturer, maker.product_name, maker.serial_number].filter(Boolean).join(', ')),
-    cpu && fact('CPU', [cpu.count, cpu.model_name ?? cpu.architecture].filter(Boolean).join(' × ')),
-    memory?.physical_mb && fact('Memory', `${Math.round(memory.physical_mb / 1024)} GiB`),
-    disks?.length > 0 && fact('Disks', disks.map((disk) => [disk.name, disk.model, size(disk.size)].filter(Boolean).join(' ')).join(', ')),
-    interfaces?.length > 0 && fact('Network', interfaces.map((one) => `${one.name ?? ''} ${one.mac_address ?? ''}`.trim()).join(', ')),
+    fact('Model', details.model ?? 'unknown'),
+    serial && fact('Serial number', serial),
+    fact('CPUs', [details.cpus, details.cpu_model].filter(Boolean).join(' × ') || 'unknown'),
+    fact('Memory', memory(details) || 'unknown'),
+    fact('Disks', drives?.length > 0 ? drives : disks(details) || 'unknown'),
+    cards?.length > 0 && fact('Network', cards),
+    fact('Image', details.image ?? 'none'),
   ].flat().filter(Boolean);
 };
+
+/** The same error has other durations at each attempt. */
+const withoutNumbers = (text) => text?.replaceAll(/\d/g, '');
+
+const notice = (status, name, text) => text && el('p', { class: `notice ${status.kind}` }, marked(status, [el('b', {}, `${name}: `), prose(text)]));
 
 /** What differs by nature between any two nodes. */
 const OWN = /^(uuid|name|links|ports|portgroups|states|volume|created_at|updated_at|provision_updated_at|.*_(started|finished)_at|driver_internal_info)(\/|$)/;
@@ -49,15 +67,16 @@ export const machine = ({ root, rest: name }) => {
   const path = `/v1/nodes/${encodeURIComponent(name)}`;
   const facts = el('dl', { class: 'facts' });
   const buttons = el('div', { class: 'actions' });
-  const timeline = el('ol', { class: 'timeline' });
+  const timeline = el('ol', { class: 'timeline', tabindex: 0, reversed: true });
   const history = el('div', {});
   const compared = el('div', {});
   const title = el('h1', {}, name);
   const drawButtons = drawer();
   const found = el('dl', { class: 'facts' });
-  const inspected = section('Hardware', 'from the last inspection', found);
-  inspected.hidden = true;
-  const drawHardware = drawer();
+  const inspected = el('span', {});
+  const notices = el('div', {});
+  const [drawInventory, drawTimeline] = [drawer(), drawer()];
+  let inventory = null;
   const readings = sensors();
   const serial = serialConsole(path);
   const parts = firmwareAndRaid();
@@ -66,7 +85,7 @@ export const machine = ({ root, rest: name }) => {
   const act = (text, method, where, body, needsReason) => el('button', {
     type: 'button',
     onclick: async () => {
-      const agreed = await confirm(`${text}?`, `This applies to node ${name}.`, text, needsReason);
+      const agreed = await confirm(`${text}?`, `This applies to node ${name}. ${EFFECTS[body?.target] ?? ''}`, text, needsReason);
       if (!agreed) return;
       try {
         await ask(where, method, needsReason ? { reason: agreed } : body);
@@ -89,13 +108,13 @@ export const machine = ({ root, rest: name }) => {
     el('label', {}, 'with ', el('input', { name: 'other', autocomplete: 'off', placeholder: 'another node' })), el('button', {}, 'Compare'));
 
   root.replaceChildren(
-    el('section', {}, title, facts, buttons),
+    el('section', {}, title, notices, buttons, el('div', { class: 'columns' }, facts,
+      el('div', {}, el('h2', {}, 'Timeline', el('small', {}, 'newest first')), timeline))),
+    section('Hardware and image', inspected, found),
     ...parts.roots,
     serial.root,
-    section('Timeline', null, timeline),
     readings.root,
     section('History', null, history),
-    inspected,
     section('Compare', 'only differences', form, compared));
 
   return {
@@ -110,23 +129,28 @@ export const machine = ({ root, rest: name }) => {
       readings.show(measured);
       serial.show(record);
       const node = record ?? known;
+      const [details] = (await loadDetails([known.uuid])).values();
       const bmc = node.driver_info?.redfish_address ?? node.driver_info?.ipmi_address;
       const macs = (ports?.ports ?? []).map((port) => port.address).join(', ');
       const { lock, live } = known;
       const state = node.provision_state;
-      drawHardware(record?.inspection_finished_at ?? null, async () => {
-        if (!record?.inspection_finished_at) return;
-        found.replaceChildren(...hardware(await ask(`${path}/inventory`)));
-        inspected.hidden = false;
+      drawInventory(record?.inspection_finished_at ?? null, async () => {
+        inventory = record?.inspection_finished_at && (await ask(`${path}/inventory`).catch(() => null))?.inventory;
       });
-      // The cause, and once: Ironic's sentences carry it at their end, and a fault has the same text twice.
+      found.replaceChildren(...hardware(details, inventory));
+      inspected.textContent = record?.inspection_finished_at ? `inspected ${since(record.inspection_finished_at)} ago` : record && 'not inspected yet';
+      // Each cause is shown once: the last error often repeats that of the BMC, and a fault has it as its reason too.
       const cause = live?.bmc_error;
-      const rest = (text) => text && (cause && text.includes(cause) ? text.replace(cause, '…') : text);
-      const reason = node.maintenance_reason === node.last_error ? '' : rest(node.maintenance_reason);
-      const tone = state.includes('failed') || state === 'error' ? 'bad' : '';
+      const reason = node.maintenance_reason === node.last_error ? '' : node.maintenance_reason;
+      notices.replaceChildren(...[
+        notice(CARE[3], 'Boot', live?.boot_problem),
+        notice(CARE[3], 'Cause', cause),
+        withoutNumbers(details.error) !== withoutNumbers(cause) && notice(CARE[3], 'Last error', details.error),
+        notice(CARE[1], 'Waiting for', live?.waiting_for),
+      ].filter(Boolean));
       title.textContent = node.name ?? node.uuid;
       facts.replaceChildren(...[
-        fact('State', tag(state, tone), node.target_provision_state && `, target ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
+        fact('State', marked(stage(state), state), node.target_provision_state && `, target ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
         fact('Power', node.power_state ?? 'unknown', node.target_power_state && `, target ${node.target_power_state}`,
           live?.confirmed_age_ms != null && `, read ${span(live.confirmed_age_ms)} ago`),
         known.held && fact('Expected', `${known.held.expected}; not corrected because ${known.held.explanation}`, known.held.fault && `: ${known.held.fault}`),
@@ -134,36 +158,35 @@ export const machine = ({ root, rest: name }) => {
         known.health && fact('Health', healthTag(known.health)),
         node.maintenance && fact('Maintenance', tag(node.fault ?? 'set manually', 'warn'), ` ${reason ?? ''}`),
         lock && fact('Operation', `${lock.purpose} (${lock.action}${lock.step ? `, step ${lock.step}` : ''}) for ${span(lock.age_ms)}`,
-          lock.overdue ? ', past its deadline' : `, deadline in ${span(lock.remaining_ms)}`),
-        live?.waiting_for && fact('Waiting for', live.waiting_for),
-        cause && fact('Cause', cause),
-        node.last_error && fact('Last error', rest(node.last_error)),
+          lock.overdue ? ', past its deadline' : deadline(lock) && `, deadline ${deadline(lock)}`),
         known.login_refused && fact('Login', `refused for user ${known.login_refused.username}; correct driver_info, or end the maintenance to try again`),
-        fact('Rack', el('a', { href: `#/fleet?${new URLSearchParams({ select: `rack=${known.rack}` })}` }, known.rack)),
+        fact('Rack', el('a', { href: fleetLink(`rack=${known.rack}`) }, known.rack)),
         known.previous_password?.in_use && fact('Login', 'with the previous password; the BMC refuses the one in driver_info'),
         known.unreachable_from?.length > 0 && fact('Route', `${known.unreachable_from.join(', ')} cannot reach the BMC`),
         fact('Conductor', known.conductor ?? 'none', known.live_unknown_because && `: ${known.live_unknown_because}`),
         node.instance_uuid && fact('Instance', el('span', { class: 'mono' }, node.instance_uuid)),
         node.uuid && fact('UUID', el('span', { class: 'mono' }, node.uuid)),
-        node.driver && fact('Hardware', [node.driver, node.resource_class].filter(Boolean).join(', ')),
+        node.driver && fact('Driver', [node.driver, node.resource_class].filter(Boolean).join(', ')),
         bmc && fact('BMC address', el('span', { class: 'mono' }, bmc)),
         macs && fact('Ports', el('span', { class: 'mono' }, macs)),
         record?.owner && fact('Owner', el('span', { class: 'mono' }, node.owner)),
       ].flat().filter(Boolean));
-      drawButtons([state, node.maintenance, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
-        act('Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
-        act('Power off', 'PUT', `${path}/states/power`, { target: 'power off' }),
-        act('Reboot', 'PUT', `${path}/states/power`, { target: 'rebooting' }),
+      const deploy = () => run(DEPLOY, known.uuid, () => { location.hash = fleetLink(known.name ?? known.uuid); });
+      drawButtons([state, node.power_state, node.maintenance, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
+        DEPLOYABLE.has(state) && !node.maintenance && el('button', { type: 'button', onclick: deploy }, 'Deploy'),
+        node.power_state !== 'power on' && act('Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
+        node.power_state !== 'power off' && act('Power off', 'PUT', `${path}/states/power`, { target: 'power off' }),
+        node.power_state !== 'power off' && act('Reboot', 'PUT', `${path}/states/power`, { target: 'rebooting' }),
         node.maintenance ? act('End maintenance', 'DELETE', `${path}/maintenance`) : act('Set maintenance', 'PUT', `${path}/maintenance`, null, true),
-        ...(VERBS[state] ?? []).map((verb) => act(LABELS[verb] ?? verb, 'PUT', `${path}/states/provision`, { target: verb }))])));
+        ...(VERBS[state] ?? []).map((verb) => act(LABELS[verb], 'PUT', `${path}/states/provision`, { target: verb }))].filter(Boolean))));
       const seen = live?.timeline ?? [];
       const all = seen.length && Date.parse(seen.at(-1).at) - Date.parse(seen[0].at);
-      timeline.replaceChildren(...(seen.length ? seen.map(({ at, what }, number) => {
+      drawTimeline(seen, () => timeline.replaceChildren(...(seen.length ? seen.map(({ at, what }, number) => {
         const next = seen[number + 1];
         const took = next && Date.parse(next.at) - Date.parse(at);
-        return el('li', {}, el('time', { datetime: at }, new Date(at).toLocaleTimeString()), ` ${what}`,
+        return el('li', {}, el('time', { datetime: at }, new Date(at).toLocaleTimeString()), ' ', prose(what),
           took >= 1000 && el('span', { class: 'sub' }, span(took), el('span', { class: 'bar', width: `${(100 * took) / all}%` })));
-      }) : [el('li', {}, 'No events since this conductor took over the node.')]));
+      }).reverse() : [el('li', {}, 'No events since this conductor took over the node.')])));
       history.replaceChildren(table([['Time'], ['Type'], ['User'], ['Event', 'wrap']],
         (events?.history ?? []).slice(-20).reverse().map((one) => [`${since(one.created_at)} ago`, one.event_type, one.user ?? '–', one.event ?? '']), events ? 'No history entries.' : refused));
     },

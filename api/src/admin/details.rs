@@ -1,0 +1,208 @@
+//! `GET /admin/v1/fleet/details`: the hardware, the image and the problems of a few nodes. This
+//! parses each node's inventory, which would take too long for all nodes of `/admin/v1/fleet`.
+
+use super::AdminState;
+use super::error::{AdminError, AdminResult};
+use super::fleet::{error_cause, name};
+use super::trouble::NodeProblem;
+use crate::http::ident::parse_uuid;
+use crate::http::reply::Reply;
+use axum::extract::{Query, State};
+use baton_model::ids::NodeId;
+use baton_model::node::record::NodeRecord;
+use baton_model::object::{Kind, Object};
+use baton_model::text::one_line;
+use baton_model::url::Url;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// Maximum number of nodes in a request: the rows of the dashboard's table.
+const NODES_MAX: usize = 200;
+
+/// Maximum length of a text that a machine or a user has supplied; it has to fit into a table.
+const TEXT_CHARS_MAX: usize = 80;
+
+/// Maximum number of disks of a node. The largest storage servers have about a hundred.
+const DISKS_MAX: usize = 256;
+
+/// Query parameters.
+#[derive(Deserialize)]
+pub(super) struct DetailsQuery {
+    /// Names or UUIDs, separated by commas.
+    #[serde(default)]
+    nodes: String,
+}
+
+#[derive(Default, Deserialize)]
+struct StoredInventory {
+    inventory: Inventory,
+}
+
+/// The parts of an inventory that are shown. The rest is skipped without being stored.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Inventory {
+    system_vendor: Value,
+    cpu: Value,
+    memory: Value,
+    disks: Value,
+}
+
+#[derive(Serialize)]
+struct Details {
+    name: Box<str>,
+    model: Option<String>,
+    cpus: Option<u64>,
+    cpu_model: Option<String>,
+    memory_mb: Option<u64>,
+    disk_bytes: Vec<u64>,
+    image: Option<String>,
+    problems: Vec<String>,
+    error: Option<String>,
+}
+
+/// Returns a positive number, which clients of Ironic often write as a string.
+fn number(value: &Value) -> Option<u64> {
+    let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+    number.filter(|number| *number > 0)
+}
+
+fn text(value: &Value) -> Option<String> {
+    Some(one_line(value.as_str()?, TEXT_CHARS_MAX)).filter(|text| !text.is_empty())
+}
+
+/// Returns the file name of an image's URL, or the name of an image in Glance. This request needs
+/// no login, and the other parts of a URL can contain credentials or a signature.
+fn image_name(source: &str) -> Option<String> {
+    let url = Url::split(source.trim());
+    let is_url = !url.prefix.is_empty() || !url.path.is_empty();
+    let path = if is_url { url.path } else { url.host };
+    let file = path.split(['#', ';']).next()?.rsplit('/').next()?;
+    text(&file.into())
+}
+
+impl Details {
+    /// Prefers the properties to the inventory, because operators can correct them. The exception
+    /// is `local_gb`, which describes only the root disk.
+    fn of(node: &NodeRecord, stored: Option<&Object>) -> Self {
+        let stored = stored.and_then(|stored| serde_json::from_str(stored.body.as_str()).ok());
+        let StoredInventory { inventory } = stored.unwrap_or_default();
+        let properties = Value::Object(node.properties.to_map());
+        let vendor = &inventory.system_vendor;
+        let maker = text(&vendor["manufacturer"]).or_else(|| text(&properties["vendor"]));
+        let model = match (maker, text(&vendor["product_name"])) {
+            (Some(maker), Some(product)) if !product.starts_with(&maker) => {
+                Some(format!("{maker} {product}"))
+            }
+            (maker, product) => product.or(maker),
+        };
+        let disks = inventory.disks.as_array().into_iter().flatten();
+        let sizes = disks.filter_map(|disk| number(&disk["size"]));
+        let mut disk_bytes: Vec<u64> = sizes.take(DISKS_MAX).collect();
+        if disk_bytes.is_empty() {
+            disk_bytes.extend(number(&properties["local_gb"]).map(|gb| gb.saturating_mul(1 << 30)));
+        }
+        let instance = Value::Object(node.instance_info.to_map());
+        let source = instance["image_source"].as_str();
+        let source = source.or_else(|| instance["boot_iso"].as_str());
+        Self {
+            name: name(node),
+            model,
+            cpus: number(&properties["cpus"]).or_else(|| number(&inventory.cpu["count"])),
+            cpu_model: text(&inventory.cpu["model_name"]),
+            memory_mb: number(&properties["memory_mb"])
+                .or_else(|| number(&inventory.memory["physical_mb"])),
+            disk_bytes,
+            image: source.and_then(image_name),
+            problems: NodeProblem::of(node).map(|one| one.description()).collect(),
+            error: error_cause(node).map(str::to_owned),
+        }
+    }
+}
+
+/// `GET /admin/v1/fleet/details?nodes=a,b`. Leaves out nodes that do not exist, because they may
+/// have been deleted since the client has listed them.
+pub(super) async fn list(
+    State(admin): AdminState,
+    Query(query): Query<DetailsQuery>,
+) -> AdminResult {
+    let idents = query.nodes.split(',');
+    if idents.clone().count() > NODES_MAX {
+        return Err(AdminError::bad(format!("Name at most {NODES_MAX} nodes.")));
+    }
+    let found: Vec<_> = {
+        let state = admin.ports.state.read();
+        let nodes = idents.filter_map(|ident| match parse_uuid(ident) {
+            Some(uuid) => state.node(NodeId(uuid)).cloned(),
+            None => state.node_by_name(ident).cloned(),
+        });
+        let inventory = |id: NodeId| state.objects().get(Kind::Inventory, id.0).cloned();
+        nodes.map(|node| (inventory(node.id), node)).collect()
+    };
+    let details = found
+        .iter()
+        .map(|(inventory, node)| Details::of(node, inventory.as_deref()));
+    Ok(Reply::of(&json!({"nodes": details.collect::<Vec<_>>()})))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::ids::WallMs;
+    use baton_model::json::Json;
+
+    #[test]
+    fn the_name_of_an_image_has_no_credentials() {
+        for (source, name) in [
+            ("https://me:secret@images/os.raw", Some("os.raw")),
+            ("https://images/os.raw?signature=a/secret", Some("os.raw")),
+            (
+                "https://images/p/secret/os.raw;secret#secret",
+                Some("os.raw"),
+            ),
+            ("https://me:secret/x@images/os.raw", Some("os.raw")),
+            ("https://me:secret?x@images/os.raw", None),
+            ("https://me:secret#x@images/os.raw", None),
+            ("https://me:secret@images", None),
+            ("oci://me:secret@registry/os/debian:13", Some("debian:13")),
+            ("file:///srv/os.raw", Some("os.raw")),
+            ("Debian 13", Some("Debian 13")),
+        ] {
+            assert_eq!(image_name(source).as_deref(), name, "{source}");
+        }
+    }
+
+    #[test]
+    fn the_error_of_power_sync_is_that_of_the_bmc() {
+        let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
+        for (error, cause) in [
+            ("During sync_power_state, max retries. Error: no", "no"),
+            ("A step failed. Error: no", "A step failed. Error: no"),
+        ] {
+            node.last_error = Some(error.into());
+            assert_eq!(Details::of(&node, None).error.as_deref(), Some(cause));
+        }
+    }
+
+    #[test]
+    fn hardware_comes_from_the_properties_and_the_inventory() {
+        let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
+        let properties = r#"{"cpus": "16", "memory_mb": 0, "local_gb": 2, "vendor": "Acme"}"#;
+        node.properties = Json::parse(properties).unwrap();
+        let details = Details::of(&node, None);
+        assert_eq!(details.model.as_deref(), Some("Acme"));
+        assert_eq!((details.cpus, details.memory_mb), (Some(16), None));
+        assert_eq!(details.disk_bytes, [2 << 30]);
+
+        let inventory = json!({"inventory": {
+            "system_vendor": {"product_name": "X100"}, "cpu": "unknown", "memory": {"physical_mb": 4096},
+            "disks": [{"size": 480}, {"size": null}, {"size": 960}],
+        }});
+        let mut stored = Object::new(Kind::Inventory, node.id.0, WallMs(0));
+        stored.body = Json::parse(&inventory.to_string()).unwrap();
+        let details = Details::of(&node, Some(&stored));
+        assert_eq!(details.model.as_deref(), Some("Acme X100"));
+        assert_eq!((details.cpus, details.memory_mb), (Some(16), Some(4096)));
+        assert_eq!(details.disk_bytes, [480, 960]);
+    }
+}

@@ -1,0 +1,134 @@
+// The table of machines, with check boxes that choose the machines for the bulk actions.
+
+import { ACTIONS, listed, run, selector } from './bulk.js';
+import { DEPLOY } from './deploy.js';
+import { disks, loadDetails, memory } from './details.js';
+import { ask, confirm, count, drawer, el, fleetLink, machines, node, section, table, trouble } from './draw.js';
+import { CARE, POWER, marked } from './status.js';
+
+/** Details are read only for these rows, so their cost does not depend on the size of the fleet. */
+const ROWS_MAX = 200;
+
+const attention = (care, details) => (care === 3 && details?.problems.length > 0
+  ? el('span', { class: 'problem', title: details.error }, marked(CARE[care], details.problems.join(', ')))
+  : marked(CARE[care]));
+
+/** `key` sorts the whole fleet, and is also the text unless there is a `cell`. A column without `key` needs the details. */
+const COLUMNS = [
+  { title: 'Node', key: (all, at) => all.name[at], cell: (all, at) => node(all.name[at]) },
+  { title: 'Attention', key: (all, at) => -all.care[at], cell: (all, at, details) => attention(all.care[at], details) },
+  { title: 'State', key: (all, at) => all.states[all.state[at]] },
+  { title: 'Power', key: (all, at) => POWER[all.power[at]].word },
+  { title: 'Rack', key: (all, at) => all.racks[all.rack[at]] },
+  { title: 'Model', detail: (one) => one.model },
+  { title: 'CPUs', detail: (one) => one.cpus && count(one.cpus), kind: 'number' },
+  { title: 'Memory', detail: memory, kind: 'number' },
+  { title: 'Disks', detail: disks },
+  { title: 'Image', detail: (one) => one.image },
+  { title: 'Conductor', key: (all, at) => all.conductors[all.conductor[at]] || 'none' },
+  { title: 'Group', key: (all, at) => all.groups[all.group[at]] || '–', isShown: (all) => all.groups.some(Boolean) },
+];
+
+/** `select` is the selector of the view. `onChange` is called after an action. */
+export const nodeTable = (select, onChange) => {
+  const chosen = new Set();
+  const rows = el('div', {});
+  const scope = el('span', { role: 'status' });
+  const draw = drawer();
+  let all = null;
+  let details = new Map();
+  let shown = [];
+  let [by, down] = [COLUMNS[0], false];
+  /** The name in the row that was clicked last, where a range begins. */
+  let anchor = null;
+
+  const target = () => (chosen.size > 0 ? selector([...chosen]) : select);
+  const setRack = async () => {
+    const names = chosen.size > 0 ? [...chosen] : all.name;
+    const rack = await confirm('Set the rack?', el('p', {}, listed(names)), 'Set rack', 'Rack');
+    if (rack) await ask('/admin/v1/racks/assign', 'POST', { select: target(), rack }).catch((error) => trouble(error.message));
+  };
+  const button = (title, kind, act) => el('button', { type: 'button', class: kind, disabled: true, onclick: () => act().then(onChange) }, title);
+  const bulk = (action, kind) => button(action.title, kind, () => run(action, target()));
+  const buttons = [
+    bulk(DEPLOY, 'primary'), ...ACTIONS.filter((one) => !one.isEmergency).map((one) => bulk(one)), button('Set rack', null, setRack),
+    ...ACTIONS.filter((one) => one.isEmergency).map((one) => bulk(one, 'danger')),
+  ];
+
+  const choose = (names, isChosen) => {
+    for (const name of names) if (isChosen) chosen.add(name); else chosen.delete(name);
+    showChoice();
+  };
+  const clear = el('button', { type: 'button', class: 'link', hidden: true, onclick: () => choose([...chosen], false) }, 'Clear');
+  const everything = el('a', { href: fleetLink('*'), hidden: true });
+  const header = el('input', { type: 'checkbox', id: 'choose-all', 'aria-label': 'Select all rows', onclick: () => choose(shown, header.checked) });
+  const box = (name) => el('input', {
+    type: 'checkbox', id: `choose:${name}`, value: name, 'aria-label': `Select ${name}`,
+    onclick: (event) => {
+      const ends = [name, event.shiftKey && shown.includes(anchor) ? anchor : name].map((one) => shown.indexOf(one));
+      anchor = name;
+      choose(shown.slice(Math.min(...ends), Math.max(...ends) + 1), event.target.checked);
+    },
+  });
+
+  function showChoice() {
+    for (const input of rows.querySelectorAll('tbody input')) input.checked = chosen.has(input.value);
+    header.checked = shown.every((name) => chosen.has(name));
+    header.indeterminate = !header.checked && chosen.size > 0;
+    for (const one of buttons) one.disabled = !target() || all.name.length === 0;
+    clear.hidden = chosen.size === 0;
+    everything.hidden = Boolean(select) || all.name.length <= shown.length;
+    everything.textContent = `Select all ${count(all.name.length)}`;
+    if (chosen.size > 0) scope.textContent = `${machines(chosen.size)} selected`;
+    else scope.textContent = select ? `actions apply to ${machines(all.name.length)} matching ${select}` : 'select machines for an action; shift-click selects a range';
+  }
+
+  const head = (column) => {
+    const sort = () => {
+      down = by === column && !down;
+      by = column;
+      list();
+      onChange();
+    };
+    return [column.key ? el('button', { type: 'button', id: `sort:${column.title}`, onclick: sort }, column.title, by === column && (down ? ' ↓' : ' ↑')) : column.title, column.kind];
+  };
+
+  /** Draws the first machines in the order of a column, which a click on its head chooses. */
+  function list() {
+    const keys = all.name.map((_, at) => by.key(all, at));
+    const before = (a, b) => (keys[a] === keys[b] ? all.name[a] < all.name[b] : (keys[a] < keys[b]) !== down);
+    const first = [...all.name.keys()].sort((a, b) => (before(a, b) ? -1 : 1)).slice(0, ROWS_MAX);
+    shown = first.map((at) => all.name[at]);
+    const columns = COLUMNS.filter((one) => one.isShown?.(all) ?? true);
+    const cells = (at) => {
+      const known = details.get(all.name[at]);
+      return [box(all.name[at]), ...columns.map(({ key, cell = key, detail }) => (detail ? (known && detail(known)) || '–' : cell(all, at, known)))];
+    };
+    const more = all.name.length - first.length;
+    draw([by.title, down, more, [...details], first.map((at) => columns.map((one) => one.key?.(all, at)))], () => {
+      // The table changes while machines are deployed, which must not move the focus or the columns.
+      const [focused, left] = [rows.contains(document.activeElement) && document.activeElement.id, rows.firstChild?.scrollLeft];
+      rows.replaceChildren(table([[header, 'choice'], ...columns.map(head)], first.map(cells), 'No node matches.'),
+        more > 0 ? el('p', { class: 'none' }, `and ${count(more)} more`) : '');
+      rows.firstChild.scrollLeft = left;
+      if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
+    });
+    showChoice();
+  }
+
+  return {
+    root: section('Nodes', [scope, ' ', clear, ' ', everything], el('div', { class: 'actions bulk' }, buttons), rows),
+    show(fleet) {
+      if (fleet !== all) {
+        const names = new Set(fleet.name);
+        for (const name of chosen) if (!names.has(name)) chosen.delete(name);
+      }
+      all = fleet;
+      list();
+    },
+    async readDetails() {
+      details = await loadDetails(shown);
+      list();
+    },
+  };
+};

@@ -1,0 +1,82 @@
+// The progress of running bulk actions, for each machine, and their failures by cause.
+
+import { count, el, lines, machines, node, prose, table } from './draw.js';
+import { CARE, marked } from './status.js';
+
+/** More rows than anybody reads. An emergency power-off does not stop, so it can have thousands of failures. */
+const ROWS_MAX = 200;
+const NAMES_MAX = 20;
+const DRAW_EVERY_MS = 200;
+const [DONE, RUNNING, FAILED] = [CARE[0], CARE[1], CARE[3]];
+
+/** The panels of all actions. They outlast the view that shows them, as their requests do. */
+export const panels = el('div', { class: 'contents' });
+
+// The conductor starts no further machine once the request is closed.
+addEventListener('beforeunload', (event) => {
+  if (panels.querySelector('.unfinished')) event.preventDefault();
+});
+
+const cause = (name) => ({ cause: text, nodes }) => el('li', {},
+  el('h3', {}, el('b', {}, count(nodes.length)), prose(text)),
+  el('p', {}, nodes.slice(0, NAMES_MAX).map((one) => [name(one), ' ']), nodes.length > NAMES_MAX && `and ${count(nodes.length - NAMES_MAX)} more`));
+
+/**
+ * Runs an action, and shows its progress in `panels`. `did` is the word for a success. `first` is shown until a machine
+ * reports, and `next` at the end if one has succeeded. `hasNodes` is false if a machine can fail before it has a node.
+ */
+export const follow = async ({ title, did = 'done', first = 'Starting…', next, hasNodes = true }, path, body, expected) => {
+  const headline = el('span', { role: 'status' });
+  const bar = el('progress', { max: expected, value: 0, 'aria-label': title });
+  const note = el('p', { class: 'none' }, 'Keep this tab open: without it, no further machine is started.');
+  const causes = el('ul', { class: 'problems' });
+  const rows = el('div', { class: 'rows', tabindex: 0 });
+  const close = el('button', { type: 'button', hidden: true, onclick: () => panel.remove() }, 'Close');
+  const panel = el('section', { class: 'panel unfinished' }, el('h2', {}, headline, bar, close), note, causes, rows);
+  for (const old of panels.querySelectorAll('.panel:not(.unfinished)')) old.remove();
+  panels.prepend(panel);
+  panel.scrollIntoView({ block: 'nearest' });
+
+  const name = (text) => (hasNodes ? node(text) : el('span', { class: 'mono' }, text));
+  const latest = new Map();
+  let [done, failed, summary, timer] = [0, 0, null, null];
+  const draw = () => {
+    clearTimeout(timer);
+    timer = null;
+    headline.textContent = `${title}: ${count(done)} of ${count(summary?.total ?? expected)} ${did}${failed ? `, ${count(failed)} failed` : ''}`;
+    bar.value = done + failed;
+    const shown = [...latest].filter(([, [status]]) => status !== DONE || latest.size <= ROWS_MAX).slice(0, ROWS_MAX);
+    rows.hidden = shown.length === 0 && (latest.size > 0 || !close.hidden);
+    rows.replaceChildren(table([['Machine'], ['Progress', 'wrap wide']], shown.map(([one, [status, text]]) => [name(one), marked(status, prose(text))]), first));
+  };
+  const onLine = (line) => {
+    if ('total' in line) [summary, done, failed] = [line, line.done, line.failed];
+    else if (!('error' in line)) latest.set(line.node, [RUNNING, line.progress]);
+    else if (line.error === null) {
+      done += 1;
+      latest.set(line.node, [DONE, did]);
+    } else {
+      failed += 1;
+      // A row that cannot be read has its place as its name.
+      latest.set(line.node, [FAILED, [line.place !== line.node && line.place, line.error].filter(Boolean).join(': ')]);
+    }
+    timer ??= setTimeout(draw, DRAW_EVERY_MS);
+  };
+
+  draw();
+  let problem = 'The connection to the conductor was lost.';
+  try {
+    await lines(path, body, onLine);
+  } catch (error) {
+    if (error.status) problem = error.message;
+  }
+  if (summary) problem = summary.stopped && `Stopped after too many failures. Not started: ${machines(summary.total - summary.done - summary.failed)}.`;
+  else if (latest.size > 0) problem += ' Machines in progress may go on. Run the action again for the others.';
+  panel.classList.remove('unfinished');
+  close.hidden = false;
+  bar.hidden = true;
+  draw();
+  note.replaceChildren(...[problem && el('span', { class: 'bad-text', role: 'alert' }, prose(problem), ' '), done > 0 && next].filter(Boolean));
+  note.hidden = !note.hasChildNodes();
+  causes.replaceChildren(...(summary?.causes ?? []).slice(0, ROWS_MAX).map(cause(name)));
+};

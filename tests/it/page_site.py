@@ -1,0 +1,129 @@
+"""A site is set up in a real browser, on a conductor that needs a login: from a file to deployed machines.
+
+Usage: page_site.py <admin URL with a login> <admin URL without one> <URL of an image>
+
+The cluster has four simulated machines, two with IPMI and two with Redfish. The script deletes their nodes first.
+"""
+
+import base64
+import json
+import re
+import shutil
+import sys
+import urllib.request
+from typing import Any
+
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import expect, sync_playwright
+
+base, open_base, image = sys.argv[1:]
+MARKUP = "<img src=x onerror=alert(1)>"
+KEY = "ssh-ed25519 " + base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + bytes(range(32))).decode()
+expect.set_options(timeout=60000)
+
+
+def ask(path: str, method: str = "GET", body: object = None) -> Any:
+    headers = {"Content-Type": "application/json", "X-OpenStack-Ironic-API-Version": "latest"}
+    data = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(open_base + path, method=method, data=data, headers=headers)
+    with urllib.request.urlopen(request, timeout=20) as response:
+        return json.loads(response.read() or "null")
+
+
+def states() -> dict[str, str]:
+    return {node["name"]: node["provision_state"] for node in ask("/v1/nodes")["nodes"]}
+
+
+lines = ["name;bmc;rack"]
+for number in range(4):
+    info = ask(f"/v1/nodes/sim-{number:05}")["driver_info"]
+    bmc = info.get("redfish_address") or f"ipmi://{info['ipmi_address']}:{info['ipmi_port']}"
+    lines.append(f"n{number};{bmc};r{number // 2}")
+    ask(f"/v1/nodes/sim-{number:05}", "DELETE")
+lines.append(f"bad;{MARKUP};r1")
+
+with sync_playwright() as playwright:
+    browser = playwright.chromium.launch(
+        executable_path=shutil.which("chromium"),
+        args=["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--no-first-run"],
+    )
+    page = browser.new_page()
+    wrong: list[str] = []
+    page.on("pageerror", lambda error: wrong.append(str(error)))
+    view, panel, question = page.locator("#view"), page.locator(".panel"), page.locator("#ask-text")
+
+    def check_accessibility() -> None:
+        found = Axe().run(page).response["violations"]
+        assert not found, [(one["id"], one["nodes"][0]["html"]) for one in found]
+
+    # An empty site leads to the form, which needs a login.
+    page.goto(base)
+    view.get_by_role("link", name="Add machines").click()
+    page.get_by_label("BMC user").fill("admin")
+    page.get_by_label("BMC password").fill("password")
+    content = "\r\n".join(lines).encode("utf-16")
+    page.get_by_label("File").set_input_files({"name": "rack.csv", "mimeType": "text/csv", "buffer": content})
+    for password in ("mistyped", "sesame"):
+        page.fill("#user", "me")
+        expect(page.get_by_text("the password was refused")).to_be_visible(visible=password == "sesame")
+        page.fill("#password", password)
+        page.get_by_role("button", name="Sign in").click()
+
+    # The preview names the bad row and the certificates, and changes nothing.
+    page.get_by_role("button", name="Preview").click()
+    expect(view).to_contain_text("4 new · 1 with errors")
+    expect(view.locator("tbody tr").first).to_contain_text("line 6")
+    assert view.locator("img").count() == 0
+    check_accessibility()
+    assert states() == {}
+
+    # Machines are not added unless their certificates are trusted.
+    page.get_by_role("button", name="Add 4 machines").click()
+    expect(panel).to_contain_text("2 of 5 done, 3 failed")
+    expect(panel.locator(".problems")).to_contain_text("certificate")
+    assert states() == {"n0": "manageable", "n1": "manageable"}
+    page.get_by_role("button", name="Preview").click()
+    page.get_by_label("Trust the certificates of 2 machines").check()
+    page.get_by_role("button", name="Add 4 machines").click()
+    expect(panel).to_contain_text("4 of 5 done, 1 failed")
+
+    # Three machines are selected as a range, and deployed. One of them is in maintenance.
+    ask("/v1/nodes/n1/maintenance", "PUT", {"reason": MARKUP})
+    page.get_by_role("link", name="Select machines in the fleet").click()
+    deploy = page.get_by_role("button", name="Deploy", exact=True)
+    expect(deploy).to_be_disabled()
+    page.get_by_label("Select n0").click()
+    page.get_by_label("Select n2").click(modifiers=["Shift"])
+    deploy.click()
+    expect(question).to_contain_text(re.compile("3 machines: n0, n1, n2.*disks of these machines are erased"))
+    page.get_by_label("Image", exact=True).fill(image)
+    page.get_by_label("SSH keys").fill(KEY)
+    check_accessibility()
+    page.get_by_role("button", name="Erase and deploy").click()
+    expect(panel.locator("tr", has_text="n0")).to_contain_text("deploying")
+    # The deployment goes on in another view.
+    page.get_by_role("link", name="Racks").click()
+    expect(page.locator(".rack", has_text="r1")).to_contain_text(re.compile("n2.*active.*n3.*manageable"))
+    page.get_by_role("link", name="Fleet").click()
+    expect(panel).to_contain_text("2 of 3 deployed, 1 failed")
+    expect(panel.locator(".problems")).to_contain_text(f"in maintenance: {MARKUP}")
+    check_accessibility()
+    assert states() == {"n0": "active", "n1": "manageable", "n2": "active", "n3": "manageable"}
+    row = page.locator("tr", has=page.get_by_label("Select n0"))
+    expect(row).to_contain_text(re.compile(r"active.*16 GiB.*107 GB.*disk\.raw"))
+
+    # A machine in use is overwritten only on request.
+    deployed_at = ask("/v1/nodes/n0")["provision_updated_at"]
+    row.get_by_role("link").click()
+    expect(view).to_contain_text(re.compile(r"Memory16 GiB.*Imagedisk\.raw"))
+    expect(page.get_by_role("button", name="Power off")).to_be_visible()
+    expect(page.get_by_role("button", name="Power on")).to_be_hidden()
+    deploy.click()
+    page.get_by_role("button", name="Erase and deploy").click()
+    expect(question).to_be_visible()
+    page.get_by_label("Overwrite 1 machine").check()
+    page.get_by_role("button", name="Erase and deploy").click()
+    expect(panel).to_contain_text("1 of 1 deployed")
+    assert ask("/v1/nodes/n0")["provision_updated_at"] != deployed_at
+    assert not wrong, wrong
+    browser.close()
