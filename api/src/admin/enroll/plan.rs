@@ -146,12 +146,6 @@ fn creation(options: &ApiOptions, name: &str, wanted: &Wanted, login: &Login) ->
     body["name"] = name.into();
     body["driver"] = driver(wanted, login).into();
     body["driver_info"] = login.info.clone().into();
-    // A default boot interface that needs Redfish must not keep IPMI machines out.
-    let default = options.enabled.defaults.get(&Slot::Boot);
-    let needs_redfish = default.is_some_and(|name| name.contains("redfish"));
-    if needs_redfish && word(login.protocol) == "ipmi" && body["boot_interface"].is_null() {
-        body["boot_interface"] = "ipxe".into();
-    }
     if body["resource_class"].is_null() {
         let class = options.default_resource_class.as_deref();
         body["resource_class"] = class.unwrap_or(RESOURCE_CLASS).into();
