@@ -5,11 +5,11 @@
 use crate::shared::Shared;
 use crate::sync_pool::GetStats;
 use baton_model::freshness::FreshnessReport;
-use baton_model::ids::ConductorId;
+use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::machine::{SensorCounts, SensorDigest};
 use baton_model::port::BoxFuture;
 use baton_model::port::peer::Peers;
-use baton_model::port::power::{PowerReport, PowerReportResult, PowerReports};
+use baton_model::port::power::{LiveProblem, PowerReport, PowerReportResult, PowerReports};
 use baton_model::state::ConductorStatus;
 use futures_util::future::join_all;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,6 +26,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Maximum of rows in a report for another conductor; about 10 KiB.
 const ROWS_MAX: u32 = 200;
+
+/// Maximum number of nodes with a problem in a report; about 200 KiB.
+const PROBLEMS_MAX: usize = 500;
 
 /// Builds this conductor's power report and collects those of the other conductors.
 pub(crate) struct PowerReporter {
@@ -64,9 +67,27 @@ impl PowerReporter {
             Ok(stats) => Ok(PowerReport {
                 freshness,
                 pool: stats.into(),
+                problems: self.problems(),
             }),
             Err(error) => Err(format!("its sync pool did not respond: {error}").into()),
         }
+    }
+
+    /// Returns the problems of this conductor's nodes, boots first: an outage of the BMCs has its
+    /// own count in the statistics of the pool.
+    fn problems(&self) -> Vec<(NodeId, WallMs, LiveProblem)> {
+        // Below feature level 3, the conductor that asks may be unable to decode them.
+        if self.shared.state.read().level() < 3 {
+            return Vec::new();
+        }
+        let all = self.shared.problems();
+        let is_boot = |problem: &LiveProblem| matches!(problem, LiveProblem::Boot(_));
+        let boots = all.iter().filter(|(_, (_, problem))| is_boot(problem));
+        let others = all.iter().filter(|(_, (_, problem))| !is_boot(problem));
+        let first = boots.chain(others).take(PROBLEMS_MAX);
+        first
+            .map(|(node, (since, problem))| (*node, *since, problem.clone()))
+            .collect()
     }
 
     async fn report_of(&self, conductor: ConductorId, worst: usize) -> PowerReportResult {

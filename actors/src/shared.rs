@@ -9,13 +9,14 @@ use baton_model::command::Session;
 use baton_model::endpoint::BlockPrefix;
 use baton_model::env::{Env, Mono};
 use baton_model::freshness::Freshness;
-use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId};
+use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
 use baton_model::machine::{Call, SensorCounts, SensorDigest};
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
 use baton_model::port::node::{EndedWork, NodeGateway};
 use baton_model::port::peer::Peers;
+use baton_model::port::power::LiveProblem;
 use baton_model::port::provision::Provisioner;
 use baton_model::settings::NodeSettings;
 use baton_model::state::StateView;
@@ -115,7 +116,8 @@ impl LeaseCheck for Lease {
                         Call::Send { command, session } => {
                             record.unfenced.is_none()
                                 && intent.write.as_ref().is_some_and(|write| {
-                                    write.command == *command && write.session == *session
+                                    command.is_stored_as(&write.command)
+                                        && write.session == *session
                                 })
                         }
                         _ => true,
@@ -151,6 +153,7 @@ pub struct Shared {
     freshness: Mutex<Freshness>,
     boot_times: Mutex<BootTimes>,
     sensors: Mutex<BTreeMap<NodeId, SensorDigest>>,
+    problems: Mutex<BTreeMap<NodeId, (WallMs, LiveProblem)>>,
     sensor_counts: Mutex<SensorCounts>,
     pub(crate) sensor_sink: OnceLock<Arc<dyn SensorSink>>,
     /// How many times power sync has powered a machine on or off to restore its recorded power
@@ -194,6 +197,7 @@ impl Shared {
             freshness: Mutex::new(Freshness::new()),
             boot_times: Mutex::default(),
             sensors: Mutex::default(),
+            problems: Mutex::default(),
             sensor_counts: Mutex::default(),
             sensor_sink: OnceLock::new(),
             corrected: AtomicU64::new(0),
@@ -267,6 +271,12 @@ impl Shared {
     /// Locks the latest periodic sensor readings of the nodes that this conductor manages.
     pub fn sensors(&self) -> MutexGuard<'_, BTreeMap<NodeId, SensorDigest>> {
         self.sensors.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the problems that the records of this conductor's nodes do not show, each with the
+    /// time when it began.
+    pub(crate) fn problems(&self) -> MutexGuard<'_, BTreeMap<NodeId, (WallMs, LiveProblem)>> {
+        self.problems.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Locks the counters of sensor reads.

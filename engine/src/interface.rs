@@ -354,6 +354,10 @@ pub enum LogEvent {
     Booted {
         took: Duration,
     },
+    /// The deploy agent was refused, or its boot does not proceed.
+    BootProblem {
+        problem: Box<str>,
+    },
     ReadFailed {
         attempt: u32,
         attempts_max: u32,

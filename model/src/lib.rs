@@ -8,6 +8,7 @@
 
 pub mod apply;
 pub mod authority;
+pub mod boot_report;
 pub mod causes;
 pub mod command;
 pub mod console;
@@ -39,4 +40,5 @@ pub mod session;
 pub mod settings;
 pub mod state;
 pub mod text;
+pub mod throttle;
 pub mod url;

@@ -17,6 +17,7 @@ use crate::ids::{ConductorId, NodeId, WallMs};
 use crate::level::NEXT;
 use crate::level::Since;
 use crate::node::provision::ProvisionState;
+use crate::node::ramdisk::allows_lookup;
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object, Objects};
 pub use crate::outbox::OutboxEvent;
@@ -154,6 +155,8 @@ pub struct ClusterState {
     // Derived from `outbox`: the instances whose event has not been delivered yet.
     undelivered: BTreeSet<Uuid>,
     by_state: BTreeMap<ProvisionState, u64>,
+    /// The nodes in a provision state in which a deploy agent can run.
+    expecting_agents: BTreeSet<NodeId>,
     by_machine: BTreeSet<(MachineKey, NodeId)>,
     /// The nodes that record refused BMC logins or a previous BMC password, by BMC.
     by_logins: BTreeSet<(BmcKey, NodeId)>,
@@ -292,6 +295,11 @@ impl ClusterState {
     #[must_use]
     pub fn count_in(&self, state: ProvisionState) -> u64 {
         self.by_state.get(&state).copied().unwrap_or(0)
+    }
+
+    /// The nodes in a provision state in which a deploy agent can run.
+    pub fn expecting_agents(&self) -> impl Iterator<Item = &Arc<NodeRecord>> {
+        self.expecting_agents.iter().filter_map(|id| self.node(*id))
     }
 
     /// All conductors.
@@ -523,6 +531,9 @@ impl ClusterState {
         self.by_logins.extend(logins_key(&node));
         self.by_serial.insert(node.serial, node.id);
         self.power.insert(&node);
+        if allows_lookup(node.provision_state) {
+            self.expecting_agents.insert(node.id);
+        }
         *self.by_state.entry(node.provision_state).or_default() += 1;
         self.nodes.insert(node.id, node);
     }
@@ -554,6 +565,7 @@ impl ClusterState {
             }
             self.by_serial.remove(&old.serial);
             self.power.remove(&old);
+            self.expecting_agents.remove(&id);
             if let Some(count) = self.by_state.get_mut(&old.provision_state) {
                 *count -= 1;
                 if *count == 0 {

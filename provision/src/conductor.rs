@@ -6,6 +6,7 @@
 
 mod connect;
 mod document;
+mod image_check;
 mod live;
 mod networks;
 mod ramdisks;
@@ -24,6 +25,7 @@ use crate::store::{Store, StoreOptions};
 use crate::switch::Switches;
 use crate::web::{HostPolicy, Web, WebOptions};
 use baton_config::Config;
+use baton_model::boot_report::{BootReporter, FETCHED, is_found_by_bmc};
 use baton_model::causes::with_causes;
 use baton_model::env::Env;
 use baton_model::hardware::DeployInterface;
@@ -181,6 +183,7 @@ impl Deployments {
         let records = Arc::new(Records {
             state,
             cinder: services.cinder,
+            reporter: BootReporter::new(Arc::clone(&nodes), env.clock.clone()),
             options: Options {
                 files_url,
                 append: config.pxe.kernel_append_params.as_str().into(),
@@ -300,7 +303,9 @@ impl Inner {
                 // A site's own PXE server can provide the ramdisk, so for a network boot the files
                 // of the node need not exist. A site that sets them by architecture uses baton's.
                 let is_network = BootMethod::of(node) == Some(BootMethod::Network);
-                if !is_network || self.records.options.ramdisks.differ_by_arch() {
+                if is_found_by_bmc(&self.records.state.read(), node) {
+                    self.prepare_boot(node, self.records.for_unknown()).await?;
+                } else if !is_network || self.records.options.ramdisks.differ_by_arch() {
                     self.prepare_boot(node, self.records.attempt(node)).await?;
                 }
                 Ok(CallResponse::Done)
@@ -476,7 +481,7 @@ fn reporter(nodes: Arc<dyn NodeGateway>, runtime: Handle) -> impl Fn(Fetch) + Se
         }
         let percent = (position * 100).checked_div(fetch.bytes).unwrap_or(100);
         let (peer, item) = (fetch.peer, fetch.item.as_str());
-        let request = NodeRequest::Seen(format!("{peer} fetched the {item}: {percent} %").into());
+        let request = NodeRequest::Seen(format!("{peer}{FETCHED}{item}: {percent} %").into());
         let (nodes, node) = (Arc::clone(&nodes), fetch.node);
         runtime.spawn(async move {
             let id = RequestId("fetch".into());

@@ -143,6 +143,8 @@ fn only_awaited_machines_boot_the_ramdisk_and_one_without_ports_is_known_by_its_
     let data = tempfile::tempdir().unwrap();
     let options = [
         ("BATON__INSPECTOR__REQUIRE_MANAGED_BOOT", "false"),
+        // The simulated machine must not boot baton's ramdisk, because the test is its agent.
+        ("BATON__CONDUCTOR__DEPLOY_KERNEL", "file:///missing"),
         ("BATON__AUTO_DISCOVERY__ENABLED", "false"),
     ];
     let dev = Dev::start_configured(2, data.path(), &["--conductors", "1"], &options);
@@ -193,5 +195,41 @@ fn only_awaited_machines_boot_the_ramdisk_and_one_without_ports_is_known_by_its_
         found["config"]["agent_token"].as_str().map(str::len),
         Some(64)
     );
+    dev.stop();
+}
+
+#[test]
+fn a_node_without_ports_gets_them_from_an_inspection_and_can_be_deployed() {
+    let data = tempfile::tempdir().unwrap();
+    let options = [
+        ("BATON__AUTO_DISCOVERY__ENABLED", "false"),
+        ("BATON__INSPECTOR__UPDATE_PXE_ENABLED", "true"),
+        ("BATON__IPMI__MIN_COMMAND_INTERVAL", "0"),
+    ];
+    let dev = Dev::start_configured(2, data.path(), &["--step-delay", "200"], &options);
+    let mut client = Client::start(&dev, 1);
+    let name = machine(&dev, &mut client, "ipmi");
+    // Simulated machines ask conductor 1 for their scripts.
+    dev.pin(&name, 2);
+    let port = ports(&dev, 1, &name).remove(0);
+    client.run(&["port", "delete", port["uuid"].as_str().unwrap()]);
+    client.run(&["node", "manage", &name]);
+    reaches(&dev, 1, &name, "manageable");
+    client.run(&["node", "inspect", &name]);
+    reaches(&dev, 1, &name, "manageable");
+    let found = ports(&dev, 1, &name);
+    let boots = found.iter().filter(|port| port["pxe_enabled"] == true);
+    let boots: Vec<_> = boots.map(|port| &port["address"]).collect();
+    assert_eq!((found.len(), boots), (2, vec![&port["address"]]));
+
+    // Unknown machines get the ramdisk no longer.
+    let files = dev.api(1) + 3;
+    let kernel = "/00000000-0000-0000-0000-000000000000/discovery/kernel";
+    assert_eq!(get(files, kernel), None);
+    client.run(&["node", "provide", &name]);
+    reaches(&dev, 1, &name, "available");
+    client.run(&["node", "deploy", &name]);
+    reaches(&dev, 1, &name, "active");
+    assert_eq!(dev.nodes(1).len(), 2);
     dev.stop();
 }

@@ -361,6 +361,9 @@ impl NodeActor {
                 tracing::info!(%node, took_s, "the machine booted the ramdisk");
                 self.shared.boot_times().learn(self.core.record(), *took);
             }
+            LogEvent::BootProblem { problem } => {
+                tracing::warn!(%node, problem = &**problem, "the deploy agent does not reach baton");
+            }
             LogEvent::ReadFailed {
                 attempt,
                 attempts_max,

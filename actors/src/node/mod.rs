@@ -105,7 +105,14 @@ impl NodeActor {
         let written = work_inputs(&self.shared, &settings, &record);
         let context = context(&self.shared, &settings, &written, &record);
         let digest = self.core.sensor_digest();
+        let problem = self.core.problem();
         let effects = self.core.step(context, input);
+        if problem != self.core.problem() {
+            let mut problems = self.shared.problems();
+            let known = problems.remove(&self.id);
+            let since = known.map_or(context.wall, |(since, _)| since);
+            problems.extend(self.core.problem().map(|new| (self.id, (since, new))));
+        }
         if digest != self.core.sensor_digest() {
             match self.core.sensor_digest() {
                 Some(digest) => self.shared.sensors().insert(self.id, digest),
@@ -142,6 +149,7 @@ impl Drop for NodeActor {
     fn drop(&mut self) {
         self.shared.freshness().remove(self.id);
         self.shared.sensors().remove(&self.id);
+        self.shared.problems().remove(&self.id);
     }
 }
 

@@ -4,7 +4,7 @@
 //! Forty machines behind a dead switch are one problem: nodes are reported together if they share a
 //! rack and their errors differ only in names and numbers.
 
-use super::fleet::{each_node, name};
+use super::fleet::{each_node, error_cause, name};
 use super::trouble::NodeProblem;
 use super::{Admin, AdminState};
 use crate::http::out::time;
@@ -14,6 +14,8 @@ use baton_model::ids::WallMs;
 use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::ownership::without_route;
+use baton_model::port::node::LAST_ACTIVITY;
+use baton_model::port::power::LiveProblem;
 use baton_model::state::ConductorStatus;
 use baton_model::text::one_line;
 use serde::Serialize;
@@ -31,7 +33,7 @@ const RACK_MIN: u64 = 3;
 /// type.
 const EXCLUDED_MAX: usize = 10;
 /// Number of characters of a node's last error that are compared to group nodes.
-const GIST_CHARS_MAX: usize = 300;
+const GIST_CHARS_MAX: usize = 500;
 
 /// An entry of the response.
 #[derive(Default, Serialize)]
@@ -91,16 +93,22 @@ impl Group {
     }
 }
 
-/// Returns the text by which nodes are grouped: the node's last error, with `…` in place of each
-/// word that contains digits, because such words differ between nodes.
+/// Returns the text by which nodes are grouped: the [`pattern`] of the node's last error.
 ///
 /// Returns an empty string for a power failure and for a held node (one whose power state waits for
 /// an operator's decision). Such nodes are thus grouped regardless of their errors.
 fn error_pattern(kind: NodeProblem, node: &NodeRecord) -> String {
-    let error = node.last_error.as_deref().unwrap_or_default();
+    let error = error_cause(node).unwrap_or_default();
     if kind == NodeProblem::Fault(Fault::Power.as_str()) || matches!(kind, NodeProblem::Held(..)) {
         return String::new();
     }
+    pattern(error)
+}
+
+/// Returns an error without its last activity, and with `…` in place of each word that contains
+/// digits, because these differ between nodes.
+fn pattern(error: &str) -> String {
+    let error = error.split(LAST_ACTIVITY).next().unwrap_or_default();
     let words = error.split_whitespace().map(|word| {
         if word.contains(|c: char| c.is_ascii_digit()) {
             "…"
@@ -266,6 +274,39 @@ async fn silent(admin: &Admin) -> Option<Problem> {
     })
 }
 
+/// Reports the problems that only the conductors of the nodes know. `has_outage` says whether
+/// [`silent`] has reported the unresponsive BMCs already.
+async fn live(admin: &Admin, has_outage: bool) -> Vec<Problem> {
+    let reports = admin.power.get(admin).await;
+    let known = reports.iter().filter_map(|(_, one)| one.as_ref().ok());
+    let state = admin.ports.state.read();
+    let mut groups = BTreeMap::<_, Group>::new();
+    for (node, since, problem) in known.flat_map(|report| &report.problems) {
+        let Some(node) = state.node(*node) else {
+            continue;
+        };
+        let is_listed = has_outage || NodeProblem::management_problem(node).is_some();
+        let key = match problem {
+            LiveProblem::Boot(text) => {
+                let state = node.provision_state.as_str();
+                let select = format!("state={}", state.replace(' ', "-"));
+                let help = "`baton node NAME` shows the details. When the cause is corrected, the boot goes on or is repeated once.";
+                (format!("{state}: {}", pattern(text)), select, help)
+            }
+            LiveProblem::Bmc(_) if is_listed || node.maintenance => continue,
+            LiveProblem::Bmc(text) => {
+                let help = "`baton doctor NAME` calls the BMC again.";
+                (pattern(text), "maintenance=no".to_owned(), help)
+            }
+        };
+        groups.entry(key).or_default().add(node, Some(*since));
+    }
+    let problems = groups.into_iter();
+    problems
+        .filter_map(|((what, select, help), group)| group.problem(&what, &select, help))
+        .collect()
+}
+
 /// Handles `GET /admin/v1/attention`.
 pub(super) async fn list(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
@@ -313,7 +354,9 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
     problems.extend(previous.problem(what, "login=previous", help));
     let help = "`baton lock list` shows the operation; `baton lock break` ends it.";
     problems.extend(overdue.problem("lock beyond its time limit", "locked=yes", help));
-    problems.extend(silent(&admin).await);
+    let outage = silent(&admin).await;
+    let live = live(&admin, outage.is_some()).await;
+    problems.extend(outage);
     problems.extend(stale(&admin).await);
     let dead = admin.ports.state.read();
     let dead = dead.events().filter(|event| event.is_dead()).count() as u64;
@@ -326,6 +369,7 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
         });
     }
     let mut nodes = by_cause(found);
+    nodes.extend(live);
     // Problems that need a decision come first.
     nodes.sort_by_key(|problem| (problem.decisions.is_empty(), Reverse(problem.count)));
     problems.extend(nodes);

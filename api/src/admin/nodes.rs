@@ -22,6 +22,7 @@ pub(super) fn live(known: &NodeLive) -> Value {
         "confirmed_age_ms": known.confirmed_age_ms,
         "next_sync_in_ms": known.next_sync_in_ms,
         "waiting_for": known.waiting_for,
+        "boot_problem": known.boot_problem,
         "queued": known.queued,
         "sync_failures": known.sync_failures,
         "bmc_error": known.bmc_error,

@@ -59,7 +59,7 @@ impl NodeProblem {
             .chain(has_log_alarm(node).then_some(Self::Log))
     }
 
-    fn management_problem(node: &NodeRecord) -> Option<Self> {
+    pub(super) fn management_problem(node: &NodeRecord) -> Option<Self> {
         let state = node.provision_state;
         if node.login_refused.is_some() {
             Some(Self::Login)

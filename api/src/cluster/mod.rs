@@ -9,6 +9,7 @@
 pub(crate) mod barrier;
 pub(crate) mod changes;
 mod locks;
+mod resolver;
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -17,6 +18,7 @@ use crate::http::policy::{Policy, ResourceOwnership};
 use crate::options::{ApiOptions, LiveOptions};
 use axum::extract::State;
 use barrier::Barriers;
+use baton_model::boot_report::BootReporter;
 use baton_model::command::{Command, EditNode, Refusal, Reply};
 use baton_model::env::Env;
 use baton_model::hardware::check_enabled;
@@ -32,10 +34,13 @@ use baton_model::port::node::{NodeGateway, NodeRequest, NodeResponse};
 use baton_model::port::provision::Drives;
 use baton_model::port::work::WorkRules;
 use baton_model::state::{ClusterState, StateView};
+use baton_model::throttle::Throttle;
 use changes::Changes;
 use locks::Locks;
+use resolver::Resolver;
 use std::fmt::Display;
 use std::sync::{Arc, RwLockReadGuard};
+use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -43,6 +48,11 @@ use uuid::Uuid;
 /// another change succeeded, so this many conflicts in a row indicate a client that changes one
 /// record incessantly.
 const ATTEMPTS_MAX: u32 = 16;
+
+/// A warning about a caller without a login is repeated after this time.
+const WARN_AGAIN_AFTER: Duration = Duration::from_secs(3600);
+/// Maximum number of such warnings in that time: enough for a rack of unknown machines.
+const WARNINGS_MAX: usize = 100;
 
 /// What the API needs from the rest of the process.
 pub struct Deps {
@@ -86,6 +96,9 @@ pub(crate) struct Cluster {
     options: LiveOptions,
     barriers: Barriers,
     locks: Locks,
+    pub(crate) boot_reporter: BootReporter,
+    pub(crate) resolver: Resolver,
+    warnings: Throttle<String>,
 }
 
 /// A command for the Raft log, and the nodes whose locks can block it.
@@ -112,6 +125,9 @@ impl Cluster {
         Self {
             barriers: Barriers::new(Arc::clone(&deps.proposer)),
             locks: Locks::new(deps.state.clone(), deps.changes),
+            boot_reporter: BootReporter::new(Arc::clone(&deps.nodes), Arc::clone(&deps.env.clock)),
+            resolver: Resolver::default(),
+            warnings: Throttle::new(WARN_AGAIN_AFTER, WARNINGS_MAX),
             env: deps.env,
             notifier: deps.notifier,
             state: deps.state,
@@ -126,6 +142,13 @@ impl Cluster {
     /// The options as they are now; a reload may change them between two requests.
     pub(crate) fn options(&self) -> Arc<ApiOptions> {
         self.options.get()
+    }
+
+    /// Logs a problem that a caller without a login can cause again and again.
+    pub(crate) fn warn_once(&self, problem: String) {
+        if self.warnings.admits(self.env.clock.now(), problem.clone()) {
+            tracing::warn!(problem, "refused a request of an unknown machine");
+        }
     }
 
     // --- Reading ---------------------------------------------------------------------------------

@@ -37,28 +37,19 @@ impl Origin {
         self.is_accepted(&options.agent_networks, is_api_closed)
     }
 
-    /// Whether the source is accepted; `networks` is `[deploy] agent_networks`. A refusal is logged
-    /// here, because the agent shows the refusal only on the console of its machine.
-    fn is_accepted(self, networks: &[String], is_api_closed: bool) -> bool {
+    /// Returns the caller's address, for messages.
+    pub(crate) fn peer(self) -> String {
         let peer = self.peer.map(|peer| peer.to_canonical().to_string());
-        let peer = peer.unwrap_or_default();
-        let may = match networks {
+        peer.unwrap_or_else(|| "the caller".to_owned())
+    }
+
+    /// Whether the source is accepted; `networks` is `[deploy] agent_networks`.
+    fn is_accepted(self, networks: &[String], is_api_closed: bool) -> bool {
+        let peer = self.peer();
+        match networks {
             [] => self.is_deploy_listener || !is_api_closed,
             all => all.iter().any(|network| is_in(&peer, network) == Ok(true)),
-        };
-        if !may {
-            tracing::warn!(
-                peer,
-                listener = if self.is_deploy_listener {
-                    "deploy"
-                } else {
-                    "api"
-                },
-                "a caller gets no agent token and cannot send inspection data; if it is a deploy \
-                 agent, add its network to `agent_networks` in [deploy] and reload"
-            );
         }
-        may
     }
 }
 

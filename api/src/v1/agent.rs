@@ -4,7 +4,10 @@
 //! These endpoints need no login: an agent authenticates with a token that is valid for its current
 //! boot. Because anybody can call them, they must not reveal which nodes exist.
 
-use super::nodes::node::{Node, unknown_machine};
+mod by_bmc;
+mod refusal;
+
+use super::nodes::node::unknown_machine;
 use crate::cluster::{Change, Cluster, Handle, edited};
 use crate::http::body::BODY_BYTES_MAX;
 use crate::http::call::Call;
@@ -13,21 +16,24 @@ use crate::http::ident::parse_uuid;
 use crate::http::origin::Origin;
 use crate::http::query::parse_json;
 use crate::http::reply::Reply;
-use crate::resource::list::scan;
+use axum::http::StatusCode;
+use baton_model::boot_report::list_macs;
 use baton_model::command::Command;
-use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
 use baton_model::json::{Json, members};
 use baton_model::machine::Inventory;
 use baton_model::mask::{Audience, MASK, mask};
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::inspected::{InspectionInput, bmc_of, discovered};
+use baton_model::node::inspected::{InspectionInput, bmc_addresses, discovered};
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{Heartbeat, Ramdisk, allows_lookup};
+use baton_model::node::ramdisk::{Heartbeat, Ramdisk, allows_lookup, boots_iso, own_medium};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::node::NodeRequest;
+use baton_model::secret::is_same;
+use baton_model::text::one_line;
+use refusal::{ERROR_CHARS_MAX, Reason, Refusal};
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -67,6 +73,28 @@ fn token_to_give(node: &NodeRecord) -> Option<String> {
     Ramdisk::of(node)?.token_to_give(node).map(str::to_owned)
 }
 
+/// Reports a refusal, and returns the response, which is the same for all reasons.
+fn refuse(cluster: &Cluster, origin: Origin, refusal: Refusal) -> ApiError {
+    refusal.report(cluster, origin);
+    resource_not_found()
+}
+
+/// Returns the token for a lookup; `None` if the agent needs none.
+fn token_for(
+    cluster: &Cluster,
+    origin: Origin,
+    call: &Call,
+    node: &NodeRecord,
+) -> Result<Option<String>, Reason> {
+    let is_in_medium = boots_iso(node) && own_medium(node).is_none();
+    match token_to_give(node) {
+        Some(_) if !call.version.has(TOKENS) => Err(Reason::TooOld),
+        Some(_) if !origin.may_be_agent(cluster) => Err(Reason::ForeignNetwork),
+        None if Ramdisk::is_booting(node) && !is_in_medium => Err(Reason::TokenTaken),
+        token => Ok(token),
+    }
+}
+
 /// `GET /v1/lookup`: returns the node of the agent's machine. Only the first lookup gets the agent
 /// token.
 pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Result<Reply, ApiError> {
@@ -85,9 +113,11 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
         ));
     }
     cluster.fresh().await?;
-    let node = find(&cluster, uuid, &macs).ok_or_else(resource_not_found)?;
-    let token =
-        token_to_give(&node).filter(|_| call.version.has(TOKENS) && origin.may_be_agent(&cluster));
+    let node = find(&cluster, uuid, &macs).map_err(|refusal| refuse(&cluster, origin, refusal))?;
+    let token = token_for(&cluster, origin, &call, &node).unwrap_or_else(|reason| {
+        Refusal::of(&node, reason).report(&cluster, origin);
+        None
+    });
     if token.is_some() {
         // Records in the Raft log that the token was handed out, so that a second lookup gets no
         // token, on any conductor.
@@ -138,42 +168,104 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
 /// Returns the node with this UUID or, without a UUID, the node that has ports with these MAC
 /// addresses. With `restrict_lookup`, the node must also be in a provision state in which an agent
 /// is expected to run.
-fn find(cluster: &Cluster, uuid: Option<&str>, macs: &[String]) -> Option<Arc<NodeRecord>> {
-    let state = cluster.state();
-    let id = match uuid {
-        Some(uuid) => NodeId(parse_uuid(uuid)?),
+fn find(
+    cluster: &Cluster,
+    uuid: Option<&str>,
+    macs: &[String],
+) -> Result<Arc<NodeRecord>, Refusal> {
+    let node = match uuid {
+        Some(uuid) => named(cluster, uuid).ok_or(Refusal::unknown(Reason::UnknownNode))?,
         None => {
+            let state = cluster.state();
             let ports = macs
                 .iter()
                 .filter_map(|mac| state.objects().by_address(Kind::Port, mac));
-            let mut nodes: Vec<NodeId> = ports.filter_map(|port| port.node).collect();
-            nodes.dedup();
-            // Addresses of several nodes are ambiguous.
-            let [node] = nodes[..] else { return None };
-            node
+            let nodes = ports.filter_map(|port| state.node(port.node?));
+            let mut nodes: Vec<Arc<NodeRecord>> = nodes.cloned().collect();
+            nodes.dedup_by_key(|node| node.id);
+            if nodes.len() > 1 {
+                let reason = Reason::SharedMacs(macs.to_vec());
+                return Err(Refusal { nodes, reason });
+            }
+            let unknown = || Refusal::unknown(Reason::UnknownMacs(macs.to_vec()));
+            nodes.pop().ok_or_else(unknown)?
         }
     };
-    let node = state.node(id)?;
-    let may = !cluster.options().restrict_lookup || allows_lookup(node.provision_state);
-    may.then(|| Arc::clone(node))
+    if cluster.options().restrict_lookup && !allows_lookup(node.provision_state) {
+        return Err(not_expected(&node));
+    }
+    Ok(node)
 }
 
+fn named(cluster: &Cluster, uuid: &str) -> Option<Arc<NodeRecord>> {
+    cluster.state().node(NodeId(parse_uuid(uuid)?)).cloned()
+}
+
+fn not_expected(node: &Arc<NodeRecord>) -> Refusal {
+    Refusal::of(node, Reason::NotExpected(node.provision_state))
+}
+
+const HEARTBEAT_ARGUMENTS: [&str; 6] = [
+    "callback_url",
+    "agent_token",
+    "agent_version",
+    "agent_verify_ca",
+    "agent_status",
+    "agent_status_message",
+];
+const NO_TLS: &str = "TLS is required by configuration";
+const NO_VERSION: &str = "Agent did not transmit a version, and a version is required. Please update the agent being used.";
+
 /// `POST /v1/heartbeat/{node}`: the agent reports that it is alive or has finished a command.
-pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
-    let arguments = call.arguments(&[
-        "callback_url",
-        "agent_token",
-        "agent_version",
-        "agent_verify_ca",
-        "agent_status",
-        "agent_status_message",
-    ])?;
+pub(crate) async fn heartbeat(
+    cluster: Handle,
+    origin: Origin,
+    call: Call,
+) -> Result<Reply, ApiError> {
+    let result = forward_heartbeat(&cluster, &call).await;
+    // A conflict only asks the agent to retry.
+    if let Err(error) = &result
+        && error.status.is_client_error()
+        && error.status != StatusCode::CONFLICT
+        && let Some(refusal) = heartbeat_refusal(&cluster, &call, error)
+    {
+        refusal.report(&cluster, origin);
+    }
+    result
+}
+
+/// Finds out why a heartbeat got `error`; `None` if that is normal. The token counts first, so that
+/// only the node's agent can make baton blame its TLS or its version.
+fn heartbeat_refusal(cluster: &Cluster, call: &Call, error: &ApiError) -> Option<Refusal> {
+    let Some(node) = named(cluster, call.segment(0)) else {
+        return Some(Refusal::unknown(Reason::UnknownNode));
+    };
+    let Some(ramdisk) = Ramdisk::of(&node) else {
+        // Between two boots of an operation, the agent runs on until the machine restarts.
+        return (!allows_lookup(node.provision_state)).then(|| not_expected(&node));
+    };
+    let Ok(arguments) = call.arguments(&HEARTBEAT_ARGUMENTS) else {
+        return Some(Refusal::of(&node, Reason::Malformed));
+    };
+    let token = arguments.opt_text("agent_token").ok().flatten();
+    let reason = match &*error.text {
+        _ if !token.is_some_and(|token| is_same(token, ramdisk.token())) => {
+            let is_restarting = ramdisk.url.is_none() && !node.provision_state.is_waiting();
+            (!is_restarting).then_some(Reason::WrongToken)?
+        }
+        NO_TLS => Reason::NoTls,
+        NO_VERSION => Reason::TooOld,
+        other => Reason::Other(other.to_owned()),
+    };
+    Some(Refusal::of(&node, reason))
+}
+
+async fn forward_heartbeat(cluster: &Cluster, call: &Call) -> Result<Reply, ApiError> {
+    let arguments = call.arguments(&HEARTBEAT_ARGUMENTS)?;
     cluster.fresh().await?;
-    let named =
-        parse_uuid(call.segment(0)).and_then(|id| cluster.state().node(NodeId(id)).cloned());
     // Heartbeats are also accepted while no operation is running on the node, because the option
     // `fast_track` leaves the agent running between operations.
-    let node = named
+    let node = named(cluster, call.segment(0))
         .filter(|node| Ramdisk::of(node).is_some())
         .ok_or_else(resource_not_found)?;
     let url = arguments.text("callback_url")?;
@@ -182,13 +274,10 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
         return Err(ApiError::bad("callback_url must be an http or https URL"));
     }
     if !is_secure && cluster.options().require_tls {
-        return Err(ApiError::bad("TLS is required by configuration"));
+        return Err(ApiError::bad(NO_TLS));
     }
-    let version = arguments.opt_text("agent_version")?.ok_or_else(|| {
-        ApiError::bad(
-            "Agent did not transmit a version, and a version is required. Please update the agent being used.",
-        )
-    })?;
+    let version = arguments.opt_text("agent_version")?;
+    let version = version.ok_or_else(|| ApiError::bad(NO_VERSION))?;
     let heartbeat = Heartbeat {
         token: arguments
             .opt_text("agent_token")?
@@ -199,7 +288,7 @@ pub(crate) async fn heartbeat(cluster: Handle, call: Call) -> Result<Reply, ApiE
         certificate: arguments.opt_text("agent_verify_ca")?.map(Into::into),
     };
     let request = NodeRequest::Heartbeat(heartbeat);
-    cluster.work(&call, &node, request).await?;
+    cluster.work(call, &node, request).await?;
     Ok(Reply::accepted(None))
 }
 
@@ -214,41 +303,50 @@ pub(crate) async fn continue_inspection(
     call: Call,
 ) -> Result<Reply, ApiError> {
     call.query.only(&["node_uuid"])?;
+    let uuid = call.query.get("node_uuid");
+    let refuse_for = |reason| {
+        let nodes = Vec::from_iter(uuid.and_then(|uuid| named(&cluster, uuid)));
+        refuse(&cluster, origin, Refusal { nodes, reason })
+    };
     if !origin.may_be_agent(&cluster) {
-        return Err(resource_not_found());
+        return Err(refuse_for(Reason::ForeignNetwork));
     }
     cluster.fresh().await?;
-    let uuid = call.query.get("node_uuid");
     let found = match uuid {
         Some(_) => None,
-        None => inventory(&call)?,
+        None => inventory(&call).inspect_err(|_| drop(refuse_for(Reason::Malformed)))?,
     };
+    if uuid.is_none() && found.is_none() {
+        return Err(refuse_for(Reason::Malformed));
+    }
     let ports = found.iter().flat_map(|found| &found.ports);
     let macs: Vec<String> = ports.map(|port| port.mac.to_string()).collect();
-    let node = find(&cluster, uuid, &macs)
-        .or_else(|| unmanaged(&cluster, found.as_ref()?))
-        .filter(|node| report::is_inspected(node) && Ramdisk::of(node).is_some());
+    let node = match (find(&cluster, uuid, &macs), &found) {
+        (Err(_), Some(found)) if !has_port(&cluster, found) => {
+            by_bmc::find(&cluster, found, &macs).await
+        }
+        (node, _) => node,
+    };
     let id = match (node, found) {
-        (Some(node), _) => {
+        (Ok(node), _) if report::is_inspected(&node) && Ramdisk::of(&node).is_some() => {
             keep_report(&cluster, &node, &call).await?;
             node.id
         }
-        (None, Some(found)) => discover(&cluster, &found, &call).await?,
-        (None, None) => return Err(resource_not_found()),
+        // An agent with collectors sends their data at each boot, and then goes on with its lookup.
+        (Ok(_), _) => return Err(resource_not_found()),
+        (Err(refusal), Some(found)) if refusal.nodes.is_empty() => {
+            let discovered = discover(&cluster, &found, &call).await;
+            discovered.inspect_err(|error| {
+                refusal.report(&cluster, origin);
+                if error.status != StatusCode::NOT_FOUND {
+                    let (macs, error) = (list_macs(&macs), one_line(&error.text, ERROR_CHARS_MAX));
+                    cluster.warn_once(format!("discovery failed for {macs}: {error}"));
+                }
+            })?
+        }
+        (Err(refusal), _) => return Err(refuse(&cluster, origin, refusal)),
     };
     Ok(Reply::of(&json!({ "uuid": id })))
-}
-
-/// Identifies a machine by its BMC address if none of its NICs has a port. Returns the node that is
-/// being inspected and has this BMC, if there is exactly one such node.
-fn unmanaged(cluster: &Cluster, found: &Inventory) -> Option<Arc<NodeRecord>> {
-    if !cluster.options().inspection.allows_unmanaged || has_port(cluster, found) {
-        return None;
-    }
-    let [node] = with_bmc(cluster, found, report::is_inspected)[..] else {
-        return None;
-    };
-    cluster.state().node(node).cloned()
 }
 
 /// Whether any node has a port with the MAC address of one of this machine's NICs.
@@ -333,9 +431,6 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
         let text = format!("The inventory has more than {DISCOVERED_BYTES_MAX} bytes.");
         return Err(ApiError::bad(text));
     }
-    if has_port(cluster, found) {
-        return Err(resource_not_found());
-    }
     let rules: Vec<_> = {
         let state = cluster.state();
         let objects = state.objects();
@@ -348,10 +443,14 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
         let rules = objects.after(Kind::InspectionRule, None);
         rules.map(Arc::clone).collect()
     };
-    if let Some(other) = with_bmc(cluster, found, |_| true).first() {
+    let hosts = Vec::from_iter(bmc_addresses(found).iter().map(ToString::to_string));
+    if let Some(other) = by_bmc::first_with(cluster, &hosts, |_, _| true) {
         // If two nodes had the same BMC, one would power the machine on and the other off, again
         // and again.
-        tracing::warn!(node = %other, address = %port.mac, "an unknown machine has the BMC of a node; create its ports");
+        let mac = &port.mac;
+        cluster.warn_once(format!(
+            "an unknown machine has the BMC of a node; inspect node {other}, or create its port {mac}"
+        ));
         return Err(resource_not_found());
     }
     let node = unknown_machine(cluster, driver)?;
@@ -373,22 +472,4 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
     cluster.propose(format!("node {id}"), &change).await?;
     tracing::info!(node = %id, address = %port.mac, "created a node for an unknown machine");
     Ok(id)
-}
-
-/// The first two nodes that have the BMC of this machine and are `wanted`.
-fn with_bmc(cluster: &Cluster, found: &Inventory, wanted: fn(&NodeRecord) -> bool) -> Vec<NodeId> {
-    let Some(bmc) = bmc_of(found) else {
-        return Vec::new();
-    };
-    let text = bmc.to_string();
-    let mut known = Vec::new();
-    scan::<Node>(cluster, &(), None, |_, _, node| {
-        // The substring search is a fast pre-check before parsing `driver_info`.
-        let is_it = wanted(node)
-            && node.driver_info.as_str().contains(&text)
-            && bmc_target(node).is_ok_and(|target| target.ip() == Some(bmc));
-        known.extend(is_it.then_some(node.id));
-        known.len() < 2
-    });
-    known
 }

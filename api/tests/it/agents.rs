@@ -7,6 +7,8 @@ use baton_api::DeployListener;
 use baton_model::command::{Command, NodeChange};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
+use baton_model::node::provision::Verb;
+use baton_model::port::node::NodeRequest;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::Request;
@@ -118,5 +120,144 @@ async fn agents_can_call_the_port_of_the_api_without_keystone_and_during_an_upgr
             found.expect(200).json()["config"]["agent_token"],
             "of-the-agent"
         );
+    }
+}
+
+const MAC: &str = "52:54:00:00:00:01";
+
+/// Creates a node without ports that waits for the agent of an inspection, with the token `right`.
+async fn inspected(world: &World, bmc: &str, port: u16) -> NodeId {
+    let info = json!({"ipmi_address": bmc, "ipmi_port": port});
+    let node = json!({"driver": "ipmi", "boot_interface": "ipxe", "driver_info": info});
+    let made = world.post("/v1/nodes", node).await.expect(201).json();
+    let id = made["uuid"].as_str().expect("a text");
+    let id = NodeId(id.parse().expect("a uuid"));
+    let verbs = [Verb::Manage, Verb::Done, Verb::Inspect, Verb::Wait];
+    let mut changes = Vec::from(verbs.map(|verb| NodeChange::Provision { verb, target: None }));
+    let boot = Json::parse(r#"{"agent_secret_token": "right", "agent_boot": {}}"#);
+    changes.push(NodeChange::InternalInfo(boot.expect("an object")));
+    world.cluster.act(id, changes);
+    id
+}
+
+fn inventory(bmc: &str) -> Value {
+    json!({"inventory": {"interfaces": [{"mac_address": MAC}], "bmc_address": bmc}})
+}
+
+/// Takes the reports that the conductor of the node has received.
+async fn reports(world: &World, node: NodeId) -> Vec<String> {
+    // The reports are sent by tasks of this thread.
+    tokio::task::yield_now().await;
+    let mut requests = world.owner.requests.lock().expect("not poisoned");
+    let own = requests.extract_if(.., |(to, ..)| *to == node);
+    own.filter_map(|(.., request)| match request {
+        NodeRequest::Seen(text) => Some(text.into()),
+        _ => None,
+    })
+    .collect()
+}
+
+async fn assert_reported(world: &World, node: NodeId, cause: &str) {
+    let all = reports(world, node).await;
+    assert!(
+        matches!(&all[..], [one] if one.contains(cause)),
+        "{cause}: {all:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_machine_without_ports_is_found_by_the_address_or_name_of_its_bmc() {
+    let world = World::new();
+    let path = "/v1/continue_inspection";
+    let by_address = inspected(&world, "192.0.2.1", 623).await;
+    let by_name = inspected(&world, "localhost", 623).await;
+
+    // A foreign machine gets neither a node nor a token.
+    world.post(path, inventory("192.0.2.99")).await.expect(404);
+    let lookup = format!("/v1/lookup?addresses={MAC}");
+    world.get(&lookup).await.expect(404);
+    assert_eq!(world.cluster.state.read().nodes().len(), 2);
+    assert_reported(&world, by_address, "the BMC address 192.0.2.99").await;
+
+    for (bmc, node) in [("192.0.2.1", by_address), ("127.0.0.1", by_name)] {
+        let found = world.post(path, inventory(bmc)).await.expect(200).json();
+        assert_eq!(found["uuid"], json!(node));
+    }
+}
+
+#[tokio::test]
+async fn a_bmc_address_of_several_nodes_without_ports_identifies_none() {
+    let world = World::new();
+    let path = "/v1/continue_inspection";
+    let node = inspected(&world, "192.0.2.1", 6230).await;
+    let info = json!({"ipmi_address": "192.0.2.1", "ipmi_port": 6231});
+    let idle = json!({"driver": "ipmi", "driver_info": info});
+    let idle = world.post("/v1/nodes", idle).await.expect(201).json();
+    world.post(path, inventory("192.0.2.1")).await.expect(404);
+    assert_reported(&world, node, "which several nodes share").await;
+
+    let port = json!({"node_uuid": idle["uuid"], "address": "52:54:00:00:00:02"});
+    world.post("/v1/ports", port).await.expect(201);
+    world.post(path, inventory("192.0.2.1")).await.expect(200);
+}
+
+#[tokio::test]
+async fn each_refusal_is_reported_once_and_changes_no_record() {
+    let mut world = World::with(|options| options.require_tls = true);
+    let node = inspected(&world, "192.0.2.1", 623).await;
+    let port = json!({"node_uuid": node, "address": MAC});
+    world.post("/v1/ports", port).await.expect(201);
+    let lookup = format!("/v1/lookup?addresses={MAC}");
+    world.get(&lookup).await.expect(200);
+    assert_eq!(reports(&world, node).await, [""; 0]);
+
+    let before = world.cluster.state.read().clone();
+    world.get(&lookup).await.expect(200);
+    assert_reported(&world, node, "an earlier lookup took it").await;
+    let unknown = "/v1/lookup?addresses=52:54:00:00:00:99,forged%0Aline-17-xyz";
+    world.get(unknown).await.expect(404);
+    assert_reported(&world, node, "has MAC 52:54:00:00:00:99, of no port").await;
+    let heartbeat = |url: &str, token: &str| json!({"callback_url": url, "agent_token": token});
+    for (body, cause) in [
+        (heartbeat("http://a", "wrong"), "sent a wrong token"),
+        (heartbeat("http://a", "right"), "TLS is required"),
+        (heartbeat("https://a", "right"), "is too old"),
+        (heartbeat("ftp://a", "right"), "must be an http or https"),
+        (json!({"forged": 1}), "is malformed"),
+    ] {
+        for _ in 0..3 {
+            let path = format!("/v1/heartbeat/{node}");
+            world.post(&path, body.clone()).await.expect(400);
+        }
+        assert_reported(&world, node, cause).await;
+    }
+    assert!(*world.cluster.state.read() == before);
+
+    let other = inspected(&world, "192.0.2.2", 623).await;
+    let idle = world.enroll("idle").await;
+    world.at("1.61");
+    for (node, status, cause) in [
+        (other, 200, "is too old"),
+        (idle, 404, "in the state enroll"),
+    ] {
+        let lookup = format!("/v1/lookup?node_uuid={node}");
+        world.get(&lookup).await.expect(status);
+        assert_reported(&world, node, cause).await;
+    }
+}
+
+#[tokio::test]
+async fn an_agent_outside_the_networks_of_agents_is_reported() {
+    let world = World::with(|options| options.agent_networks = vec!["192.0.2.0/24".to_owned()]);
+    for (bmc, is_lookup) in [("192.0.2.1", true), ("192.0.2.2", false)] {
+        let node = inspected(&world, bmc, 623).await;
+        if is_lookup {
+            let lookup = format!("/v1/lookup?node_uuid={node}");
+            world.get(&lookup).await.expect(200);
+        } else {
+            let path = "/v1/continue_inspection";
+            world.post(path, inventory(bmc)).await.expect(404);
+        }
+        assert_reported(&world, node, "agent_networks").await;
     }
 }

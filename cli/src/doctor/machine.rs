@@ -8,15 +8,11 @@ use crate::{AdminClient, ClientError, list};
 use baton_config::{Config, VerifyCa};
 use baton_model::causes::with_causes;
 use baton_model::ids::glance_id;
+use baton_model::text::one_line;
 use baton_model::url::Url;
 use hyper::{Method, Uri};
 use serde_json::Value;
 use std::path::Path;
-use std::time::Duration;
-
-/// Timeout of the read from the BMC. It exceeds the 30 s after which the conductor gives up and
-/// responds with the cause.
-const BMC_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The Ironic hardware interfaces that every node needs.
 const ALWAYS: [&str; 2] = ["power", "management"];
@@ -30,7 +26,15 @@ pub(super) async fn examine(
 ) -> Result<Vec<CheckResult>, ClientError> {
     let path = format!("/v1/nodes/{name}");
     let node = operator.get(&path).await?;
-    let mut found = vec![bmc(operator, &path, &node).await];
+    let uuid = display_text(&node["uuid"]);
+    let boot_device = format!("{path}/management/boot_device");
+    let device = operator
+        .ask_bmc(Method::GET, &boot_device, Value::Null)
+        .await;
+    let details = operator.get(&format!("/admin/v1/nodes/{uuid}")).await;
+    let details = details.unwrap_or_default();
+    let mut found = vec![bmc(&node, &details, device)];
+    found.extend(operation(&details));
     let is_deployed = matches!(
         node["deploy_interface"].as_str(),
         Some("direct" | "autodetect" | "ramdisk")
@@ -57,7 +61,7 @@ pub(super) async fn examine(
     }
     let ports = operator.get(&format!("{path}/ports")).await?;
     found.push(match list(&ports["ports"]).len() {
-        0 => Err("deployment: no port; the deploy agent finds its node by a MAC address; add one with `baremetal port create`".to_owned()),
+        0 => Err("deployment: no port; the deploy agent finds its node by a MAC address; inspect the node, or add one with `baremetal port create`".to_owned()),
         count => Ok(format!("ports: {count}")),
     });
     let verify_ca = config.map(|config| config.default.webserver_verify_ca.clone());
@@ -84,20 +88,29 @@ pub(super) async fn examine(
     Ok(found)
 }
 
-/// Reads the boot device from the BMC, which tests the network path, the login and a request.
-async fn bmc(operator: &AdminClient, path: &str, node: &Value) -> CheckResult {
+/// Reports an operation that runs or has failed. `details` is the node in the admin API.
+fn operation(details: &Value) -> Option<CheckResult> {
+    let (state, live) = (details["provision_state"].as_str()?, &details["live"]);
+    let has_failed = state.ends_with("failed") || state == "error";
+    let error = details["last_error"].as_str().filter(|_| has_failed);
+    if let Some(problem) = live["boot_problem"].as_str().or(error) {
+        return Some(Err(format!("{state}: {}", one_line(problem, usize::MAX))));
+    }
+    let what = live["waiting_for"].as_str();
+    let what = what.filter(|_| details["lock"].is_object())?;
+    Some(Ok(format!(
+        "{state}: waits for {}",
+        one_line(what, usize::MAX)
+    )))
+}
+
+/// Judges the read of the boot device from the BMC, which tests the network path, the login and a
+/// request.
+fn bmc(node: &Value, details: &Value, response: Result<Value, ClientError>) -> CheckResult {
     let info = &node["driver_info"];
     let [ipmi, redfish] = ["ipmi_address", "redfish_address"].map(|key| info[key].as_str());
     let address = ipmi.or(redfish).unwrap_or("without an address");
-    let request_path = format!("{path}/management/boot_device");
-    let client = &operator.client;
-    let response = client
-        .send_within(BMC_TIMEOUT, Method::GET, &request_path, &Value::Null)
-        .await;
-    let response = response.and_then(|(status, body)| operator.checked(status, body));
-    let uuid = display_text(&node["uuid"]);
-    let details = operator.get(&format!("/admin/v1/nodes/{uuid}")).await;
-    let uses_previous = details.is_ok_and(|node| node["previous_password"]["in_use"] == true);
+    let uses_previous = details["previous_password"]["in_use"] == true;
     match response {
         Ok(_) if uses_previous => Err(format!(
             "BMC {address} refuses the password in driver_info; baton logs in with the previous one"

@@ -5,6 +5,7 @@
 use super::anonymous::Redactor;
 use crate::{AdminClient, ClientError};
 use baton_model::causes::with_causes;
+use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::collections::{BTreeSet, VecDeque};
@@ -52,7 +53,10 @@ pub(crate) async fn record(
     while let Some(path) = next.pop_front() {
         let encoded = utf8_percent_encode(&path, NON_ALPHANUMERIC);
         let request_path = format!("/admin/v1/nodes/{node}/redfish?path={encoded}");
-        let resource = match operator.get(&request_path).await {
+        let resource = match operator
+            .ask_bmc(Method::GET, &request_path, Value::Null)
+            .await
+        {
             Ok(resource) => resource,
             Err(error) if path == ROOT => return Err(error),
             Err(error) => {

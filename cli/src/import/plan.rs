@@ -209,7 +209,11 @@ impl Move<'_> {
         let info = &node["driver_info"];
         if ["ipmi", "redfish"].contains(&text(node, "driver")) {
             let body = json!({"driver": node["driver"], "driver_info": info});
-            match self.baton.post("/admin/v1/bmcs/try", body).await {
+            match self
+                .baton
+                .ask_bmc(hyper::Method::POST, "/admin/v1/bmcs/try", body)
+                .await
+            {
                 Ok(_) => {}
                 // The move of a node in this state needs no login.
                 Err(error) if node["provision_state"] == "enroll" => notes.push(error.to_string()),

@@ -19,6 +19,7 @@ mod correct;
 mod health;
 mod lock;
 mod login;
+mod problem;
 mod proposed;
 mod query;
 mod record;
@@ -192,6 +193,8 @@ pub struct NodeCore {
     failures: u32,
     rtt: Option<Duration>,
     bmc_error: Option<Box<str>>,
+    /// Whether `bmc_error` says that the BMC did not respond.
+    is_bmc_silent: bool,
     /// When this owner first saw the current `last_error`.
     error_since: Mono,
     /// When this owner last saw a sign of progress. The timeout of a waiting provision state, such
@@ -275,6 +278,7 @@ impl NodeCore {
             failures: 0,
             rtt: None,
             bmc_error: None,
+            is_bmc_silent: false,
             error_since: context.now,
             waiting_since: context.now,
             login: LoginStatus::default(),
@@ -331,6 +335,7 @@ impl NodeCore {
         self.track_queue_position(context);
         self.advance_probes(context, &mut out);
         self.run_schedule(context, &mut out);
+        self.watch_boot(context, &mut out);
         self.timeline.add_effects(context.wall, &out);
         self.advance_side_reads(context, &mut out);
         out.push(Effect::WakeAt(self.next_wake(context)));
@@ -352,6 +357,7 @@ impl NodeCore {
                 .rtt
                 .map(|rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
             timeline: self.timeline.entries(),
+            boot_problem: self.boot_problem().map(Into::into),
         }
     }
 
@@ -373,7 +379,9 @@ impl NodeCore {
                 "a second power state read, because the first one differs from the recorded state"
             }
             Phase::Proposing { .. } => "the commit of a change",
-            Phase::Working(work) => return Some(work.waiting_for(now)),
+            Phase::Working(work) => {
+                return Some(work.waiting_for(now, self.contact.boot.as_deref()));
+            }
         };
         Some(text.into())
     }

@@ -4,6 +4,7 @@ use super::login::LoginStatus;
 use super::waiting::is_sign_of_life;
 use super::{NodeCore, Phase, Work, sync};
 use crate::interface::{Context, Effect};
+use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use std::sync::Arc;
 
@@ -23,6 +24,9 @@ impl NodeCore {
         }
         if is_sign_of_life(&old, &self.record) {
             self.waiting_since = context.now;
+        }
+        if Ramdisk::is_booting(&old) != Ramdisk::is_booting(&self.record) {
+            self.contact.boot = None;
         }
         if old.maintenance && !self.record.maintenance {
             self.failures = 0;

@@ -61,7 +61,10 @@ impl NodeCore {
     ) {
         match request {
             NodeRequest::Inspect => {
-                let response = Ok(NodeResponse::Live(self.live(context.now)));
+                let mut live = self.live(context.now);
+                // Below feature level 3, the conductor that asks may be unable to decode this.
+                live.boot_problem.take_if(|_| context.level < 3);
+                let response = Ok(NodeResponse::Live(live));
                 out.push(Effect::Respond { caller, response });
             }
             NodeRequest::SyncNow => {
@@ -82,7 +85,7 @@ impl NodeCore {
                 self.on_heartbeat(context, caller, &heartbeat, out)
             }
             NodeRequest::Seen(observation) => {
-                self.timeline.observe(context.wall, observation);
+                self.on_seen(context, observation);
                 self.poll_networks(context, out);
                 out.push(Effect::accept(caller));
             }
@@ -90,7 +93,8 @@ impl NodeCore {
             | NodeRequest::PacedPower(_)
             | NodeRequest::Provision { .. }
             | NodeRequest::Command(_)
-            | NodeRequest::Connect(_) => {
+            | NodeRequest::Connect(_)
+            | NodeRequest::Password(_) => {
                 if self.record.requests.contains(&id) {
                     // This is a retry after a lost response. The work has already been started.
                     out.push(Effect::accept(caller));
@@ -325,6 +329,7 @@ impl NodeCore {
             context,
             reading: self.contact.reading(context.now),
             last_heartbeat: self.contact.last_heartbeat,
+            password_stage: self.password_stage(),
             taken_over: false,
         });
         let session = self.contact.session(context.now);

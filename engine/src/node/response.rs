@@ -4,7 +4,7 @@ use super::{NodeCore, Phase};
 use crate::interface::{CallError, Context, Effect, LogEvent};
 use crate::work::WorkEvent;
 use baton_model::ids::Ticket;
-use baton_model::machine::CallResponse;
+use baton_model::machine::{BmcError, CallResponse};
 use baton_model::node::power::PowerState;
 use std::time::Duration;
 
@@ -74,7 +74,13 @@ impl NodeCore {
                 self.bmc_error = None;
             }
             Ok(_) | Err(CallError::Provision(_)) => {}
-            Err(error) => self.bmc_error = Some(error.to_string().into()),
+            Err(error) => {
+                self.bmc_error = Some(error.to_string().into());
+                self.is_bmc_silent = matches!(
+                    error.bmc(),
+                    Some(BmcError::Silent { .. } | BmcError::Unreachable { .. })
+                );
+            }
         }
     }
 }

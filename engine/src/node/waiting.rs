@@ -85,7 +85,10 @@ impl NodeCore {
         let Some((_, text)) = deadline.filter(|(at, _)| *at <= context.now) else {
             return false;
         };
-        let text = text + &step_suffix(&self.record);
+        let mut text = text + &step_suffix(&self.record);
+        if let Some(problem) = self.boot_problem() {
+            text = format!("{text} Cause: {problem}");
+        }
         let changes = end_early(&self.record, Cause::Timeout, &text, context.environment());
         self.propose_if_unchanged(changes, out);
         true

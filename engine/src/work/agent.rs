@@ -498,15 +498,14 @@ pub(super) fn poll_agent(view: NodeView<'_>, call: AgentCall) -> Action {
 }
 
 /// Handles a boot without a heartbeat: boots again, or fails after `BOOTS_MAX` boots.
-/// `last_activity` describes the last observation of the machine.
-pub(super) fn on_boot_timeout(view: NodeView<'_>, last_activity: &str) -> Next {
+/// `cause` says how far the boot has come, and what to check.
+pub(super) fn on_boot_timeout(view: NodeView<'_>, cause: &str) -> Next {
     let boots = Ramdisk::of(view.node).map_or(BOOTS_MAX, |ramdisk| ramdisk.boots());
     if boots < BOOTS_MAX {
         return boot_again(view, boots);
     }
     Next::Fail(format!(
-        "Timeout reached while waiting for callback for node {}: the machine was booted {boots} times, and the deploy agent did \
-         not call. Last activity: {last_activity}",
+        "Timeout reached while waiting for callback for node {}: the machine was booted {boots} times, and {cause}",
         view.node.id
     ))
 }

@@ -1,10 +1,11 @@
 //! What a conductor keeps in memory about its contact with a machine: the last power reading, the
-//! open BMC session, and the fencing state.
+//! open BMC session, the fencing state, and the progress of a boot.
 //!
 //! *Fencing* makes sure that the last command of a previous holder of the node's lock can no longer
 //! take effect. *Work* is an operation that holds the lock. A *ticket* is a number that matches a
 //! response to its call.
 
+use super::boot_watch::BootWatch;
 use crate::interface::Effect;
 use crate::pool::Priority;
 use baton_model::command::NodeChange;
@@ -47,6 +48,8 @@ pub(crate) struct Contact {
     fenced: Option<BmcWrite>,
     /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
     pub(crate) last_heartbeat: Option<Mono>,
+    /// Set while the machine boots the deploy agent, and after an agent was refused.
+    pub(crate) boot: Option<Box<BootWatch>>,
 }
 
 impl Contact {

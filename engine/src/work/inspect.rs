@@ -81,12 +81,13 @@ impl WorkKind for Inspect {
         }
     }
 
-    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
+    fn on_agent_timeout(&self, view: NodeView<'_>, cause: &str) -> Next {
         // If one of the agent's inspection collectors has failed, the agent might never call the
         // lookup API, which causes this timeout. So report the collector's error, if there is one,
-        // instead of the last activity.
+        // as the cause.
         let error = agent_error(&Report::among(view.context.objects).collected.to_map());
-        agent::on_boot_timeout(view, error.as_deref().unwrap_or(last_activity))
+        let error = error.map(|error| format!("the deploy agent sent no heartbeat: {error}"));
+        agent::on_boot_timeout(view, error.as_deref().unwrap_or(cause))
     }
 
     fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {

@@ -13,6 +13,7 @@
 
 mod adopt;
 mod agent;
+mod boot_watch;
 mod clean_up;
 mod command;
 mod connect;
@@ -21,6 +22,7 @@ pub mod early_end;
 mod files;
 mod flow;
 mod inspect;
+mod password;
 mod plan;
 mod power;
 mod refusal;
@@ -32,6 +34,7 @@ mod tear_down;
 mod verify;
 
 pub(crate) use agent::WORK_LIMIT;
+pub(crate) use boot_watch::BootWatch;
 pub(crate) use clean_up::CleanUp;
 pub(crate) use contact::Contact;
 use refusal::{CommandFailure, Remedy};
@@ -47,6 +50,7 @@ use baton_model::json::Json;
 use baton_model::machine::{BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading};
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{BmcWrite, IntentKind, Rewiring};
+use baton_model::node::logins::Stage;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::queued::Queued;
@@ -90,6 +94,12 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// call of this work.
     fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next;
 
+    /// Returns the command as the BMC gets it, with the secrets that its announcement leaves out;
+    /// `None` if it is not needed any more.
+    fn prepare_command(&self, _: NodeView<'_>, command: &BmcCommand) -> Option<BmcCommand> {
+        Some(command.clone())
+    }
+
     /// Returns how long a busy or unreachable BMC is retried before the work fails. By default,
     /// this time is shorter as long as the work has sent no command. A failure at that point loses
     /// little, and a user who has mistyped the BMC's address gets the error soon.
@@ -117,9 +127,9 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     }
 
     /// Decides how to continue when the deploy agent has not sent a heartbeat in time.
-    /// `last_activity` describes the last observation of the machine.
-    fn on_agent_timeout(&self, view: NodeView<'_>, last_activity: &str) -> Next {
-        agent::on_boot_timeout(view, last_activity)
+    /// `cause` says how far the boot has come, and what to check.
+    fn on_agent_timeout(&self, view: NodeView<'_>, cause: &str) -> Next {
+        agent::on_boot_timeout(view, cause)
     }
 
     /// Formats an error for `last_error`. `is_read_error` is set if a read of the machine has
@@ -185,6 +195,7 @@ fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKin
         IntentKind::Connect(Rewiring::Detach(vif)) => Some(Arc::new(connect::Connect {
             detach: Some(vif.clone()),
         })),
+        IntentKind::Password(work) => Some(Arc::new(password::Password(*work))),
         IntentKind::Provision { .. } => in_state(state, None),
     }
 }
@@ -212,6 +223,7 @@ pub(super) fn of_request(
         },
         NodeRequest::Command(command) => IntentKind::Command(command.clone()),
         NodeRequest::Connect(rewiring) => IntentKind::Connect(rewiring.clone()),
+        NodeRequest::Password(work) => IntentKind::Password(*work),
         NodeRequest::Provision { verb, arguments } => {
             let mut state = node.provision_state.after(*verb)?;
             if *verb == Verb::Unhold {
@@ -293,6 +305,8 @@ pub(super) struct NodeView<'a> {
     pub(super) reading: Option<PowerReading>,
     /// When the deploy agent sent its last heartbeat.
     pub(super) last_heartbeat: Option<Mono>,
+    /// The stage of a password change, which the record shows only after the next commit.
+    pub(super) password_stage: Option<Stage>,
     /// Whether a previous lock holder has begun the work, or its progress is uncertain for another
     /// reason.
     pub(super) taken_over: bool,

@@ -26,12 +26,17 @@ impl BmcTarget {
     /// The address of the BMC, unless it has only a name.
     #[must_use]
     pub fn ip(&self) -> Option<IpAddr> {
-        let host = match self {
-            Self::Ipmi(ipmi) => &*ipmi.address,
-            Self::Redfish(redfish) => Url::split(&redfish.origin).host_and_port().0,
-            Self::Fake => return None,
-        };
-        host.parse().ok()
+        self.host()?.parse().ok()
+    }
+
+    /// The address or the name of the BMC.
+    #[must_use]
+    pub fn host(&self) -> Option<&str> {
+        match self {
+            Self::Ipmi(ipmi) => Some(&*ipmi.address),
+            Self::Redfish(redfish) => Some(Url::split(&redfish.origin).host_and_port().0),
+            Self::Fake => None,
+        }
     }
 }
 

@@ -19,7 +19,7 @@ const fn silence_advice(is_first_ipmi_login: bool) -> &'static str {
     if is_first_ipmi_login {
         ". Unable to establish LAN session; check the address, and that IPMI over LAN is enabled in the BMC"
     } else {
-        ""
+        "; check the network to the BMC, and reset the BMC if it hangs"
     }
 }
 
@@ -42,7 +42,7 @@ pub enum BmcError {
         is_first_ipmi_login: bool,
     },
     /// The connection could not be made.
-    #[error("BMC {bmc} is unreachable: {reason}")]
+    #[error("BMC {bmc} is unreachable: {reason}; check its address and the network")]
     Unreachable {
         /// Address and port.
         bmc: Box<str>,

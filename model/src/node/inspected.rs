@@ -157,14 +157,15 @@ impl Inspected {
     }
 }
 
-/// The address of the BMC, as the agent in its machine has found it.
+/// The addresses of the BMC, as the agent in its machine has found them; IPv4 first.
 #[must_use]
-pub fn bmc_of(found: &Inventory) -> Option<IpAddr> {
+pub fn bmc_addresses(found: &Inventory) -> Vec<IpAddr> {
     let document = found.document.to_map();
     let addresses = ["bmc_address", "bmc_v6address"].into_iter();
     addresses
         .filter_map(|key| document.get(key)?.as_str()?.parse::<IpAddr>().ok())
-        .find(|address| !address.is_unspecified())
+        .filter(|address| !address.is_unspecified())
+        .collect()
 }
 
 /// Fills in `node` for a discovered machine. Of `driver_info`, only the address of the BMC is set;
@@ -177,7 +178,7 @@ pub fn discovered(
     mut node: NodeRecord,
     evidence: InspectionInput<'_>,
 ) -> Result<DiscoveredNode, String> {
-    let bmc = bmc_of(evidence.found);
+    let bmc = bmc_addresses(evidence.found).first().copied();
     let place = match (PowerDriver::of(&node), bmc) {
         (PowerDriver::Ipmi, Some(bmc)) => Some(("ipmi_address", bmc.to_string())),
         (PowerDriver::Redfish, Some(IpAddr::V6(bmc))) => {

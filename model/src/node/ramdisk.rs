@@ -265,6 +265,21 @@ impl Ramdisk {
         node.provision_state.is_waiting() && Self::of(node).is_some_and(|boot| boot.url.is_none())
     }
 
+    /// Whether running work has begun a boot whose agent has sent no heartbeat yet. Unlike
+    /// [`Self::is_awaited`], this includes the restart of the machine. It parses no JSON, because
+    /// requests without a login call it for many nodes.
+    #[must_use]
+    pub fn is_booting(node: &NodeRecord) -> bool {
+        let info = node.driver_internal_info.as_str();
+        allows_lookup(node.provision_state) && info.contains(BOOT) && !info.contains(URL)
+    }
+
+    /// Whether a lookup has got the token of this boot.
+    #[must_use]
+    pub const fn was_looked_up(&self) -> bool {
+        self.boot.was_looked_up
+    }
+
     /// Returns the unguessable part of the URLs of this boot's files.
     #[must_use]
     pub fn files_token(&self) -> &str {

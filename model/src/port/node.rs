@@ -9,7 +9,7 @@ use crate::json::Json;
 use crate::level::Since;
 use crate::machine::{BmcCommand, Call, CallResponse};
 use crate::node::edit::Refused;
-use crate::node::intent::Rewiring;
+use crate::node::intent::{PasswordWork, Rewiring};
 pub use crate::node::power::Caller;
 use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
@@ -64,6 +64,9 @@ pub enum NodeRequest {
     /// owns. The flag says whether a user waits for the result.
     #[serde(serialize_with = "Since::<3>::variant")]
     Probe(bool),
+    /// Check or change the password of the BMC.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Password(PasswordWork),
 }
 
 /// The owner's response to a request.
@@ -131,7 +134,14 @@ pub struct NodeLive {
     /// The node's timeline: recent actions of its owner and observations of the machine, the oldest
     /// first.
     pub timeline: Vec<(WallMs, Box<str>)>,
+    /// Why the deploy agent that the node waits for does not call, and what to check.
+    #[serde(with = "Since::<3>")]
+    pub boot_problem: Option<Box<str>>,
 }
+
+/// In an error, the text before the last timeline entry. What follows it differs between machines
+/// with the same problem.
+pub const LAST_ACTIVITY: &str = ". Last activity: ";
 
 /// The prefix of timeline entries with console output.
 pub const PRINTS: &str = "the machine prints";

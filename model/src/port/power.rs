@@ -3,7 +3,8 @@
 
 use super::BoxFuture;
 use crate::freshness::FreshnessReport;
-use crate::ids::{ConductorId, NodeId};
+use crate::ids::{ConductorId, NodeId, WallMs};
+use crate::level::Since;
 use crate::machine::{SensorCounts, SensorDigest};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -15,6 +16,18 @@ pub struct PowerReport {
     pub freshness: FreshnessReport,
     /// The statistics of its sync pool.
     pub pool: PoolReport,
+    /// The first few hundred of its nodes with a problem, each with the time when it began.
+    #[serde(with = "Since::<3>")]
+    pub problems: Vec<(NodeId, WallMs, LiveProblem)>,
+}
+
+/// A problem that only the conductor of a node knows, with its cause and what to check.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum LiveProblem {
+    /// The deploy agent that the node waits for does not call, or is refused.
+    Boot(Box<str>),
+    /// The BMC did not respond to the last call.
+    Bmc(Box<str>),
 }
 
 /// The statistics of a conductor's sync pool, which schedules all its calls to BMCs. A *job* is one

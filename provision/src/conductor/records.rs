@@ -13,6 +13,9 @@ use crate::image::ImageRules;
 use crate::serve::{Attempt, Attempts};
 use crate::signing::sign;
 use baton_config::sections::{CollectLogs, DeploySection};
+use baton_model::boot_report::{
+    BootReport, BootReporter, NOT_SERVED, UNKNOWN_MACHINE, is_found_by_bmc, list_macs,
+};
 use baton_model::hardware::StorageInterface;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
@@ -27,15 +30,18 @@ use baton_model::port::BoxFuture;
 use baton_model::port::volume::Volumes;
 use baton_model::secret::{Secret, is_same};
 use baton_model::state::StateView;
+use baton_model::text::one_line;
 use data_encoding::HEXLOWER;
 use serde_json::Value;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The key in the URLs of the boot files for discovery. A machine that is being discovered has no
-/// node yet, and thus no key of its own. All such machines share this key, which is safe because
-/// these files contain no secrets.
+/// The key in the URLs of the boot files for unknown machines, which have no key of their own. They
+/// share this key, which is safe because these files contain no secrets.
 const DISCOVERY: &str = "discovery";
+
+/// Maximum length of the error in a report; enough for a URL and its cause.
+const ERROR_CHARS_MAX: usize = 300;
 
 /// The configuration options for deployments.
 pub(super) struct Options {
@@ -77,6 +83,7 @@ pub(super) struct Records {
     pub(super) state: StateView,
     pub(super) options: Options,
     pub(super) cinder: Option<Arc<dyn Volumes>>,
+    pub(super) reporter: BootReporter,
 }
 
 impl Records {
@@ -138,18 +145,31 @@ impl Records {
         })
     }
 
-    /// Returns the boot data for a machine without a node, or `None` if discovery is off. The
-    /// machine boots the agent, which then reports the hardware inventory.
-    fn discovery(&self) -> Option<Attempt> {
+    /// Whether unknown machines boot the agent: for discovery, or because one of them belongs to a
+    /// node without ports that is being inspected.
+    fn boots_unknown(&self) -> bool {
+        let state = self.state.read();
+        let mut nodes = state.expecting_agents();
+        self.options.discovers
+            || nodes.any(|node| Ramdisk::is_booting(node) && is_found_by_bmc(&state, node))
+    }
+
+    /// Returns the boot data for an unknown machine, whose agent then reports the hardware
+    /// inventory. It never has the files of a node, because projects can choose those. The error is
+    /// worded for `last_error`.
+    pub(super) fn for_unknown(&self) -> Result<Attempt, String> {
         let options = &self.options;
         let url = &options.files_url;
-        options.discovers.then_some(())?;
-        Some(Attempt {
+        let image = options.ramdisks.for_discovery().ok_or(
+            "the node has no port, so its machine boots the default ramdisk; set deploy_kernel \
+             and deploy_ramdisk in [conductor], or create a port",
+        )?;
+        Ok(Attempt {
             node: NodeId(Uuid::nil()),
             name: None,
             key: DISCOVERY.into(),
             agent_keys: Vec::new(),
-            image: options.ramdisks.for_discovery()?,
+            image,
             parameters: Parameters {
                 append: format!("{} {}", options.append, options.inspection_append).into(),
                 api_url: Some(url.clone()),
@@ -224,7 +244,7 @@ impl Attempts for Records {
 
     fn find(&self, node: NodeId, key: &str) -> Option<Attempt> {
         if node.0.is_nil() {
-            return self.discovery();
+            return self.for_unknown().ok().filter(|_| self.boots_unknown());
         }
         let node = self.record(node)?;
         if let Some(served) = Served::of(&node).filter(|served| is_same(key, &served.token)) {
@@ -241,12 +261,46 @@ impl Attempts for Records {
     fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt> {
         let found = self.node_of(macs);
         if found.is_none() && !macs.is_empty() {
-            return self.discovery();
+            let attempt = self.for_unknown().ok().filter(|_| self.boots_unknown());
+            let outcome = match attempt {
+                Some(_) => "got the inspection ramdisk",
+                None => "was sent on to its next boot device",
+            };
+            let report = BootReport {
+                subject: UNKNOWN_MACHINE,
+                details: format!("it has {} and {outcome}", list_macs(macs)),
+                advice: "If it is this node's machine, compare the node's ports",
+            };
+            let state = self.state.read();
+            for send in self.reporter.broadcast(&state, &report, |_| true) {
+                tokio::spawn(send);
+            }
+            return attempt;
         }
         found
             .filter(|node| BootMethod::of(node) == Some(BootMethod::Network))
             .filter(|node| Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none()))
-            .and_then(|node| self.attempt(&node).ok())
+            .and_then(|node| {
+                let attempt = self.attempt(&node);
+                let report = |error: &String| self.report_failure(node.id, error);
+                attempt.inspect_err(report).ok()
+            })
+    }
+
+    fn report_failure(&self, node: NodeId, error: &str) {
+        let report = BootReport {
+            subject: NOT_SERVED,
+            details: one_line(error, ERROR_CHARS_MAX),
+            advice: "`baton doctor NODE` checks the boot files",
+        };
+        let state = self.state.read();
+        let sends = match state.node(node) {
+            Some(node) => Vec::from_iter(self.reporter.send(node, &report)),
+            None => (self.reporter).broadcast(&state, &report, |one| is_found_by_bmc(&state, one)),
+        };
+        for send in sends {
+            tokio::spawn(send);
+        }
     }
 }
 

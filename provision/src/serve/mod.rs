@@ -29,6 +29,7 @@ use crate::image::{Image, ImageError, Images};
 use crate::iso::Extents;
 use crate::store::{Coding, Stored};
 use crate::web::Web;
+use baton_model::boot_report;
 use baton_model::ids::NodeId;
 use baton_model::machine::{FirmwareFile, FirmwareSource};
 use baton_model::node::record::NodeRecord;
@@ -91,6 +92,8 @@ pub trait Attempts: Send + Sync {
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// the network. `Err` has the reason why the script is not available now.
     fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
+    /// Tells the conductor of a node why its machine did not get a boot file.
+    fn report_failure(&self, _: NodeId, _error: &str) {}
     /// Returns the firmware that the BMC of a node is allowed to fetch with this access key.
     fn firmware(&self, _: NodeId, _key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
         None
@@ -121,10 +124,10 @@ impl Item {
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::Script => "iPXE script",
-            Self::Medium => "boot ISO",
-            Self::Kernel => "kernel",
-            Self::Ramdisk => "ramdisk",
+            Self::Script => boot_report::SCRIPT,
+            Self::Medium => boot_report::MEDIUM,
+            Self::Kernel => boot_report::KERNEL,
+            Self::Ramdisk => boot_report::RAMDISK,
             Self::Image => "image",
             Self::ConfigDrive => "config drive",
             Self::Firmware => "firmware",
@@ -285,13 +288,18 @@ impl Files {
         let mut agent_keys = attempt.agent_keys.iter();
         let is_agent = agent_keys.any(|known| is_same(key, known.expose()));
         let accepts_gzip = accepts_gzip(request.headers());
+        let report = |error: &BootError| self.attempts.report_failure(node, &error.to_string());
         let file = match (name, &attempt.image) {
-            (["boot.iso" | "live.iso"], _) if is_boot => medium(self.medium(&attempt).await?),
+            (["boot.iso" | "live.iso"], _) if is_boot => {
+                medium(self.medium(&attempt).await.inspect_err(report)?)
+            }
             (["kernel"], BootImage::Kernel { kernel, .. }) if is_boot => {
-                stored(Item::Kernel, self.boots.file(kernel).await?, accepts_gzip)
+                let file = self.boots.file(kernel).await.inspect_err(report)?;
+                stored(Item::Kernel, file, accepts_gzip)
             }
             (["ramdisk"], BootImage::Kernel { ramdisk, .. }) if is_boot => {
-                stored(Item::Ramdisk, self.boots.file(ramdisk).await?, accepts_gzip)
+                let file = self.boots.file(ramdisk).await.inspect_err(report)?;
+                stored(Item::Ramdisk, file, accepts_gzip)
             }
             (["config-drive"], _) if is_agent => {
                 let text = self.config_drive(&attempt).await?.ok_or_else(gone)?;
@@ -423,7 +431,11 @@ impl Files {
             };
         };
         let folder = format!("{}/{}", attempt.node, attempt.key);
-        let script = BootPreparer::script(&folder, &attempt.image, &attempt.parameters)?;
+        let script = BootPreparer::script(&folder, &attempt.image, &attempt.parameters)
+            .inspect_err(|error| {
+                self.attempts
+                    .report_failure(attempt.node, &error.to_string())
+            })?;
         let bytes = script.len() as u64;
         let fetch = Fetch {
             node: attempt.node,
@@ -441,7 +453,7 @@ impl Files {
     /// Returns the boot medium of an attempt. The medium is built at the first request and then
     /// cached, so it stays the same while a BMC reads it, even if the kernel or ramdisk changes at
     /// its source.
-    async fn medium(&self, attempt: &Attempt) -> Result<Extents, Refusal> {
+    async fn medium(&self, attempt: &Attempt) -> Result<Extents, BootError> {
         let name = (attempt.node, attempt.key.clone());
         if let Some((medium, used)) = self.media().get_mut(&name) {
             *used = Instant::now();

@@ -2,6 +2,7 @@
 //! ramdisk to its shutdown.
 
 use super::*;
+use baton_model::boot_report::{REFUSED, UNKNOWN_AGENT, WRONG_TOKEN};
 use baton_model::machine::{
     AgentCall, AgentSteps, BootDevice, Flow, Inventory, Network, ProvisionCall, ProvisionError,
 };
@@ -355,6 +356,51 @@ fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_
             .last_error()
             .contains("Timeout reached while waiting for callback")
     );
+}
+
+#[test]
+fn a_boot_without_progress_names_how_far_it_has_come() {
+    let fetched = |item: &str| format!("192.0.2.7 fetched the {item}");
+    let unknown = format!("{UNKNOWN_AGENT}: it has MAC 52:54:00:00:00:99. Compare");
+    for (seen, cause) in [
+        (vec![], "has not requested its boot script"),
+        (vec![fetched("iPXE script: 100 %")], "but not the kernel"),
+        (
+            vec![fetched("kernel: 100 %"), fetched("ramdisk: 40 %")],
+            "but not the whole ramdisk",
+        ),
+        (vec![fetched("ramdisk: 100 %")], "agent has not called"),
+        (vec![fetched("ramdisk: 100 %"), unknown], "00:99"),
+    ] {
+        let mut world = World::deployable(|node| node.interfaces.boot = "ipxe".into());
+        world.verb(Verb::Deploy, json!({})).expect("accepted");
+        world.advance(Duration::from_secs(60));
+        for message in seen {
+            world.request(8, NodeRequest::Seen(message.into()));
+        }
+        world.advance(Duration::from_secs(200));
+        assert_eq!(world.core.problem(), None, "it is too early");
+        world.advance(Duration::from_secs(120));
+        let problem = world.core.live(world.now).boot_problem.unwrap_or_default();
+        assert!(problem.contains(cause), "{cause}: {problem}");
+        world.advance(Duration::from_secs(2000));
+        assert!(world.last_error().contains(cause), "{}", world.last_error());
+        assert_eq!(world.core.problem(), None, "the record has it now");
+    }
+}
+
+#[test]
+fn a_wrong_token_does_not_hide_why_the_agent_has_none() {
+    let mut world = World::deployable(|_| {});
+    world.verb(Verb::Deploy, json!({})).expect("accepted");
+    world.advance(Duration::from_secs(60));
+    let cause = format!("{REFUSED}: it is not in a network of agents. Add it");
+    for message in [cause.clone(), format!("{REFUSED}: wrong. {WRONG_TOKEN}")] {
+        world.request(8, NodeRequest::Seen(message.into()));
+    }
+    assert_eq!(world.core.live(world.now).boot_problem, Some(cause.into()));
+    world.send_heartbeat();
+    assert_eq!(world.core.problem(), None);
 }
 
 #[test]

@@ -14,7 +14,9 @@ mod send;
 
 use super::early_end::Cause;
 use super::steps::resume_error;
-use super::{Action, Contact, Next, NodeView, WorkKind, by, cannot_resume_message, of_intent};
+use super::{
+    Action, BootWatch, Contact, Next, NodeView, WorkKind, by, cannot_resume_message, of_intent,
+};
 use crate::interface::{CallError, CallerId, Context, Effect, LogEvent};
 use crate::pool::Priority;
 use crate::timeline::NodeTimeline;
@@ -23,10 +25,11 @@ use baton_model::env::Mono;
 use baton_model::ids::{IntentId, RequestId, Ticket};
 use baton_model::machine::{Call, CallResponse, Flow, PowerReading};
 use baton_model::node::intent::IntentKind;
+use baton_model::node::logins::Stage;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{Takeover, Verb};
 use baton_model::node::record::{Fault, NodeRecord};
-use baton_model::port::node::{NodeError, NodeResponse};
+use baton_model::port::node::{LAST_ACTIVITY, NodeError, NodeResponse};
 use call::{POLL_FIRST, Poll};
 use fence::Fencing;
 use retry::RetryWindow;
@@ -192,6 +195,7 @@ pub(crate) struct WorkContext<'a> {
     pub(crate) contact: &'a mut Contact,
     pub(crate) out: &'a mut Vec<Effect>,
     pub(crate) timeline: &'a NodeTimeline,
+    pub(crate) password_stage: Option<Stage>,
 }
 
 impl WorkContext<'_> {
@@ -202,6 +206,7 @@ impl WorkContext<'_> {
             context: self.context,
             reading: self.contact.reading(self.context.now),
             last_heartbeat: self.contact.last_heartbeat,
+            password_stage: self.password_stage,
             taken_over,
         }
     }
@@ -354,15 +359,15 @@ impl Work {
     }
 
     /// Describes what the work is waiting for, for operators.
-    pub(crate) fn waiting_for(&self, now: Mono) -> Box<str> {
-        let description = self.describe_state();
+    pub(crate) fn waiting_for(&self, now: Mono, boot: Option<&BootWatch>) -> Box<str> {
+        let description = self.describe_state(boot);
         match &self.retry {
             Some(retry) => format!("{description}{}", retry.describe(now)).into(),
             None => description,
         }
     }
 
-    fn describe_state(&self) -> Box<str> {
+    fn describe_state(&self, boot: Option<&BootWatch>) -> Box<str> {
         let text = match &self.state {
             WorkState::Fencing(Fencing::Waiting { .. }) => {
                 "the timeout of a command of the former conductor"
@@ -389,11 +394,16 @@ impl Work {
             }
             WorkState::AwaitingRelatives(_) => "its parent node or child nodes to be switched",
             WorkState::AwaitingAgent { usual, .. } => {
+                if let Some(problem) = boot.and_then(BootWatch::problem) {
+                    return format!("the deploy agent, but {problem}").into();
+                }
+                let progress = boot.map(|boot| format!("; {}", boot.progress()));
+                let progress = progress.unwrap_or_default();
                 let usual = usual.map(|usual| usual.as_secs());
                 let usual = usual.map(|usual| format!("; such machines took up to {usual} s"));
                 let usual = usual.unwrap_or_default();
                 return format!(
-                    "the machine to boot the ramdisk, and its deploy agent to send a heartbeat{usual}"
+                    "the machine to boot the ramdisk, and its deploy agent to send a heartbeat{progress}{usual}"
                 )
                 .into();
             }
@@ -482,9 +492,15 @@ impl Work {
             }
             WorkState::Sending { at, .. } if *at <= now => self.send(ctx),
             WorkState::AwaitingAgent { deadline, .. } if *deadline <= now => {
+                let boot = ctx.contact.boot.get_or_insert_default();
+                boot.set_overdue();
+                let mut cause = boot.problem().unwrap_or_default();
                 let last_activity = ctx.timeline.last(ctx.context.wall);
+                if !last_activity.starts_with(&cause) {
+                    cause = format!("{cause}{LAST_ACTIVITY}{last_activity}");
+                }
                 let next = self.kind.clone().map_or(Next::Continue, |kind| {
-                    kind.on_agent_timeout(ctx.view(self.taken_over), &last_activity)
+                    kind.on_agent_timeout(ctx.view(self.taken_over), &cause)
                 });
                 self.apply_next(next, ctx)
             }

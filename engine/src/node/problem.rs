@@ -1,0 +1,47 @@
+//! Problems that the node's record does not show: a boot that does not proceed, and a BMC that has
+//! just stopped responding.
+
+use super::NodeCore;
+use crate::interface::{Context, Effect, LogEvent};
+use crate::work::BootWatch;
+use baton_model::boot_report::REFUSED;
+use baton_model::node::ramdisk::Ramdisk;
+use baton_model::port::power::LiveProblem;
+
+impl NodeCore {
+    /// Takes a message about the machine from any conductor.
+    pub(super) fn on_seen(&mut self, context: Context<'_>, message: Box<str>) {
+        let watch = &mut self.contact.boot;
+        // An agent can also be refused after its boot, or while the node expects none.
+        if message.starts_with(REFUSED) {
+            watch.get_or_insert_default();
+        }
+        if watch.as_mut().is_none_or(|watch| watch.observe(&message)) {
+            self.timeline.observe(context.wall, message);
+        }
+    }
+
+    /// Follows a boot, and logs each of its problems once.
+    pub(super) fn watch_boot(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let watch = &mut self.contact.boot;
+        if Ramdisk::is_booting(&self.record) {
+            watch.get_or_insert_default().update(&self.record, context);
+        }
+        let problem = watch.as_deref_mut().and_then(BootWatch::take_unlogged);
+        out.extend(problem.map(|problem| Effect::Log(LogEvent::BootProblem { problem })));
+    }
+
+    pub(super) fn boot_problem(&self) -> Option<String> {
+        self.contact.boot.as_ref()?.problem()
+    }
+
+    /// Returns the problem that operators should see in the list for the whole cluster.
+    #[must_use]
+    pub fn problem(&self) -> Option<LiveProblem> {
+        let silence = self.bmc_error.clone().filter(|_| self.is_bmc_silent);
+        let boot = self
+            .boot_problem()
+            .map(|text| LiveProblem::Boot(text.into()));
+        boot.or(silence.map(LiveProblem::Bmc))
+    }
+}

@@ -1,0 +1,212 @@
+//! Follows a machine from its power-on to the first heartbeat of its deploy agent, and explains a
+//! boot that does not get there. The inputs are the node's record and the reports of
+//! [`baton_model::boot_report`].
+
+use crate::interface::Context;
+use baton_model::boot_report::{
+    FETCHED, KERNEL, MEDIUM, NOT_SERVED, RAMDISK, REFUSED, SCRIPT, UNKNOWN_AGENT, UNKNOWN_MACHINE,
+    WRONG_TOKEN,
+};
+use baton_model::env::Mono;
+use baton_model::inspection::report::is_inspected;
+use baton_model::node::ramdisk::{BootMethod, Ramdisk};
+use baton_model::node::record::NodeRecord;
+use baton_model::object::Kind;
+use std::time::Duration;
+
+/// A boot without progress for this long is a problem, unless such machines usually take longer.
+/// The self-test of most servers ends within this time.
+const OVERDUE_AFTER: Duration = Duration::from_secs(300);
+
+/// Maximum number of log lines per wait, because callers without a login can cause them. A boot
+/// rarely has more than two problems.
+const LOGGED_MAX: usize = 8;
+
+/// How far a boot has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    #[default]
+    Nothing,
+    Script,
+    Kernel,
+    /// The ramdisk was fetched, or a part of the boot ISO.
+    Loaded,
+    /// The agent has got its token by a lookup.
+    LookedUp,
+}
+
+/// What is known about one wait for an agent, which includes the second boot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BootWatch {
+    /// `None` while the node waits for no boot. Refusals are then only logged.
+    method: Option<BootMethod>,
+    /// Whether the node is inspected without a port, so that its machine's downloads are anonymous.
+    is_found_by_bmc: bool,
+    /// The furthest stage of all boots.
+    stage: Stage,
+    /// When the boot becomes overdue.
+    due: Option<Mono>,
+    is_overdue: bool,
+    /// The last request that baton has refused or failed. It counts until the boot gets beyond the
+    /// stage.
+    error: Option<(Box<str>, Stage)>,
+    /// The last report on an unknown machine that can be this one.
+    unknown: Option<Box<str>>,
+    logged: Vec<Box<str>>,
+}
+
+impl BootWatch {
+    /// Updates the watch of a node that boots a ramdisk.
+    pub(crate) fn update(&mut self, node: &NodeRecord, context: Context<'_>) {
+        let has = |kind| context.objects.iter().any(|object| object.kind == kind);
+        self.method = BootMethod::of(node).or(Some(BootMethod::Network));
+        self.is_found_by_bmc = is_inspected(node) && !has(Kind::Port);
+        if Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.was_looked_up()) {
+            self.advance(Stage::LookedUp);
+        } else if has(Kind::Report) {
+            self.advance(Stage::Loaded);
+        }
+        if self.due.is_some_and(|due| due <= context.now) {
+            self.set_overdue();
+        } else if node.provision_state.is_waiting() && !self.is_overdue {
+            let span = context.usual_boot.unwrap_or_default().max(OVERDUE_AFTER);
+            self.due.get_or_insert(context.now + span);
+        }
+    }
+
+    /// Takes a message for the timeline. Returns whether the timeline should show it.
+    pub(crate) fn observe(&mut self, message: &str) -> bool {
+        let (subject, details) = message.split_once(": ").unwrap_or((message, ""));
+        match subject {
+            REFUSED if details.ends_with(WRONG_TOKEN) => {
+                if self.error.is_some() {
+                    return false;
+                }
+                self.error = Some((message.into(), self.stage));
+            }
+            // The report of a download can arrive later, through another conductor.
+            REFUSED => self.error = Some((message.into(), self.stage.max(Stage::Loaded))),
+            NOT_SERVED => self.error = Some((message.into(), self.stage)),
+            UNKNOWN_MACHINE | UNKNOWN_AGENT => {
+                let can_be_this = match (subject, self.stage) {
+                    (UNKNOWN_MACHINE, Stage::Nothing) => {
+                        let known = self.unknown.as_deref().unwrap_or_default();
+                        !known.starts_with(UNKNOWN_AGENT)
+                    }
+                    (UNKNOWN_AGENT, Stage::Nothing) => self.is_found_by_bmc,
+                    (UNKNOWN_AGENT, Stage::Loaded) => true,
+                    _ => false,
+                };
+                if can_be_this {
+                    self.unknown = Some(message.into());
+                }
+                return false;
+            }
+            _ => match (subject.split_once(FETCHED), details) {
+                (Some((_, SCRIPT)), _) => self.advance(Stage::Script),
+                (Some((_, KERNEL)), "100 %") => self.advance(Stage::Kernel),
+                (Some((_, RAMDISK)), "100 %") | (Some((_, MEDIUM)), _) => {
+                    self.advance(Stage::Loaded);
+                }
+                _ => {}
+            },
+        }
+        true
+    }
+
+    fn advance(&mut self, stage: Stage) {
+        if stage > self.stage {
+            (self.stage, self.due, self.is_overdue) = (stage, None, false);
+            self.error.take_if(|(_, until)| *until < stage);
+            self.unknown = None;
+        }
+    }
+
+    /// Makes the lack of progress a problem.
+    pub(crate) const fn set_overdue(&mut self) {
+        (self.due, self.is_overdue) = (None, true);
+    }
+
+    /// Returns when [`Self::update`] has to be called.
+    pub(crate) const fn due(&self) -> Option<Mono> {
+        self.due
+    }
+
+    /// Returns what is missing, and what to check if it stays so.
+    const fn missing(&self) -> (&'static str, &'static str) {
+        match (self.stage, self.method) {
+            (Stage::Nothing, Some(BootMethod::Media)) => (
+                "the BMC has not fetched the boot ISO",
+                "Check that the BMC reaches `http_url` of [deploy], and that the machine boots from the virtual CD",
+            ),
+            (Stage::Nothing, Some(BootMethod::Http)) => (
+                "the machine has not fetched the boot ISO",
+                "Check that its firmware boots over HTTP, gets an IP address, and reaches `http_url` of [deploy]",
+            ),
+            (Stage::Nothing, _) if self.is_found_by_bmc && self.unknown.is_some() => (
+                "no deploy agent has reported the address of this node's BMC",
+                "Check on the console that the ramdisk starts, or create a port for the machine",
+            ),
+            (Stage::Nothing, _) => (
+                "the machine has not requested its boot script",
+                "Check that it boots from the network, that DHCP answers it and names boot.ipxe of a conductor, and that it reaches that URL",
+            ),
+            (Stage::Script, _) => (
+                "the machine fetched its boot script, but not the kernel",
+                "Check the messages of iPXE on its console",
+            ),
+            (Stage::Kernel, _) => (
+                "the machine fetched the kernel, but not the whole ramdisk",
+                "Check the messages of iPXE on its console, and its switch port",
+            ),
+            (Stage::Loaded, _) => (
+                "the boot files were fetched, but the deploy agent has not called",
+                "Check on the console that the ramdisk starts, gets an IP address, and reaches `http_url` of [deploy]",
+            ),
+            (Stage::LookedUp, _) => (
+                "the deploy agent looked up its node, but has sent no heartbeat",
+                "Check the log of the agent on the machine's console",
+            ),
+        }
+    }
+
+    /// Returns the problem without the reports on unknown machines, which keep changing.
+    fn cause(&self) -> Option<String> {
+        if let Some((error, _)) = &self.error {
+            return Some(error.to_string());
+        }
+        let (missing, advice) = self.missing();
+        self.is_overdue.then(|| format!("{missing}. {advice}"))
+    }
+
+    fn with_unknown(&self, text: String) -> String {
+        // The script request of an unknown machine is expected while a node has no port.
+        let is_expected = |text: &str| self.is_found_by_bmc && text.starts_with(UNKNOWN_MACHINE);
+        let unknown = self.unknown.as_deref();
+        match unknown.filter(|unknown| self.error.is_none() && !is_expected(unknown)) {
+            Some(unknown) => format!("{text}. Meanwhile, {unknown}"),
+            None => text,
+        }
+    }
+
+    /// Returns why the boot does not proceed and what to check, if it needs an operator.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let cause = self.method.and_then(|_| self.cause())?;
+        Some(self.with_unknown(cause))
+    }
+
+    /// Returns how far a boot without a problem has come.
+    pub(crate) fn progress(&self) -> String {
+        self.with_unknown(format!("so far, {}", self.missing().0))
+    }
+
+    /// Returns the problem if it has not been logged yet.
+    pub(crate) fn take_unlogged(&mut self) -> Option<Box<str>> {
+        let cause = self.cause().filter(|_| self.logged.len() < LOGGED_MAX)?;
+        if self.logged.iter().any(|known| **known == cause) {
+            return None;
+        }
+        self.logged.push(cause.as_str().into());
+        Some(self.with_unknown(cause).into())
+    }
+}

@@ -1,0 +1,157 @@
+//! Reports on a machine that boots the deploy agent. The machine's requests can arrive at any
+//! conductor, which passes on what it has seen to the conductor of the node.
+//!
+//! A report is a [`NodeRequest::Seen`] of the form `subject: details`, so conductors of all
+//! versions accept it. It is never written to the Raft log, because such requests need no login.
+
+use crate::env::Clock;
+use crate::ids::{NodeId, RequestId, Revision};
+use crate::inspection::report::is_inspected;
+use crate::node::ramdisk::{BootMethod, Ramdisk};
+use crate::node::record::NodeRecord;
+use crate::object::Kind;
+use crate::port::BoxFuture;
+use crate::port::node::{NodeGateway, NodeRequest};
+use crate::state::ClusterState;
+use crate::throttle::Throttle;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The subject of a refused request of the node's agent.
+pub const REFUSED: &str = "baton refused the deploy agent";
+/// The subject of a boot file that the machine has requested and not received.
+pub const NOT_SERVED: &str = "baton could not serve a boot file";
+/// The subject of a script request with MAC addresses of no port. It goes to all booting nodes.
+pub const UNKNOWN_MACHINE: &str = "an unknown machine requested a boot script";
+/// The subject of a refused request that matches no node. It goes to all booting nodes.
+pub const UNKNOWN_AGENT: &str = "baton refused the deploy agent of an unknown machine";
+
+/// The advice for a wrong token. That refusal follows every lookup that gave no token, so it must
+/// not replace the report of the lookup.
+pub const WRONG_TOKEN: &str = "Check whether the machine runs the ramdisk of an earlier boot, \
+    or one that baton did not give it";
+
+/// The subject of a download is the client's address, this text, and the name of the file.
+pub const FETCHED: &str = " fetched the ";
+/// The name of the machine's own script.
+pub const SCRIPT: &str = "iPXE script";
+/// The name of the kernel.
+pub const KERNEL: &str = "kernel";
+/// The name of the ramdisk.
+pub const RAMDISK: &str = "ramdisk";
+/// The name of the virtual CD.
+pub const MEDIUM: &str = "boot ISO";
+
+/// A repeated report is sent once in this time. Agents retry every few seconds.
+const REPEAT_AFTER: Duration = Duration::from_secs(5);
+/// Maximum number of reports in that time: a few for each of [`RECIPIENTS_MAX`] nodes.
+const REPORTS_MAX: usize = 5000;
+/// Maximum number of nodes that learn of one unknown machine. Sites boot a few racks at a time.
+const RECIPIENTS_MAX: usize = 1000;
+
+/// Why a boot does not proceed.
+pub struct BootReport {
+    /// One of the subjects of this module.
+    pub subject: &'static str,
+    /// What happened. It quotes nothing of a request but addresses that were parsed.
+    pub details: String,
+    /// What to check.
+    pub advice: &'static str,
+}
+
+impl fmt::Display for BootReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}. {}", self.subject, self.details, self.advice)
+    }
+}
+
+/// Sends reports to the conductors of nodes, at a limited rate.
+pub struct BootReporter {
+    nodes: Arc<dyn NodeGateway>,
+    clock: Arc<dyn Clock>,
+    /// The revision is part of the key, so that a new boot is not throttled by the previous one.
+    sent: Throttle<(NodeId, Revision, &'static str)>,
+}
+
+impl BootReporter {
+    /// Creates a reporter.
+    #[must_use]
+    pub fn new(nodes: Arc<dyn NodeGateway>, clock: Arc<dyn Clock>) -> Self {
+        let sent = Throttle::new(REPEAT_AFTER, REPORTS_MAX);
+        Self { nodes, clock, sent }
+    }
+
+    /// Returns the future that sends the report; `None` if the report is throttled.
+    #[must_use]
+    pub fn send(&self, node: &NodeRecord, report: &BootReport) -> Option<BoxFuture<'static, ()>> {
+        let key = (node.id, node.revision, report.advice);
+        self.sent.admits(self.clock.now(), key).then_some(())?;
+        let (nodes, node) = (Arc::clone(&self.nodes), node.id);
+        let request = NodeRequest::Seen(report.to_string().into());
+        Some(Box::pin(async move {
+            // A report that gets lost is sent again when the machine retries.
+            drop(nodes.request(node, RequestId("boot".into()), request).await);
+        }))
+    }
+
+    /// Like [`Self::send`], for the booting nodes that an unknown machine `can_be`.
+    #[must_use]
+    pub fn broadcast(
+        &self,
+        state: &ClusterState,
+        report: &BootReport,
+        can_be: impl Fn(&NodeRecord) -> bool,
+    ) -> Vec<BoxFuture<'static, ()>> {
+        let nodes = state.expecting_agents();
+        let nodes = nodes.filter(|node| Ramdisk::is_booting(node) && can_be(node));
+        let nodes = nodes.take(RECIPIENTS_MAX);
+        nodes.filter_map(|node| self.send(node, report)).collect()
+    }
+}
+
+/// Whether the node is inspected over the network and has no port. Its machine is then unknown to
+/// baton until the agent reports the address of its BMC.
+#[must_use]
+pub fn is_found_by_bmc(state: &ClusterState, node: &NodeRecord) -> bool {
+    is_inspected(node)
+        && BootMethod::of(node) == Some(BootMethod::Network)
+        && !has_port(state, node)
+}
+
+/// Whether the node has a port.
+#[must_use]
+pub fn has_port(state: &ClusterState, node: &NodeRecord) -> bool {
+    let mut ports = state.objects().of_node(node.id, Kind::Port, None);
+    ports.next().is_some()
+}
+
+/// Lists the first MAC addresses of a request. Anything that is no MAC address is left out.
+#[must_use]
+pub fn list_macs(macs: &[impl AsRef<str>]) -> String {
+    let valid = macs.iter().map(AsRef::as_ref);
+    let mut shown: Vec<&str> = Vec::new();
+    // Four addresses identify a machine, and fit into a line.
+    for mac in valid.filter(|mac| crate::machine::is_mac(mac)) {
+        if shown.len() < 4 && !shown.contains(&mac) {
+            shown.push(mac);
+        }
+    }
+    if shown.is_empty() {
+        return "no MAC address".to_owned();
+    }
+    format!("MAC {}", shown.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_mac_addresses_are_quoted() {
+        let mac = "52:54:00:00:00:01";
+        let forged = "\u{1b}[2J\nERROR: a:b:c:";
+        assert_eq!(list_macs(&[forged]), "no MAC address");
+        assert_eq!(list_macs(&[mac, forged, mac]), format!("MAC {mac}"));
+    }
+}
