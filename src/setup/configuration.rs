@@ -67,9 +67,6 @@ deploy_kernel = "file://{kernel}"
 deploy_ramdisk = "file://{ramdisk}"
 file_url_allowed_paths = ["{images}"]
 
-[inspector]
-update_pxe_enabled = true
-
 [cluster]
 data_dir = "{data}"
 listen = "{address}:{cluster}"
@@ -92,6 +89,9 @@ listen = "{address}:{deploy}"
 # Cleaning removes only partition tables and file systems. Remove this line before machines go from
 # one tenant to another: cleaning then overwrites all disks, which can take hours.
 erase_devices_priority = 0
+
+[inspector]
+update_pxe_enabled = true
 
 [agent]
 deploy_logs_local_path = "{data}/agent-logs"
