@@ -181,6 +181,7 @@ impl Attempt<'_> {
         } else {
             // One node is enough to find out whether the previous password still works.
             *self.call == Call::LogIn
+                && !self.node.has_password_lock()
                 && other.login_refused.is_none()
                 && !other.maintenance
                 && (theirs.index, other.id) < (mine.index, self.node.id)

@@ -242,8 +242,11 @@ impl EditNode {
         // `api/controllers/v1/node.py`, `patch`), even in a wait state such as `clean wait`.
         let is_waiting = level >= 2 && node.maintenance && node.provision_state.is_waiting();
         let mut edits = self.edits.iter();
-        edits.any(|edit| {
-            edit.needs_lock() && !(is_waiting && matches!(edit, NodeEdit::InstanceUuid(None)))
+        edits.any(|edit| match edit {
+            NodeEdit::InstanceUuid(None) => !is_waiting,
+            // The edit could replace the password that the BMC is just being given.
+            NodeEdit::DriverInfo(_) => node.has_password_lock(),
+            _ => edit.needs_lock(),
         })
     }
 }

@@ -300,7 +300,10 @@ impl Collector {
 const fn power_set(intent: &Intent) -> Option<Action> {
     match intent.kind {
         IntentKind::Power { request, .. } => Some(Action::PowerSet(request)),
-        IntentKind::Provision { .. } | IntentKind::Command(_) | IntentKind::Connect(_) => None,
+        IntentKind::Provision { .. }
+        | IntentKind::Command(_)
+        | IntentKind::Connect(_)
+        | IntentKind::Password(_) => None,
     }
 }
 

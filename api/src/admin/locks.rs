@@ -10,7 +10,7 @@ use axum::extract::{Path, State};
 use baton_model::command::{Command, Refusal, Reply as Applied};
 use baton_model::ids::{Epoch, IntentId, NodeId, WallMs};
 use baton_model::machine::Flow;
-use baton_model::node::intent::{Intent, IntentKind};
+use baton_model::node::intent::{Intent, IntentKind, PasswordWork};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::Progress;
 use baton_model::node::{jobs, unfinished};
@@ -87,6 +87,8 @@ pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now
             IntentKind::Provision { verb } => verb.as_str(),
             IntentKind::Command(command) => command.operation(),
             IntentKind::Connect(_) => "connect to networks",
+            IntentKind::Password(PasswordWork::Check) => "log in",
+            IntentKind::Password(PasswordWork::Set(_)) => "set password",
         },
         "holder": state.host_of(intent.holder),
         "epoch": intent.epoch,

@@ -280,7 +280,7 @@ impl NodeGateway for Owner {
                 NodeRequest::SyncNow | NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) => {
                     Ok(NodeResponse::Accepted)
                 }
-                NodeRequest::Connect(_) => Ok(NodeResponse::Done),
+                NodeRequest::Connect(_) | NodeRequest::Password(_) => Ok(NodeResponse::Done),
                 NodeRequest::Console(ConsoleRequest::Url) => {
                     Ok(NodeResponse::Console(ConsoleResponse::Url(None)))
                 }

@@ -6,6 +6,9 @@ use baton_model::secret::Secret;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The id of the first account. In IPMI, user 1 is the anonymous user.
+pub(crate) const FIRST_ID: u8 = 2;
+
 /// A user account of a BMC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Account {

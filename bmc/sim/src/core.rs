@@ -13,6 +13,7 @@ use super::redfish::personality::Personality;
 use baton_bmc::vendor::Vendor;
 use baton_model::env::Mono;
 use baton_model::machine::{PowerAction, PowerReading};
+use baton_model::secret::Secret;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -250,6 +251,19 @@ impl Core {
     #[must_use]
     pub fn account(&self, name: &str) -> Option<&Account> {
         self.accounts.iter().find(|account| &*account.name == name)
+    }
+
+    /// Changes the password of the account with this index. Returns `false` if the firmware does
+    /// not allow the length.
+    pub(crate) fn set_password(&mut self, index: usize, password: &str) -> bool {
+        let (shortest, longest) = self.personality.quirks.accounts.length;
+        let is_allowed = (shortest..=longest).contains(&password.len());
+        let account = Arc::make_mut(&mut self.accounts).get_mut(index);
+        let Some(account) = account.filter(|_| is_allowed) else {
+            return false;
+        };
+        account.password = Secret::new(password.into());
+        true
     }
 
     /// The machine's globally unique id: the same bytes over IPMI and Redfish.

@@ -131,6 +131,7 @@ impl Conversation<'_> {
             BmcCommand::ApplyBios(wanted) => self.apply_bios(wanted).await,
             BmcCommand::ResetBios => self.reset_bios().await,
             BmcCommand::ClearLog => self.clear_log().await,
+            BmcCommand::SetPassword(new) => self.set_password(new).await,
             BmcCommand::SetIndicator(wanted) => self.set_indicator(wanted).await,
             BmcCommand::EjectMedia(kind) => self.eject_media(kind.as_deref()).await,
             BmcCommand::InsertMedia(image) => self.insert_media(image).await,

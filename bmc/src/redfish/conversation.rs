@@ -14,6 +14,7 @@ use super::{CallScope, Shared};
 use crate::vendor::Vendor;
 use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
 use baton_model::machine::BmcError;
+use baton_model::secret::Secret;
 use bytes::Bytes;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
@@ -76,6 +77,8 @@ pub(super) struct Conversation<'a> {
     /// The URL of the boot or firmware image that this call uses. The URL can contain a secret, so
     /// it is masked in errors.
     pub(super) image: Option<Box<str>>,
+    /// The password that this call sets, or empty. A BMC quotes a password that it declines.
+    pub(super) new_password: Secret<Box<str>>,
 }
 
 /// Whether the request failed in a way that a retry a moment later could fix (see the sushy release

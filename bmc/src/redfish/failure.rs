@@ -36,6 +36,7 @@ impl Conversation<'_> {
                 text = text.replace(secret, "***");
             }
         };
+        hide(self.new_password.expose());
         hide(self.target.password.expose());
         let session = self.link.session.as_ref();
         let headers = [

@@ -6,7 +6,7 @@ use baton_model::driver::ipmi::{Bridge, CipherSuite, Hop, IpmiProtocol, IpmiTarg
 use baton_model::env::Entropy;
 use baton_model::machine::{
     BmcCommand, BmcError, BootDevice, BootMode, BootOrder, BootState, Call, CallResponse,
-    PowerAction, PowerReading,
+    NewPassword, PowerAction, PowerReading,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
@@ -545,4 +545,60 @@ async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
         done,
         ["0x20 set reset 1", "0x82 set power 1", "0x84 set power 0"].into()
     );
+}
+
+#[tokio::test]
+async fn the_password_of_a_blade_is_changed_in_its_bmc() {
+    let (sim, client) = (Sim::start().await, client());
+    let session = client.open_session(&sim.target(), BUDGET).await.unwrap();
+    // No controller has this address, so a bridged request would fail.
+    let (channel, address) = (0, 0x82);
+    let blade = Arc::new(IpmiTarget {
+        bridge: Some(Bridge {
+            local: 0x20,
+            target: Hop { channel, address },
+            transit: None,
+        }),
+        ..IpmiTarget::clone(&sim.target())
+    });
+    let password = Secret::new("Shorter-9".into());
+    let call = Call::Send {
+        command: BmcCommand::SetPassword(NewPassword { password }),
+        session: baton_model::machine::BmcSession::Ipmi(session.bmc),
+    };
+    assert_eq!(
+        client.call(&blade, &call, BUDGET).await,
+        Ok(CallResponse::Done)
+    );
+    let changed = sim.target_of("admin", "Shorter-9", Some(CipherSuite::Three));
+    assert!(client.power_state(&changed, BUDGET).await.is_ok());
+}
+
+#[tokio::test]
+async fn the_password_of_the_own_user_is_changed() {
+    let (sim, client) = (Sim::start().await, client());
+    let user = |name, password| sim.target_of(name, password, Some(CipherSuite::Three));
+    let mut present = "secret";
+    // `ipmi_sim` stores only 16 bytes (OpenIPMI `lanserv/bmc_app.c`). The 20-byte form is tested
+    // with `baton password`, against the simulator that `ipmitool` checks.
+    for new in ["Sixteen-bytes-16", "Shorter-9"] {
+        let password = Secret::new(new.into());
+        let command = BmcCommand::SetPassword(NewPassword { password });
+        assert_eq!(
+            send(&client, &user("admin", present), command).await,
+            Ok(())
+        );
+        client.forget(&user("admin", present)).await;
+        let old = client.power_state(&user("admin", present), BUDGET).await;
+        assert!(matches!(old, Err(BmcError::Refused { .. })), "{old:?}");
+        let read = client.power_state(&user("admin", new), BUDGET).await;
+        assert_eq!(read, Ok(PowerReading::On), "{new}");
+        present = new;
+    }
+    let reader = Arc::new(IpmiTarget {
+        privilege: Privilege::User,
+        ..IpmiTarget::clone(&user("reader", "secret"))
+    });
+    let read = client.power_state(&reader, BUDGET).await;
+    assert_eq!(read, Ok(PowerReading::On));
 }

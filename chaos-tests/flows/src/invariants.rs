@@ -38,6 +38,9 @@ pub enum Invariant {
     OneNetwork,
     /// No network port, volume attachment, virtual medium or agent token is left behind.
     NothingLeft,
+    /// The record always has the password that the BMC has. The BMC is given a password only once,
+    /// and refuses at most two logins, which locks no account.
+    Password,
     /// Every node reaches the stable state that the manual promises.
     AtRest,
 }
@@ -134,12 +137,38 @@ impl Checker {
         if from != self.state {
             self.moved(from, node, machine)?;
         }
+        Self::password(node, machine)?;
         let connections = machine.connections();
         let count = connections.networks.len() + usize::from(connections.ramdisk);
         Invariant::OneNetwork.ensure(
             count <= 1 || self.awaits_repair,
             format_args!("{connections:?}"),
         )
+    }
+
+    fn password(node: &NodeRecord, machine: &Machine) -> Result<(), Violation> {
+        let Some(account) = &machine.account else {
+            return Ok(());
+        };
+        let ensure = |holds, text: &str| Invariant::Password.ensure(holds, text);
+        let previous = node.previous_password().map(|one| one.entry.to_map());
+        let mut known = previous
+            .into_iter()
+            .chain([node.driver_info.to_map()])
+            .flatten();
+        ensure(
+            known.any(|(_, value)| value == *account.password),
+            "the password is lost",
+        )?;
+        let count = |event| {
+            machine
+                .journal()
+                .iter()
+                .filter(|one| one.1 == event)
+                .count()
+        };
+        ensure(count(Event::PasswordSet) <= 1, "the password was set twice")?;
+        ensure(count(Event::LoginRefused) <= 2, "three logins were refused")
     }
 
     fn event(&mut self, node: &NodeRecord, event: &Event) -> Result<(), Violation> {
@@ -190,7 +219,7 @@ impl Checker {
             Event::Step(step) if INSTALL_STEPS.contains(&step.as_str()) => {
                 (self.has_tenant_data, self.has_image) = (true, true);
             }
-            Event::Step(_) => {}
+            Event::Step(_) | Event::LoginRefused | Event::PasswordSet => {}
             Event::EjectRefused => self.eject_was_refused = true,
             Event::LateRequest => self.awaits_repair = true,
         }

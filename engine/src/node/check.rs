@@ -44,7 +44,8 @@ pub fn check_request(
         NodeRequest::Power { .. }
         | NodeRequest::PacedPower(_)
         | NodeRequest::Command(_)
-        | NodeRequest::Connect(_) => {}
+        | NodeRequest::Connect(_)
+        | NodeRequest::Password(_) => {}
     }
     match work::of_request(node, request) {
         Some((_, work)) => work.check(node, rules),

@@ -5,6 +5,9 @@
 //! password. A *password check* then periodically logs in afresh with the previous password, to
 //! detect when the password on the BMC has been changed. The *login budget* limits how many logins
 //! the BMC is allowed to refuse; successful logins do not count against it.
+//!
+//! If baton itself changes the password on the BMC (`work/password.rs`), the core switches to the
+//! new password when the BMC has accepted the command.
 
 use super::login::LoginStatus;
 use super::{NodeCore, Phase, sync};
@@ -78,6 +81,15 @@ impl NodeCore {
         report.unwrap_or_else(|| self.recorded_logins())
     }
 
+    /// Returns the stage of the password change; `None` if only the password in `driver_info` is
+    /// left.
+    pub(super) fn password_stage(&self) -> Option<Stage> {
+        match &self.rotation.report {
+            Some(report) => report.stage,
+            None => self.record.previous_password().map(|one| one.stage),
+        }
+    }
+
     fn set_logins(&mut self, report: LoginReport) {
         let uses_previous = match report.stage {
             None | Some(Stage::Untried) => false,
@@ -139,6 +151,10 @@ impl NodeCore {
         let is_repeated = match &result {
             Ok(response) if is_current && response.proves_login() => {
                 self.on_login_accepted(out);
+                false
+            }
+            Ok(_) if matches!(&self.phase, Phase::Working(work) if work.sets_password(ticket)) => {
+                self.on_password_set(out);
                 false
             }
             Err(CallError::Bmc(BmcError::Refused { reason, .. })) => {
@@ -214,6 +230,15 @@ impl NodeCore {
         self.rotation.switched_at = None;
         self.rotation.wants_read |= self.failures > 0 || sync::needs_recovery(&self.record);
         self.set_logins(report);
+    }
+
+    /// Switches to the new password, which baton has just given to the BMC.
+    fn on_password_set(&mut self, out: &mut Vec<Effect>) {
+        let mut report = self.logins();
+        report.stage = report.stage.map(|_| Stage::Untried);
+        self.set_logins(report);
+        out.push(Effect::ForgetBmc);
+        self.contact.forget();
     }
 
     /// Records that the BMC has refused a login. Returns whether to retry the call.

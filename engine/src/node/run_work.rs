@@ -55,6 +55,7 @@ impl NodeCore {
             return;
         }
         let mut ctx = WorkContext {
+            password_stage: self.password_stage(),
             node: &self.record,
             context,
             contact: &mut self.contact,

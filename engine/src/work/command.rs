@@ -47,13 +47,14 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
             let offers = *vendor == VendorInterface::Redfish;
             offers && driver == PowerDriver::Redfish
         }
-        // These commands cannot be requested on their own. They are sent only as part of a power
-        // request or of a clean, deploy or service step.
+        // These commands cannot be requested on their own. They are sent only as part of other
+        // work, such as a power request or a clean step.
         BmcCommand::Power(_)
         | BmcCommand::SetHttpBoot(_)
         | BmcCommand::ApplyBios(_)
         | BmcCommand::ResetBios
         | BmcCommand::ClearLog
+        | BmcCommand::SetPassword(_)
         | BmcCommand::Job(_) => false,
     };
     if is_supported {

@@ -268,7 +268,9 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
             let power = was_switching.then_some(POWER_UNKNOWN);
             power.into_iter().chain(left.change(node, level)).collect()
         }
-        IntentKind::Power { .. } | IntentKind::Command(_) => return Some(command),
+        IntentKind::Power { .. } | IntentKind::Command(_) | IntentKind::Password(_) => {
+            return Some(command);
+        }
     };
     command.outcome = Some((node.revision, changes));
     Some(command)

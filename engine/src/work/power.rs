@@ -387,6 +387,7 @@ mod tests {
         let settings = NodeSettings::default();
         let view = NodeView {
             node: &node,
+            password_stage: None,
             context: Context {
                 level: baton_model::level::LEVEL,
                 now: Mono(0),

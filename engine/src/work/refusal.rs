@@ -1,7 +1,7 @@
 //! The types with which a `WorkKind` (the logic of one kind of operation on a node) decides how to
 //! handle a failed BMC command.
 
-use super::NodeView;
+use super::{Action, NodeView};
 use crate::interface::CallError;
 use baton_model::hardware::PowerDriver;
 use baton_model::machine::{BmcCommand, BmcError};
@@ -62,6 +62,8 @@ pub(crate) enum Remedy {
     Instead(BmcCommand),
     /// Continue with the next action. A later check shows whether the command was executed.
     Continue,
+    /// Replace the remaining actions with these.
+    Run(Vec<Action>),
     /// It is unknown whether the command was executed, and it must not be repeated. Read the
     /// machine's state, and decide in the same way as a conductor that takes over an interrupted
     /// operation.

@@ -6,6 +6,7 @@ use super::job::Job;
 use super::power::{PowerAction, PowerReading};
 use crate::json::Json;
 use crate::level::Since;
+use crate::secret::Secret;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
@@ -54,6 +55,17 @@ pub enum BmcCommand {
     /// Boot the image at this address: Redfish boot override with `HttpBootUri`.
     #[serde(serialize_with = "Since::<2>::variant")]
     SetHttpBoot(Box<(BootOrder, Box<str>)>),
+    /// Change the password of the account that the BMC session belongs to.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    SetPassword(NewPassword),
+}
+
+/// The argument of [`BmcCommand::SetPassword`].
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+pub struct NewPassword {
+    /// Never stored, so the node's lock describes the command without it.
+    #[serde(skip)]
+    pub password: Secret<Box<str>>,
 }
 
 impl BmcCommand {
@@ -64,6 +76,12 @@ impl BmcCommand {
             Self::SetHttpBoot(http_boot) => Some(http_boot.0),
             _ => None,
         }
+    }
+
+    /// Whether `stored`, the command in a node's lock, describes this one.
+    #[must_use]
+    pub fn is_stored_as(&self, stored: &Self) -> bool {
+        matches!((self, stored), (Self::SetPassword(_), Self::SetPassword(_))) || self == stored
     }
 
     /// Whether the command is idempotent. The other commands restart or interrupt something each
@@ -90,6 +108,8 @@ impl BmcCommand {
             Self::SendRaw(_)
             | Self::ResetBmc { .. }
             | Self::Job(_)
+            // A BMC with a password history declines the same password a second time.
+            | Self::SetPassword(_)
             | Self::Subscribe(_)
             | Self::Unsubscribe(_) => false,
         }
@@ -106,6 +126,7 @@ impl BmcCommand {
                 | Self::EjectMedia(_)
                 | Self::InsertMedia(_)
                 | Self::SetHttpBoot(_)
+                | Self::SetPassword(_)
                 | Self::Job(_)
         )
     }
@@ -145,6 +166,7 @@ impl BmcCommand {
             Self::ResetBios => "reset BIOS settings",
             Self::ClearLog => "clear event log",
             Self::SetIndicator(_) => "set indicator",
+            Self::SetPassword(_) => "set password",
             Self::SendRaw(_) => "send raw bytes",
             Self::ResetBmc { .. } => "restart BMC",
             Self::EjectMedia(_) => "eject virtual media",

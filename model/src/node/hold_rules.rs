@@ -81,7 +81,7 @@ impl NodeRecord {
                 request, caller, ..
             } => *caller == Some(Caller::Operator) && request.target() != held.expected,
             IntentKind::Provision { .. } => true,
-            IntentKind::Command(_) | IntentKind::Connect(_) => false,
+            IntentKind::Command(_) | IntentKind::Connect(_) | IntentKind::Password(_) => false,
         };
         self.held
             .take_if(|held| held.reason != HoldReason::Restore && decides(held));

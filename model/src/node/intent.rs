@@ -8,7 +8,7 @@
 use super::power::{Caller, PowerRequest};
 use super::provision::Verb;
 use crate::command::Session;
-use crate::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId, WallMs};
+use crate::ids::{ConductorId, Epoch, Incarnation, IntentId, LogIndex, RequestId, WallMs};
 use crate::level::Since;
 use crate::machine::{BmcCommand, BmcSession, PowerAction};
 use serde::{Deserialize, Serialize};
@@ -91,6 +91,39 @@ pub enum IntentKind {
     /// A change of only the machine's networks and volumes, without a provision verb.
     #[serde(serialize_with = "Since::<2>::variant")]
     Connect(Rewiring),
+    /// A check or a change of the BMC's password.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Password(PasswordWork),
+}
+
+/// What to do about the BMC's password.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum PasswordWork {
+    /// Log in, with the password in `driver_info` or else the previous one. Afterwards the record
+    /// has a previous password only if the BMC uses it.
+    Check,
+    /// Like `Check`, and give the BMC the password in `driver_info` if it has the previous one. The
+    /// argument is the Raft log entry that stored the password, so that the BMC never gets a
+    /// password that somebody else has stored since.
+    Set(LogIndex),
+}
+
+impl PasswordWork {
+    /// Returns the beginning of `last_error` after this work has failed.
+    #[must_use]
+    pub const fn failure_prefix(self) -> &'static str {
+        match self {
+            Self::Check => "Failed to check the BMC password: ",
+            Self::Set(_) => "Failed to change the BMC password: ",
+        }
+    }
+
+    /// Whether this `last_error` is that of either kind of work.
+    #[must_use]
+    pub fn is_failure(error: &str) -> bool {
+        let mut all = [Self::Check, Self::Set(LogIndex(0))].into_iter();
+        all.any(|work| error.starts_with(work.failure_prefix()))
+    }
 }
 
 /// The reason to change a machine's networks and volumes outside of provision work.
@@ -131,6 +164,8 @@ impl IntentKind {
             Self::Connect(Rewiring::CleanUp) => "cleaning up networks and volumes",
             Self::Connect(Rewiring::Attach) => "attach vif",
             Self::Connect(Rewiring::Detach(_)) => "detach vif",
+            Self::Password(PasswordWork::Check) => "checking BMC password",
+            Self::Password(PasswordWork::Set(_)) => "changing BMC password",
             Self::Command(command) => match command {
                 BmcCommand::Power(PowerAction::Nmi) => "inject nmi",
                 BmcCommand::SetBootDevice(_) => "setting boot device",

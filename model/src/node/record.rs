@@ -328,6 +328,13 @@ impl NodeRecord {
         })
     }
 
+    /// Whether the node is locked for a check or a change of the BMC's password.
+    #[must_use]
+    pub fn has_password_lock(&self) -> bool {
+        let kind = self.intent.as_ref().map(|intent| &intent.kind);
+        matches!(kind, Some(IntentKind::Password(_)))
+    }
+
     /// Whether the conductor of this name cannot reach the BMC, while another one can.
     #[must_use]
     pub fn avoids(&self, host: &str) -> bool {

@@ -2,7 +2,7 @@
 //! those inside a session. Section and table numbers refer to the IPMI 2.0 specification.
 
 use super::session::Active;
-use super::{SUITES, event_log, sensors};
+use super::{SUITES, event_log, sensors, users};
 use crate::core::Core;
 use crate::fault::Part;
 use crate::journal::{Origin, Outcome, Via};
@@ -146,6 +146,14 @@ pub(super) fn inside(
         sensors::handle(core, now, request).or_else(|| event_log::handle(core, request))
     {
         return CommandResponse::data_of(&data);
+    }
+    if users::concerns(request) {
+        if !allowed(active, Privilege::Administrator) {
+            return CommandResponse::code(CompletionCode::INSUFFICIENT_PRIVILEGE);
+        }
+        return users::handle(core, request).map_or_else(CommandResponse::code, |data| {
+            CommandResponse::data_of(&data)
+        });
     }
     if request.netfn == NetFn::APP && RESETS.contains(&request.command) {
         // The simulated restart takes no time and is only counted.

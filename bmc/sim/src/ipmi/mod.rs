@@ -16,6 +16,7 @@ mod sensors;
 mod session;
 #[cfg(test)]
 mod tests;
+mod users;
 
 use super::core::Core;
 use super::fault::Repeated;

@@ -6,6 +6,7 @@
 //! but the service root and the login requires a session token or HTTP basic authentication, as
 //! DSP0266 demands. Source of the schemas: DSP0266 1.15 and DSP2046.
 
+mod accounts;
 mod attributes;
 mod bios;
 pub mod boot;
@@ -161,6 +162,7 @@ impl RedfishService {
             (Some(recorded), _) => recorded.handle(core, now, request, caller),
             (None, _) => {
                 let response = self.jobs.handle(core, now, request, rest);
+                let response = response.or_else(|| self.accounts(core, request, rest, &caller));
                 response.unwrap_or_else(|| self.resource(core, now, request, rest, caller))
             }
         }

@@ -12,6 +12,7 @@ pub(super) use raid::RaidModel;
 
 pub use models::{AMI, CISCO, HUAWEI, IDRAC9_5, IDRAC10, ILO6, SUPERMICRO_UNLICENSED};
 
+use super::quirks::{AccountIds, Accounts, EndedSessions, password_length};
 use super::quirks::{MediaBoot, RedfishQuirks, STANDARD, UpdateStyle, VendorErrorResponse};
 
 /// The properties and behaviour of one vendor's firmware.
@@ -149,6 +150,11 @@ pub const IDRAC: Personality = Personality {
     quirks: RedfishQuirks {
         one_message: true,
         updates: UpdateStyle::Dell,
+        // Source: dell/iDRAC-Redfish-Scripting `ChangeIdracUserPasswordREDFISH.py`.
+        accounts: Accounts {
+            ends: EndedSessions::All,
+            ..password_length(0, 64)
+        },
         ..STANDARD
     },
 };
@@ -198,6 +204,7 @@ pub const ILO: Personality = Personality {
     },
     quirks: RedfishQuirks {
         updates: UpdateStyle::Hpe,
+        accounts: password_length(8, 39),
         ..STANDARD
     },
 };
@@ -228,6 +235,7 @@ pub const SUPERMICRO: Personality = Personality {
         media_boot: MediaBoot::Target("UsbCd"),
         mode_default: Some("Legacy"),
         updates: UpdateStyle::Supermicro,
+        accounts: password_length(8, 20),
         ..STANDARD
     },
     ..GENERIC
@@ -244,6 +252,7 @@ pub const XCC: Personality = Personality {
     product: 0x0100,
     quirks: RedfishQuirks {
         updates: UpdateStyle::Lenovo,
+        accounts: password_length(0, 32),
         ..STANDARD
     },
     ..GENERIC
@@ -274,6 +283,12 @@ pub const OPENBMC: Personality = Personality {
     ],
     quirks: RedfishQuirks {
         updates: UpdateStyle::OpenBmc,
+        // Source: bmcweb `account_service.hpp`.
+        accounts: Accounts {
+            ids: AccountIds::Names,
+            ends: EndedSessions::Others,
+            ..password_length(8, 20)
+        },
         ..STANDARD
     },
     ..GENERIC

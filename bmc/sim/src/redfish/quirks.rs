@@ -28,6 +28,55 @@ pub struct RedfishQuirks {
     pub one_message: bool,
     /// How the BMC updates firmware and shows its jobs.
     pub updates: UpdateStyle,
+    /// How passwords are changed.
+    pub accounts: Accounts,
+}
+
+/// The rules of a firmware for its accounts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Accounts {
+    /// `MinPasswordLength` and `MaxPasswordLength`, from a recording of a real BMC. They also apply
+    /// to IPMI.
+    pub length: (usize, usize),
+    /// The paths of the accounts.
+    pub ids: AccountIds,
+    /// The Redfish sessions of the user that end when the password changes.
+    pub ends: EndedSessions,
+    /// Whether a change needs the header `If-Match`.
+    pub needs_if_match: bool,
+}
+
+/// The paths of a firmware's accounts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AccountIds {
+    /// `AccountService/Accounts/2`.
+    Numbers,
+    /// `AccountService/Accounts/admin`.
+    Names,
+    /// `Managers/{id}/Accounts/2`, without a link from `AccountService`.
+    NumbersBelowManager,
+}
+
+/// The sessions of a user that end when the password changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EndedSessions {
+    /// All stay open.
+    None,
+    /// All but the one that has made the change.
+    Others,
+    /// Also the one that has made the change.
+    All,
+}
+
+/// Returns the rules of a firmware that only limits the length of passwords.
+#[must_use]
+pub const fn password_length(shortest: usize, longest: usize) -> Accounts {
+    Accounts {
+        length: (shortest, longest),
+        ids: AccountIds::Numbers,
+        ends: EndedSessions::None,
+        needs_if_match: false,
+    }
 }
 
 /// How a vendor's BMC updates firmware and shows its jobs.
@@ -138,6 +187,7 @@ pub const STANDARD: RedfishQuirks = RedfishQuirks {
     slashes: false,
     one_message: false,
     updates: UpdateStyle::Standard,
+    accounts: password_length(8, 64),
 };
 
 /// An error response with a vendor's status, id and message.

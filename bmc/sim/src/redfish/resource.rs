@@ -26,6 +26,7 @@ pub(super) fn service_root(core: &Core, prefix: &str) -> Value {
         "Vendor": core.personality.vendor, "Product": core.personality.model,
         "UUID": Uuid::from_bytes(core.guid()).to_string(),
         "Systems": at("/Systems"), "Managers": at("/Managers"), "Chassis": at("/Chassis"),
+        "AccountService": at("/AccountService"),
         "SessionService": at("/SessionService"), "EventService": at("/EventService"),
         "UpdateService": at("/UpdateService"), "Tasks": at("/TaskService"), "Registries": at("/Registries"),
         "Links": {"Sessions": at("/SessionService/Sessions")},

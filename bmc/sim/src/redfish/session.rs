@@ -66,6 +66,11 @@ impl Sessions {
         self.open.len() != before
     }
 
+    /// Ends the sessions of a user, except the one with the id `kept`.
+    pub(super) fn close_of(&mut self, user: &str, kept: Option<u32>) {
+        self.open.retain(|s| *s.user != *user || Some(s.id) == kept);
+    }
+
     /// Ends all sessions.
     pub fn clear(&mut self) {
         self.open = Vec::new();

@@ -205,3 +205,32 @@ async fn ipmitool_reports_injected_faults() {
     assert_eq!(output.out, "Chassis Power is on\n", "{output:?}");
     farm.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn users_are_listed_and_a_password_is_changed() {
+    let farm = farm(PORTS).await;
+    let at = farm.machine(0).unwrap().ipmi.unwrap();
+    let list = ipmitool(at, "17", "password", &["-c", "user", "list"]).await;
+    let admin = "2,admin,true,false,true,ADMINISTRATOR";
+    assert!(list.out.lines().any(|line| line == admin), "{list:?}");
+    let mut present = "password";
+    for (new, size, is_allowed) in [
+        ("short", "16", false),
+        ("Sixteen-bytes-16", "16", true),
+        ("Twenty-bytes-long-20", "20", true),
+    ] {
+        let command = ["user", "set", "password", "2", new, size];
+        let set = ipmitool(at, "17", present, &command).await;
+        assert_eq!(set.ok, is_allowed, "{set:?}");
+        if is_allowed {
+            assert!(!ipmitool(at, "17", present, &["power", "status"]).await.ok);
+            present = new;
+        }
+        let test = ipmitool(at, "17", present, &["user", "test", "2", size, new]).await;
+        assert_eq!(test.ok, is_allowed, "{test:?}");
+    }
+    let neighbour = farm.machine(1).unwrap().ipmi.unwrap();
+    let status = ipmitool(neighbour, "17", "password", &["power", "status"]).await;
+    assert!(status.ok, "{status:?}");
+    farm.stop().await;
+}

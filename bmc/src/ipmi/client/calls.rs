@@ -126,6 +126,9 @@ impl IpmiClient {
             BmcCommand::ClearLog => {
                 return Box::pin(SensorCall::new(self, target, budget).clear_log(session)).await;
             }
+            BmcCommand::SetPassword(new) => {
+                return Box::pin(self.set_password(target, new, session, budget)).await;
+            }
             BmcCommand::ResetBmc { warm: true } => RawCommand::WARM_RESET,
             BmcCommand::ResetBmc { warm: false } => RawCommand::COLD_RESET,
             BmcCommand::SendRaw(bytes) => {

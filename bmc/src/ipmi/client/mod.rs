@@ -8,6 +8,7 @@
 //! node, and whether to retry after the budget has run out. In this file, "session" means an IPMI
 //! session, and its "BMC-side id" is the session id that the BMC assigned.
 
+mod account;
 mod calls;
 mod console;
 mod event_log;

@@ -6,6 +6,7 @@
 use crate::ipmi::wire::boot::BootOption;
 use crate::ipmi::wire::command::{Command, ControlAction};
 use crate::ipmi::wire::raw::RawCommand;
+use crate::ipmi::wire::user::SET_PASSWORD;
 use baton_model::driver::ipmi::Privilege;
 
 /// One request to a BMC.
@@ -30,6 +31,8 @@ pub enum Job {
     Raw(RawCommand, Option<u32>),
     /// Send a read-only request for sensors or the event log.
     Sensors(RawCommand),
+    /// Send a request about the BMC's users, but only in the session with this BMC-side id.
+    Users(RawCommand, u32),
     /// Make sure that a session is open.
     Open,
     /// Close another session at this BMC, which is given by its BMC-side id.
@@ -73,6 +76,7 @@ impl Job {
             Self::Raw(RawCommand::COLD_RESET | RawCommand::WARM_RESET, _) => "mc reset",
             Self::Raw(..) => "raw",
             Self::Sensors(_) => "get sensors",
+            Self::Users(..) => "set password",
             Self::Open => "open session",
             Self::CloseById(_) | Self::Close => "close session",
         }
@@ -93,6 +97,7 @@ impl Job {
             Self::Raw(RawCommand::ACTIVATE_CONSOLE | RawCommand::DEACTIVATE_CONSOLE, _) => false,
             // The effect of a raw command is unknown.
             Self::Raw(..) => true,
+            Self::Users(raw, _) => raw.number == SET_PASSWORD,
             Self::PowerState
             | Self::Identify
             | Self::GetBoot
@@ -108,7 +113,7 @@ impl Job {
     /// one.
     pub(super) const fn bound_to(self) -> Option<u32> {
         match self {
-            Self::ControlIn(_, id) => Some(id),
+            Self::ControlIn(_, id) | Self::Users(_, id) => Some(id),
             Self::SetBoot(_, session) | Self::Raw(_, session) => session,
             Self::PowerState
             | Self::Control(_)
@@ -128,7 +133,7 @@ impl Job {
             Self::Control(_) | Self::ControlIn(..) | Self::GetBoot | Self::SetBoot(..) => {
                 Privilege::Operator
             }
-            Self::CloseById(_) | Self::Raw(..) => Privilege::Administrator,
+            Self::CloseById(_) | Self::Raw(..) | Self::Users(..) => Privilege::Administrator,
             Self::Open | Self::Close => Privilege::Callback,
         }
     }
@@ -144,7 +149,7 @@ impl Job {
             Self::Identify => Some(Command::GetDeviceId),
             Self::GetBoot => Some(Command::GetBootFlags),
             Self::SetBoot(option, _) => Some(Command::SetBootOption(option)),
-            Self::Raw(raw, _) | Self::Sensors(raw) => Some(Command::Raw(raw)),
+            Self::Raw(raw, _) | Self::Sensors(raw) | Self::Users(raw, _) => Some(Command::Raw(raw)),
             Self::Open => None,
             Self::CloseById(id) => Some(Command::CloseSession(id)),
             Self::Close => Some(Command::CloseSession(own)),

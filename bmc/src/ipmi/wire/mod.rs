@@ -25,6 +25,7 @@ mod reader;
 pub mod sensor;
 #[cfg(test)]
 mod tests;
+pub mod user;
 pub mod window;
 
 /// Longest user name (§13.20, RAKP Message 1; §22.28).

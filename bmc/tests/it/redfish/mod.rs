@@ -1,6 +1,7 @@
 //! Tests of the Redfish client against correct fake servers, misbehaving fake servers, our BMC
 //! simulator and `sushy-emulator`.
 
+mod account;
 mod actions;
 mod bios_registry;
 mod boot;

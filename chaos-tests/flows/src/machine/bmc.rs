@@ -9,7 +9,7 @@ use baton_model::machine::{
 use serde_json::{Map, json};
 
 /// The name of the BMC in errors.
-const NAME: &str = "fake";
+pub(super) const NAME: &str = "fake";
 
 impl Machine {
     /// Handles a BMC call. `session` is the caller's open BMC session; a power read opens a session
@@ -24,7 +24,10 @@ impl Machine {
     ) -> Result<CallResponse, BmcError> {
         let (bmc, operation) = (NAME.into(), call.operation());
         Ok(match call {
-            Call::ReadPower => {
+            Call::ReadPower | Call::LogIn => {
+                if let Some(id) = session.take_if(|_| *call == Call::LogIn) {
+                    self.sessions.remove(&id);
+                }
                 let open = session.filter(|id| self.sessions.contains(id));
                 let id = *session.insert(open.unwrap_or_else(|| self.open_session()));
                 let power = if self.is_on {
@@ -113,6 +116,7 @@ impl Machine {
                 let next = self.next_bios.get_or_insert_with(|| self.bios.clone());
                 next.extend(settings.to_map());
             }
+            BmcCommand::SetPassword(new) => self.set_password(new)?,
             BmcCommand::ResetBios => self.next_bios = Some(Map::new()),
             BmcCommand::Job(job) => {
                 let was_writing = self.is_writing();
@@ -139,7 +143,7 @@ impl Machine {
     }
 }
 
-fn declined(operation: &'static str, reason: &str) -> BmcError {
+pub(super) fn declined(operation: &'static str, reason: &str) -> BmcError {
     BmcError::Declined {
         bmc: NAME.into(),
         operation,

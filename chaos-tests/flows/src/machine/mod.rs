@@ -4,11 +4,13 @@
 //! refuses the commands that a real machine refuses, and executes all others, however harmful. It
 //! records its events in a list, the journal, in which tests can then find the harm.
 
+mod account;
 mod agent;
 mod bmc;
 mod jobs;
 mod network;
 
+pub use account::Account;
 pub use agent::{ERASE_STEP, INSTALL_STEPS};
 pub use network::Connections;
 
@@ -61,6 +63,10 @@ pub enum Event {
     EjectRefused,
     /// A delayed request of a previous conductor has changed networks or volumes.
     LateRequest,
+    /// The BMC has refused a login.
+    LoginRefused,
+    /// The BMC has changed its password.
+    PasswordSet,
 }
 
 /// A change of the power.
@@ -90,6 +96,8 @@ pub enum System {
 /// The state of one fake machine, with a journal of its events.
 #[derive(Clone, Debug)]
 pub struct Machine {
+    /// The account of the BMC; with `None`, it accepts any password.
+    pub account: Option<Account>,
     durations: Durations,
     now: Mono,
     is_on: bool,
@@ -119,6 +127,7 @@ impl Machine {
     #[must_use]
     pub fn new(node: &NodeRecord, is_on: bool, durations: Durations) -> Self {
         Self {
+            account: None,
             durations,
             now: Mono(0),
             is_on,

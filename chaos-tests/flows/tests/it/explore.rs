@@ -46,7 +46,7 @@ fn conclude(
     world.finish()?;
     let node = world.node();
     let state = node.provision_state;
-    let is_complete = state == goal && world.operator.is_done();
+    let is_complete = state == goal && world.operator.is_done() && world.has_rotated();
     Invariant::AtRest.ensure(
         is_complete || promise == Promise::MayFail,
         format_args!(
@@ -202,6 +202,11 @@ macro_rules! survive_every_interruption {
             }
         }
     )*};
+}
+
+#[test]
+fn password_changes_survive_every_interruption() {
+    all_hold(crate::passwords::scenarios());
 }
 
 survive_every_interruption! {

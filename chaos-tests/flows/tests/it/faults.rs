@@ -319,6 +319,11 @@ fn after_lost_response(call: &Call, has_arrived: bool) -> Promise {
             command: BmcCommand::Job(job),
             ..
         } if has_arrived && job.1.writes() => Promise::Completes,
+        // A login shows whether the BMC has the password.
+        Call::Send {
+            command: BmcCommand::SetPassword(_),
+            ..
+        } => Promise::Completes,
         Call::Send { command, .. } if !command.is_repeatable() => Promise::MayFail,
         Call::Provision(ProvisionCall::Agent(AgentCall::Rescue)) => Promise::MayFail,
         _ => Promise::Completes,

@@ -6,6 +6,7 @@
 mod explore;
 mod faults;
 mod operator;
+mod passwords;
 mod planted;
 mod requests;
 mod scenarios;

@@ -122,7 +122,7 @@ impl World {
     pub(crate) fn operate(&mut self) {
         self.end_maintenance();
         let node = self.node().clone();
-        let Some(request) = self.operator.due(&node, self.now) else {
+        let Some(mut request) = self.operator.due(&node, self.now) else {
             return;
         };
         if request == verb(Verb::Deploy) && node.instance_uuid.is_none() {
@@ -131,6 +131,9 @@ impl World {
                 NodeEdit::InstanceUuid(Some(tenant)),
                 NodeEdit::InstanceInfo(instance_info(&node)),
             ]);
+        }
+        if matches!(request, NodeRequest::Password(_)) {
+            request = self.store_new_password();
         }
         self.log(|| format!("request {request:?}"));
         self.operator.retry_at = Some(self.now + RETRY);

@@ -37,6 +37,9 @@ pub(crate) enum Bug {
     KeepTenantPort,
     /// The effects of a previous conductor's delayed requests are not repaired.
     NoRepair,
+    /// The previous password is dropped although the BMC still has it.
+    DropPreviousPassword,
+    SetPasswordTwice,
     /// Breaking the node's lock does not end the operation that held the lock.
     BreakLeavesState,
 }
@@ -55,7 +58,10 @@ impl Bug {
                 true
             }
             (_, Call::Send { command, .. }) => match (self, &*command) {
-                (Self::SendJobTwice, BmcCommand::Job(_)) => return vec![call.clone(); 2],
+                (Self::SendJobTwice, BmcCommand::Job(_))
+                | (Self::SetPasswordTwice, BmcCommand::SetPassword(_)) => {
+                    return vec![call.clone(); 2];
+                }
                 (Self::CycleForReset, BmcCommand::Power(PowerAction::Reset)) => {
                     *command = BmcCommand::Power(PowerAction::Cycle);
                     false
@@ -87,6 +93,10 @@ impl Bug {
                 true
             }
             (Self::BreakLeavesState, NodeChange::Provision { verb, .. }) => *verb != Verb::Fail,
+            (Self::DropPreviousPassword, NodeChange::Logins(report)) => {
+                report.stage = None;
+                true
+            }
             (Self::NoRepair, NodeChange::Unfinished(left)) => {
                 left.late_requests = false;
                 true
@@ -108,13 +118,14 @@ fn is_found(bug: Bug, scenario: &Scenario, invariant: Invariant) {
 #[test]
 fn each_invariant_finds_its_planted_bug() {
     use Invariant::{
-        Active, AtRest, Cleaned, JobOnce, JobUndisturbed, NothingLeft, OneNetwork, StaysOff,
-        StaysOn,
+        Active, AtRest, Cleaned, JobOnce, JobUndisturbed, NothingLeft, OneNetwork, Password,
+        StaysOff, StaysOn,
     };
     let (deploy, undeploy) = (scenarios::deploy(), scenarios::undeploy());
     let firmware = steps::one("firmware.update", "redfish", Flow::Service).expect("a scenario");
     let always_on = deploy.with_power_off_disabled();
     let service = scenarios::service("service", &["deploy.burnin_cpu"], deploy.goal);
+    let rotation = crate::passwords::rotation();
     for (bug, scenario, invariant) in [
         (Bug::SkipErase, &undeploy, Cleaned),
         (Bug::SkipImage, &deploy, Active),
@@ -132,6 +143,8 @@ fn each_invariant_finds_its_planted_bug() {
         (Bug::ForgetPowerOff, &deploy, StaysOff),
         (Bug::KeepTenantPort, &undeploy, OneNetwork),
         (Bug::NoRepair, &deploy, NothingLeft),
+        (Bug::DropPreviousPassword, &rotation, Password),
+        (Bug::SetPasswordTwice, &rotation, Password),
         (Bug::BreakLeavesState, &deploy, AtRest),
     ] {
         is_found(bug, scenario, invariant);

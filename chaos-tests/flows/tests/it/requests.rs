@@ -26,7 +26,7 @@ impl World {
         world
     }
 
-    fn run_until(&mut self, is_reached: impl Fn(&Self) -> bool) {
+    pub(crate) fn run_until(&mut self, is_reached: impl Fn(&Self) -> bool) {
         while !is_reached(self) {
             let point = self.next_point().expect("the flow gets there");
             self.pass(point);
@@ -45,7 +45,7 @@ impl World {
         assert_eq!(self.node().provision_state, state, "{}", self.error());
     }
 
-    fn error(&self) -> &str {
+    pub(crate) fn error(&self) -> &str {
         self.node().last_error.as_deref().unwrap_or_default()
     }
 

@@ -4,6 +4,7 @@
 //! stop at any of them. A clone of the `World` continues independently.
 
 use crate::operator::Operator;
+use crate::passwords::password_of;
 use crate::planted::Bug;
 use crate::scenarios::Scenario;
 use baton_engine::interface::{CallError, Context, Effect, Input};
@@ -262,6 +263,7 @@ impl World {
         for effect in self.core.step(context, input) {
             match effect {
                 Effect::WakeAt(at) => self.wake = at,
+                Effect::ForgetBmc => self.bmc_session = None,
                 Effect::Respond {
                     response: Err(error),
                     ..
@@ -331,6 +333,12 @@ impl World {
         let node = self.node().clone();
         if call.needs_lease() && !node.is_locked() {
             return Err(CallError::QueueFull("the lock is lost".into()));
+        }
+        if self.machine.account.is_some() && !matches!(call, Call::Provision(_) | Call::Send { .. })
+        {
+            let session = self.bmc_session.filter(|_| *call != Call::LogIn);
+            let password = password_of(&node, self.core.uses_previous_password());
+            self.machine.log_in(session, &password)?;
         }
         let calls = self.bug.map_or_else(
             || vec![call.clone()],

@@ -5,8 +5,9 @@
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
 use crate::work::early_end::Cause;
-use crate::work::{CommandFailure, Remedy, safety};
+use crate::work::{CommandFailure, Next, Remedy, safety};
 use baton_model::command::NodeChange;
+use baton_model::ids::Ticket;
 use baton_model::machine::{BmcCommand, BmcError, Call};
 use baton_model::node::boot;
 use baton_model::node::intent::BmcWrite;
@@ -43,6 +44,12 @@ impl PendingCommand {
 }
 
 impl Work {
+    /// Whether the call with this ticket is a command that changes the BMC's password.
+    pub(crate) fn sets_password(&self, ticket: Ticket) -> bool {
+        matches!(&self.state, WorkState::Sent { ticket: sent, pending }
+            if *sent == ticket && matches!(pending.command, BmcCommand::SetPassword(_)))
+    }
+
     pub(super) fn send_now(
         &mut self,
         pending: PendingCommand,
@@ -77,10 +84,15 @@ impl Work {
         let Some(session) = ctx.contact.session(ctx.now()) else {
             return self.open_session(ctx);
         };
-        let command = pending.command.clone();
+        let view = ctx.view(self.taken_over);
+        let kind = self.kind.as_ref();
+        let Some(command) = kind.and_then(|kind| kind.prepare_command(view, &pending.command))
+        else {
+            return self.advance(ctx);
+        };
         let write = BmcWrite {
             session: session.clone(),
-            command: command.clone(),
+            command: pending.command.clone(),
             accepted: false,
         };
         let intent = ctx.node.intent.as_ref();
@@ -239,6 +251,7 @@ impl Work {
                 self.apply_next(next, ctx)
             }
             Remedy::Continue => self.advance(ctx),
+            Remedy::Run(actions) => self.apply_next(Next::Run(actions), ctx),
             Remedy::None if pending.is_optional => {
                 let (command, error) = (pending.command.operation(), error.to_string().into());
                 ctx.log(LogEvent::CommandSkipped { command, error });

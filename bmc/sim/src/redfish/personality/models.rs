@@ -2,6 +2,7 @@
 //! with their own quirks. Each quirk cites a public source.
 
 use super::{GENERIC, IDRAC, ILO, Personality, SUPERMICRO, VendorErrorResponse};
+use crate::redfish::quirks::{AccountIds, Accounts, password_length};
 use crate::redfish::quirks::{BootSettings, CD, Drive, MediaBoot, RedfishQuirks, STANDARD};
 
 /// Dell iDRAC 9 with firmware before 6.00: the boot target `Cd` means the physical drive, so a boot
@@ -12,6 +13,11 @@ pub const IDRAC9_5: Personality = Personality {
     firmware: "5.10.30.00",
     quirks: RedfishQuirks {
         media_boot: MediaBoot::Attribute,
+        // Source: dell/iDRAC-Redfish-Scripting issue 385.
+        accounts: Accounts {
+            ids: AccountIds::NumbersBelowManager,
+            ..IDRAC.quirks.accounts
+        },
         ..IDRAC.quirks
     },
     ..IDRAC
@@ -34,6 +40,7 @@ pub const IDRAC10: Personality = Personality {
                 text: "The property Boot is a read-only property and cannot be assigned a value.",
             },
         }),
+        accounts: IDRAC.quirks.accounts,
         ..IDRAC9_5.quirks
     },
     ..IDRAC
@@ -95,6 +102,11 @@ pub const AMI: Personality = Personality {
             ..CD
         }],
         image_needs: &["TransferProtocolType", "TransferMethod", "UserName"],
+        // Source: NVIDIA/libredfish, which sends `If-Match` only to AMI.
+        accounts: Accounts {
+            needs_if_match: true,
+            ..password_length(8, 25)
+        },
         ..STANDARD
     },
     ..GENERIC
@@ -131,6 +143,7 @@ pub const CISCO: Personality = Personality {
                 ..CD
             },
         ],
+        accounts: password_length(1, 20),
         ..STANDARD
     },
     ..GENERIC

@@ -1,0 +1,184 @@
+//! Changes the passwords of the nodes of one BMC account (ADR 46). The nodes take turns, so that a
+//! successful login follows each refused one.
+
+use super::plan::{Credentials, Login, Member};
+use crate::admin::Admin;
+use crate::admin::bulk::forward::Forwarder;
+use crate::admin::bulk::lines::Progress;
+use crate::admin::bulk::wait::{OUTAGE_LIMIT, RETRY_INTERVAL, current, until};
+use crate::admin::fleet::name;
+use axum::http::Method;
+use baton_model::ids::NodeId;
+use baton_model::node::intent::PasswordWork;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::{NodeError, NodeRequest};
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How long a node's conductor may work on a password: the time limit of its lock, and as much
+/// again for a conductor that takes over.
+const WORK_LIMIT: Duration = Duration::from_secs(1200);
+
+pub(super) struct Change {
+    pub(super) admin: Arc<Admin>,
+    pub(super) api: Forwarder,
+}
+
+/// Checks that the record has this password, and that the BMC does not have an earlier one.
+fn check_accepted(node: &NodeRecord, wanted: &Credentials) -> Result<(), String> {
+    check_stored(node, wanted)?;
+    match node.previous_password() {
+        Some(_) => Err("the BMC refuses the new password; baton uses the previous one".to_owned()),
+        None => Ok(()),
+    }
+}
+
+fn check_stored(node: &NodeRecord, wanted: &Credentials) -> Result<(), String> {
+    if Login::of(node)?.password == wanted.password {
+        return Ok(());
+    }
+    Err("somebody else has changed the password in driver_info".to_owned())
+}
+
+impl Change {
+    /// Checks the caller's rights first, because logins do not go through the Bare Metal API.
+    fn credentials<'a>(&self, member: &'a Member) -> Result<&'a Credentials, String> {
+        let (policy, action) = (
+            &self.admin.ports.policy,
+            "baremetal:node:update:driver_info",
+        );
+        if !self.api.may(policy, action, &member.node) {
+            return Err(format!("the policy does not allow {action}"));
+        }
+        let wanted = member.wanted.as_ref();
+        wanted.ok_or_else(|| "the file has no password for this node".to_owned())
+    }
+
+    /// Stores the credentials in `driver_info`, and returns the record.
+    async fn store(&self, node: NodeId, wanted: &Credentials) -> Result<Arc<NodeRecord>, String> {
+        let (path, deadline) = (format!("/v1/nodes/{node}"), Instant::now() + OUTAGE_LIMIT);
+        let record = current(&self.admin, node).await?;
+        let changes = wanted.changes(&record)?;
+        if changes.is_empty() {
+            return Ok(record);
+        }
+        let add = |(key, value)| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": value});
+        let patch: Value = changes.into_iter().map::<Value, _>(add).collect();
+        while let Err(refusal) = self.api.request(Method::PATCH, &path, patch.clone()).await {
+            if !refusal.is_temporary() || Instant::now() > deadline {
+                return Err(refusal.text);
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+        current(&self.admin, node).await
+    }
+
+    /// Has the node's conductor do the work, and returns the record after it.
+    async fn run(&self, node: NodeId, work: PasswordWork) -> Result<Arc<NodeRecord>, String> {
+        let (admin, deadline) = (&*self.admin, Instant::now() + OUTAGE_LIMIT);
+        let before = current(admin, node).await?;
+        while let Err(error) = admin.request(node, NodeRequest::Password(work)).await {
+            let is_final = matches!(&error, NodeError::Refused(refused) if !refused.text.contains("is locked by"));
+            if is_final || Instant::now() > deadline {
+                return Err(error.to_string());
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+        let after = until(admin, node, WORK_LIMIT, |now| !now.has_password_lock()).await?;
+        match after.last_error.as_deref() {
+            // A lock that an operator has broken leaves another message.
+            Some(error)
+                if PasswordWork::is_failure(error) || after.last_error != before.last_error =>
+            {
+                Err(error.to_owned())
+            }
+            _ => Ok(after),
+        }
+    }
+
+    /// Stores a password that was changed elsewhere, and tests it.
+    pub(super) async fn set(&self, member: &Member) -> Result<(), String> {
+        let (node, wanted) = (member.node.id, self.credentials(member)?);
+        self.store(node, wanted).await?;
+        let checked = self.run(node, PasswordWork::Check).await;
+        let checked = checked.map_err(|error| format!("the password is stored. {error}"))?;
+        check_accepted(&checked, wanted)
+    }
+
+    /// Gives the BMC and all nodes of its account the new password.
+    pub(super) async fn rotate(
+        &self,
+        members: &[Member],
+        progress: &Progress,
+    ) -> Result<(), String> {
+        let Some((last, others)) = members.split_last() else {
+            return Ok(());
+        };
+        let wanted = self.credentials(last)?;
+        for member in others {
+            self.credentials(member)?;
+        }
+        let of = |member: &Member, error| match others {
+            [] => error,
+            _ => format!("node {} of this BMC account: {error}", name(&member.node)),
+        };
+        // Nothing changes unless every node can log in. The login also settles an unfinished
+        // change: afterwards the record knows which of its two passwords it must not lose.
+        let mut is_done = true;
+        for member in members {
+            let checked = self.run(member.node.id, PasswordWork::Check).await;
+            let checked = checked.map_err(|error| of(member, error))?;
+            is_done &= check_accepted(&checked, wanted).is_ok();
+        }
+        if is_done {
+            return Ok(());
+        }
+        progress.report("changing the password");
+        for member in others {
+            let stored = async {
+                self.store(member.node.id, wanted).await?;
+                self.run(member.node.id, PasswordWork::Check).await
+            };
+            stored.await.map_err(|error| of(member, error))?;
+        }
+        if let Err(error) = self.send(last.node.id, wanted).await {
+            self.restore(last.node.id, others, wanted).await?;
+            return Err(error);
+        }
+        for member in others {
+            let checked = self.run(member.node.id, PasswordWork::Check).await;
+            let checked = checked.and_then(|node| check_accepted(&node, wanted));
+            checked.map_err(|error| of(member, error))?;
+        }
+        Ok(())
+    }
+
+    /// Stores the password for this node, and has its conductor give it to the BMC.
+    async fn send(&self, node: NodeId, wanted: &Credentials) -> Result<(), String> {
+        let stored = self.store(node, wanted).await?;
+        check_stored(&stored, wanted)?;
+        let previous = stored.previous_password();
+        let work = previous.map_or(PasswordWork::Check, |one| PasswordWork::Set(one.index));
+        check_accepted(&*self.run(node, work).await?, wanted)
+    }
+
+    /// If the node `sender` is back at the previous password, the other nodes follow it.
+    async fn restore(
+        &self,
+        sender: NodeId,
+        others: &[Member],
+        wanted: &Credentials,
+    ) -> Result<(), String> {
+        let sender = current(&self.admin, sender).await?;
+        let (username, password) = (None, Login::of(&sender)?.password);
+        if password != wanted.password && sender.previous_password().is_none() {
+            let previous = Credentials { username, password };
+            for member in others {
+                self.store(member.node.id, &previous).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,61 @@
+//! Changes the password of the account that baton logs in with. Sources: DSP2046 AccountService and
+//! ManagerAccount; NVIDIA/libredfish `src/standard.rs`.
+
+use super::change::version_in;
+use super::conversation::Conversation;
+use super::decode;
+use baton_model::machine::{BmcError, NewPassword};
+use hyper::Uri;
+use hyper::header::HeaderValue;
+use serde_json::json;
+
+/// Maximum number of accounts that are read. That is more than the 63 users that IPMI can number.
+const ACCOUNTS_MAX: usize = 64;
+
+impl Conversation<'_> {
+    /// Returns the paths of all accounts. If the account service does not link to them, they are
+    /// looked for below the manager, where iDRAC 9 has them.
+    async fn accounts(&mut self) -> Result<Vec<Uri>, BmcError> {
+        let service = self.linked_from_root("/AccountService").await?;
+        let mut path = service.and_then(|service| decode::link_at(&service, "/Accounts"));
+        if path.is_none() {
+            let managers = self.linked_from_root("/Managers").await?;
+            let managers = decode::members(&managers.unwrap_or_default());
+            let manager = managers.first().map(|one| one.path().trim_end_matches('/'));
+            path = manager.and_then(|manager| decode::link(&format!("{manager}/Accounts")));
+        }
+        let accounts = match path {
+            Some(path) => self.resource(&path).await?,
+            None => None,
+        };
+        let accounts = accounts.ok_or_else(|| self.unsupported("it does not list its accounts"))?;
+        Ok(decode::members(&accounts))
+    }
+
+    /// Returns the path and the ETag of the account with our user name. Ids differ between vendors,
+    /// so they are never guessed.
+    async fn own_account(&mut self) -> Result<(Uri, Option<HeaderValue>), BmcError> {
+        let name = self.target.username.as_deref();
+        let name = name.ok_or_else(|| self.unsupported("redfish_username is not set"))?;
+        for path in self.accounts().await?.into_iter().take(ACCOUNTS_MAX) {
+            if let Some((account, response)) = self.versioned(&path).await?
+                && account["UserName"] == name
+            {
+                return Ok((path, version_in(&response.headers)));
+            }
+        }
+        Err(self.unsupported(&format!(
+            "it lists no account `{name}`; the password of a directory user cannot be changed here"
+        )))
+    }
+
+    pub(super) async fn set_password(&mut self, new: &NewPassword) -> Result<(), BmcError> {
+        self.new_password = new.password.clone();
+        let (path, version) = self.own_account().await?;
+        // AMI demands `If-Match`, and `*` matches every version (RFC 9110 §13.1.1).
+        let version = version.unwrap_or(HeaderValue::from_static("*"));
+        let body = json!({"Password": new.password.expose()});
+        let response = self.change(&path, Some(version), &body).await?;
+        self.check_change(&response)
+    }
+}

@@ -1,0 +1,149 @@
+//! The scenarios in which baton changes the password of the BMC, and their particular results.
+
+use crate::scenarios::{Scenario, flow};
+use crate::world::World;
+use baton_engine::login;
+use baton_flows::machine::{Account, Event, Machine};
+use baton_model::command::{Refusal, Reply};
+use baton_model::driver::BmcTarget;
+use baton_model::driver::passwords::LOGIN_KEYS;
+use baton_model::ids::{LogIndex, RequestId};
+use baton_model::json::Json;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::intent::PasswordWork;
+use baton_model::node::provision::ProvisionState as State;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
+
+const OLD: &str = "old-secret";
+const NEW: &str = "new-secret";
+
+/// Returns the node's `driver_info` with this password for both protocols.
+fn info_with(node: &NodeRecord, password: &str) -> Json {
+    let mut info = node.driver_info.to_map();
+    info.extend(LOGIN_KEYS.map(|key| (key.to_owned(), password.into())));
+    info.into()
+}
+
+/// Returns the password with which the node logs in.
+pub(crate) fn password_of(node: &NodeRecord, is_previous: bool) -> Box<str> {
+    match login::target(node, is_previous).expect("a valid driver_info") {
+        BmcTarget::Ipmi(target) => target.password.expose().clone(),
+        BmcTarget::Redfish(target) => target.password.expose().clone(),
+        BmcTarget::Fake => Box::default(),
+    }
+}
+
+fn give_account(machine: &mut Machine, ends_sessions: bool, declines: bool) {
+    machine.account = Some(Account {
+        password: OLD.into(),
+        ends_sessions,
+        declines,
+    });
+}
+
+fn rotate(name: &str) -> Scenario {
+    // The operator fills in the index when it has stored the password.
+    let request = NodeRequest::Password(PasswordWork::Set(LogIndex(0)));
+    flow(name, State::Active, request, State::Active)
+        .node(|node| node.driver_info = info_with(node, OLD))
+}
+
+pub(crate) fn rotation() -> Scenario {
+    rotate("rotate").prepared(|machine| give_account(machine, false, false))
+}
+
+fn declined() -> Scenario {
+    rotate("declined password").prepared(|machine| give_account(machine, false, true))
+}
+
+pub(crate) fn scenarios() -> Vec<Scenario> {
+    vec![
+        rotation(),
+        rotation().over_ipmi(),
+        rotation().node(|node| node.maintenance = true),
+        rotate("rotate, sessions end").prepared(|machine| give_account(machine, true, false)),
+        declined(),
+    ]
+}
+
+impl World {
+    /// Stores the new password, and returns the request that gives it to the BMC.
+    pub(crate) fn store_new_password(&mut self) -> NodeRequest {
+        self.edit(vec![NodeEdit::DriverInfo(info_with(self.node(), NEW))]);
+        let previous = self.node().previous_password();
+        NodeRequest::Password(
+            previous.map_or(PasswordWork::Check, |one| PasswordWork::Set(one.index)),
+        )
+    }
+
+    /// Whether the record has only one password, which is the new one unless the BMC declines it.
+    pub(crate) fn has_rotated(&self) -> bool {
+        self.machine.account.as_ref().is_none_or(|account| {
+            let expected = if account.declines { OLD } else { NEW };
+            let node = self.node();
+            node.previous_password().is_none() && node.driver_info == info_with(node, expected)
+        })
+    }
+
+    /// Runs until the lock is released, and returns `last_error`, which power sync clears later.
+    fn error_of_work(&mut self) -> String {
+        self.run_until(|world| world.node().is_locked());
+        self.run_until(|world| !world.node().is_locked());
+        self.error().to_owned()
+    }
+
+    fn count(&self, event: &Event) -> usize {
+        let journal = self.machine.journal().iter();
+        journal.filter(|(_, one)| one == event).count()
+    }
+}
+
+#[test]
+fn a_rotation_costs_one_refused_login_and_its_lock_has_no_password() {
+    let mut world = World::new(&rotation());
+    while let Some(point) = world.next_point() {
+        world.pass(point);
+        let lock = world.node().intent.as_ref();
+        if let Some(write) = lock.and_then(|lock| lock.write.as_ref()) {
+            let empty = baton_model::machine::BmcCommand::SetPassword(Default::default());
+            assert_eq!(write.command, empty);
+        }
+    }
+    assert!(world.has_rotated() && world.node().last_error.is_none());
+    assert_eq!(world.count(&Event::LoginRefused), 1);
+    assert_eq!(world.count(&Event::PasswordSet), 1);
+}
+
+#[test]
+fn a_declined_password_is_taken_back_with_the_reason() {
+    let mut world = World::new(&declined());
+    let error = world.error_of_work();
+    assert!(world.has_rotated());
+    assert!(error.contains("it breaks the rules"), "{error}");
+}
+
+#[test]
+fn the_password_cannot_be_edited_while_the_bmc_gets_it() {
+    let mut world = World::new(&rotation());
+    world.run_until(|world| world.node().is_locked());
+    let reply = world.edit(vec![NodeEdit::DriverInfo(info_with(world.node(), "third"))]);
+    assert!(
+        matches!(reply, Reply::Refused(Refusal::Locked { .. })),
+        "{reply:?}"
+    );
+}
+
+#[test]
+fn the_bmc_never_gets_a_password_that_somebody_else_has_stored() {
+    let mut scenario = rotation();
+    scenario.script.clear();
+    let mut world = World::new(&scenario);
+    let request = world.store_new_password();
+    world.edit(vec![NodeEdit::DriverInfo(info_with(world.node(), "third"))]);
+    world.request(RequestId("req-late".into()), request);
+    let error = world.error_of_work();
+    assert_eq!(world.finish(), Ok(()));
+    assert_eq!(world.count(&Event::PasswordSet), 0);
+    assert!(error.contains("somebody else"), "{error}");
+}

@@ -1,0 +1,307 @@
+//! `baton password`: gives BMCs new passwords, or stores passwords that were changed elsewhere.
+//! A conductor does both, from a file. New passwords are generated here, and are on the operator's
+//! disk before anything is changed.
+
+use super::args::{AdminArgs, names};
+use super::screen::confirm;
+use super::status::display_text;
+use super::{ClientError, enroll, list};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use baton_inventory::write_csv;
+use clap_complete::engine::ArgValueCompleter;
+use serde_json::{Value, json};
+use std::collections::HashSet;
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+const PATH: &str = "/admin/v1/bulk/passwords";
+
+/// The classes of characters, without those that look alike. Dell, HPE and Lenovo all accept these
+/// symbols (ironcore-dev/metal-operator, `manufacturerPasswordConfigs`).
+const CLASSES: [&str; 4] = [
+    "ABCDEFGHJKLMNPQRSTUVWXYZ",
+    "abcdefghijkmnopqrstuvwxyz",
+    "23456789",
+    "-_+!@",
+];
+
+/// `baton password`
+#[derive(Debug, clap::Subcommand)]
+pub enum PasswordCommand {
+    /// Give the BMCs of the selected machines new passwords.
+    Rotate {
+        /// The conductor to connect to.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
+        /// `rack=r12`. It must include all nodes that share a BMC account.
+        #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
+        select: Vec<String>,
+        /// Generate a password for each BMC account, and first write them to this new CSV file.
+        #[arg(long, value_name = "FILE", required_unless_present_any = ["from", "dry_run"])]
+        save: Option<PathBuf>,
+        /// Take the passwords from this file. With the file of `--save`, this continues an
+        /// interrupted rotation.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["save", "length"])]
+        from: Option<PathBuf>,
+        /// Length of the generated passwords. IPMI allows at most 20, and some BMCs fewer.
+        #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u8).range(8..=32))]
+        length: u8,
+        /// Skip the confirmation prompt, which appears for more than one machine. There is no
+        /// prompt if standard input is not a terminal.
+        #[arg(long, short)]
+        yes: bool,
+        /// Number of failures to tolerate. After one more, no further machine is started.
+        #[arg(long, value_name = "N", default_value_t = 5)]
+        failures: usize,
+        /// The preview and the concurrency.
+        #[command(flatten)]
+        run: RunArgs,
+    },
+    /// Store passwords that were changed on the BMCs by other means, and test each.
+    Set {
+        /// The conductor to connect to.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// A file in a format of `baton enroll`. Each row has a password, and the name of a node or
+        /// the address of its BMC.
+        file: PathBuf,
+        /// The preview and the concurrency.
+        #[command(flatten)]
+        run: RunArgs,
+    },
+}
+
+/// The options of both commands.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct RunArgs {
+    /// List the BMC accounts with their machines, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Maximum number of machines in progress at a time.
+    #[arg(long, value_name = "N", default_value_t = 50)]
+    at_once: usize,
+}
+
+/// Generates a password that begins with a letter, so that a spreadsheet keeps it as text. It has
+/// all classes of characters and no character twice in a row, which some BMCs demand.
+fn generate(length: usize) -> Result<String, ClientError> {
+    let alphabet = CLASSES.concat().into_bytes();
+    let source = rustls::crypto::ring::default_provider().secure_random;
+    loop {
+        let mut random = [0_u8; 64];
+        let filled = source.fill(&mut random);
+        filled.map_err(|_| ClientError::new("the system provides no random numbers"))?;
+        // The few values beyond the alphabet are dropped, so all characters are equally likely.
+        let drawn = random
+            .iter()
+            .filter_map(|byte| alphabet.get(usize::from(byte % 64)));
+        let mut drawn: Vec<char> = drawn.copied().map(char::from).collect();
+        drawn.dedup();
+        let password: String = drawn.into_iter().take(length).collect();
+        let has = |class: &&str| password.contains(|c| class.contains(c));
+        if password.len() == length
+            && password.starts_with(char::is_alphabetic)
+            && CLASSES.iter().all(has)
+        {
+            return Ok(password);
+        }
+    }
+}
+
+/// Returns CSV with a row for each node, and a new password for each account of a preview.
+fn generate_file(accounts: &[Value], length: usize) -> Result<String, ClientError> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let (mut rows, mut listed) = (Vec::new(), HashSet::new());
+    for account in accounts {
+        let (username, password) = (text(&account["username"]), generate(length)?);
+        for node in list(&account["nodes"]) {
+            // A list of machines names each BMC only once.
+            let bmc = Some(text(&account["bmc"])).filter(|bmc| listed.insert(bmc.clone()));
+            let bmc = bmc.unwrap_or_default();
+            rows.push(vec![text(node), bmc, username.clone(), password.clone()]);
+        }
+    }
+    rows.sort();
+    Ok(write_csv(&["name", "bmc", "username", "password"], &rows))
+}
+
+/// Creates a file that only its owner can read, and that survives a power failure.
+fn create(path: &Path, text: &str) -> io::Result<()> {
+    let mut options = File::options();
+    let mut file = options
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    let absolute = std::path::absolute(path)?;
+    File::open(absolute.parent().unwrap_or(&absolute))?.sync_all()
+}
+
+/// Returns the content of a file in base64.
+fn read(path: &Path) -> Result<String, ClientError> {
+    enroll::read(path).map(|bytes| BASE64_STANDARD.encode(bytes))
+}
+
+/// Prints the accounts of a preview.
+fn print_accounts(preview: &Value, print: &dyn Fn(&str)) {
+    let accounts = list(&preview["accounts"]);
+    for account in accounts {
+        let nodes: Vec<String> = list(&account["nodes"]).iter().map(display_text).collect();
+        let (user, bmc) = (&account["username"], &account["bmc"]);
+        let (user, bmc) = (display_text(user), display_text(bmc));
+        print(&format!("{user}@{bmc}: {}", nodes.join(" ")));
+    }
+    print_rejected(preview, print);
+    let count = accounts.len();
+    print(&format!("{count} BMC accounts; nothing was changed"));
+}
+
+/// Prints the nodes and rows of a preview that would be left alone.
+fn print_rejected(preview: &Value, print: &dyn Fn(&str)) {
+    for rejected in list(&preview["rejected"]) {
+        let parts = ["place", "node", "error"].map(|key| rejected[key].as_str());
+        let parts = parts.into_iter().flatten().filter(|part| !part.is_empty());
+        print(&parts.collect::<Vec<_>>().join(": "));
+    }
+}
+
+/// Asks for confirmation of a rotation of more than one machine.
+fn review(preview: &Value, yes: bool, print: &dyn Fn(&str)) -> Result<(), ClientError> {
+    let accounts = list(&preview["accounts"]);
+    let machines: usize = accounts.iter().map(|one| list(&one["nodes"]).len()).sum();
+    let left = match list(&preview["rejected"]).len() {
+        0 if machines == 0 => return Err(ClientError::new("no node matches the selector")),
+        0 => String::new(),
+        count => format!("; {count} more cannot be changed, see --dry-run"),
+    };
+    let count = accounts.len();
+    let question = format!("new passwords: {machines} machines, {count} BMC accounts{left}?");
+    if machines == 0 {
+        print_rejected(preview, print);
+    } else if machines == 1 || yes || confirm(&question) {
+        return Ok(());
+    }
+    Err(ClientError::new("nothing was changed"))
+}
+
+impl PasswordCommand {
+    pub(super) async fn run(
+        self,
+        print: &dyn Fn(&str),
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let (admin, run, mut body) = match &self {
+            Self::Rotate {
+                admin,
+                select,
+                from,
+                failures,
+                run,
+                ..
+            } => {
+                let (select, file) = (select.join(" "), from.as_deref().map(read).transpose()?);
+                let body = json!({"action": "rotate", "select": select, "file": file, "failures": failures});
+                (admin, run, body)
+            }
+            Self::Set { admin, file, run } => {
+                // Each BMC that refuses its password is a result, and no reason to stop.
+                let body = json!({"action": "set", "file": read(file)?, "failures": u32::MAX});
+                (admin, run, body)
+            }
+        };
+        body["at_once"] = run.at_once.into();
+        let operator = admin.operator()?;
+        let preview = operator
+            .post(&format!("{PATH}/preview"), body.clone())
+            .await?;
+        for warning in list(&preview["warnings"]) {
+            warn(&display_text(warning));
+        }
+        if run.dry_run {
+            print_accounts(&preview, print);
+            return Ok(());
+        }
+        let Self::Rotate {
+            save, length, yes, ..
+        } = self
+        else {
+            return operator.run_bulk(PATH, &body, print).await;
+        };
+        review(&preview, yes, print)?;
+        let Some(path) = save else {
+            return operator.run_bulk(PATH, &body, print).await;
+        };
+        let (name, accounts) = (path.display(), list(&preview["accounts"]));
+        let file = generate_file(accounts, length.into())?;
+        let failed = format!("could not create {name}; nothing was changed");
+        create(&path, &file).map_err(ClientError::because(failed))?;
+        print(&format!(
+            "{name} has the new passwords; after an interruption, continue with `--from {name}`"
+        ));
+        body["file"] = BASE64_STANDARD.encode(file).into();
+        operator.run_bulk(PATH, &body, print).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt as _;
+
+    #[test]
+    fn generated_passwords_meet_the_rules_of_all_vendors() {
+        assert!(CLASSES.concat().len() <= 64, "every character can be drawn");
+        let mut seen = HashSet::new();
+        for length in (8..=32).cycle().take(500) {
+            let password = generate(length).expect("random numbers");
+            let bytes = password.as_bytes();
+            assert_eq!(bytes.len(), length);
+            assert!(bytes[0].is_ascii_alphabetic());
+            assert!(bytes.windows(2).all(|pair| pair[0] != pair[1]));
+            for class in [
+                u8::is_ascii_uppercase,
+                u8::is_ascii_lowercase,
+                u8::is_ascii_digit,
+                u8::is_ascii_punctuation,
+            ] {
+                assert!(bytes.iter().any(class));
+            }
+            assert!(seen.insert(password));
+        }
+    }
+
+    #[test]
+    fn the_nodes_of_an_account_share_a_password_and_the_file_is_read_back() {
+        let accounts = [
+            json!({"bmc": "192.0.2.1", "username": "root", "nodes": ["a", "b"]}),
+            json!({"bmc": "[2001:db8::1]:8443", "username": "=root", "nodes": ["c"]}),
+        ];
+        let file = generate_file(&accounts, 12).expect("random numbers");
+        let rows = baton_inventory::read(file.as_bytes()).expect("CSV").rows;
+        let machines = rows.into_iter().map(|row| row.machine.expect("a machine"));
+        let [a, b, c] = &machines.collect::<Vec<_>>()[..] else {
+            panic!("three rows");
+        };
+        assert!(a.password == b.password && a.password != c.password);
+        assert_eq!(c.password.as_ref().map(|one| one.expose().len()), Some(12));
+        assert_eq!(c.username.as_deref(), Some("=root"));
+    }
+
+    #[test]
+    fn the_file_is_private_and_never_replaces_another() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let path = folder.path().join("passwords.csv");
+        create(&path, "first").expect("new");
+        assert!(create(&path, "second").is_err());
+        assert_eq!(std::fs::read_to_string(&path).expect("a file"), "first");
+        let mode = path.metadata().expect("a file").permissions().mode();
+        assert_eq!(mode & 0o777, 0o600);
+    }
+}
