@@ -107,6 +107,7 @@ impl Process {
             let deployments = deployments.clone();
             redfish.set_firmware(move |address| deployments.clone().firmware(address));
         }
+        let images = deployments.clone().map(|images| Arc::new(images) as _);
         let files = deployments.map(|deployments| {
             MachineFiles::new(move |peer, request| {
                 let deployments = deployments.clone();
@@ -129,6 +130,7 @@ impl Process {
             power: conductor.power(),
             machines: bmc,
             drives: Arc::new(drives),
+            images,
             rules: &EngineRules,
             policy,
         };

@@ -181,8 +181,11 @@ fn body(bytes: &[u8]) -> Value {
         Err(_) => return "not JSON".into(),
     };
     mask(&mut value, Audience::Reader);
-    if let Some(keys) = value.get_mut(KEYSTROKES) {
-        *keys = MASK.into();
+    // Somebody may paste a private key in place of the public one.
+    for pointer in [&format!("/{KEYSTROKES}"), "/deploy/ssh_keys"] {
+        if let Some(keys) = value.pointer_mut(pointer) {
+            *keys = MASK.into();
+        }
     }
     let mut text = value.to_string();
     if let Some((at, _)) = text.char_indices().nth(BODY_CHARS_MAX) {

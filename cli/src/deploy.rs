@@ -79,15 +79,19 @@ fn read_keys(path: &Path) -> Result<String, ClientError> {
 /// Returns the confirmation prompt for the machines of a preview.
 fn question(preview: &Value, overwrite: bool) -> String {
     let count = |key: &str| preview[key].as_u64().unwrap_or(0);
-    let mut text = format!("Selected machines: {}.", list(&preview["names"]).len());
+    let selected = list(&preview["names"]).len();
+    let mut text = format!("Selected machines: {selected}.");
     if count("powered_on") > 0 {
         text += &format!(" Running: {}.", count("powered_on"));
     }
     match (count("active"), overwrite) {
         (0, _) => text + " Erase all their disks and deploy?",
         (active, true) => format!("{text} Erase all their disks, DESTROYING {active} instances?"),
+        (active, false) if active == selected as u64 => {
+            text + " All have an instance, which is not overwritten. Continue?"
+        }
         (active, false) => format!(
-            "{text} With an instance, which is kept: {active}. Erase all disks of the others and deploy?"
+            "{text} With an instance, which is not overwritten: {active}. Erase all disks of the others and deploy?"
         ),
     }
 }
@@ -146,9 +150,12 @@ mod tests {
     #[test]
     fn the_question_says_what_is_lost() {
         let preview = json!({"names": ["a", "b", "c"], "active": 2, "powered_on": 2});
+        let all = json!({"names": ["a"], "active": 1});
+        assert!(!question(&all, false).contains("Erase"));
         assert!(question(&preview, true).ends_with("DESTROYING 2 instances?"));
         assert!(
-            question(&preview, false).contains("Running: 2. With an instance, which is kept: 2.")
+            question(&preview, false)
+                .contains("Running: 2. With an instance, which is not overwritten: 2.")
         );
     }
 

@@ -124,10 +124,62 @@ async fn a_second_run_continues_after_each_kind_of_failure() {
     let cleaned = world.node_after("b", &["manage"]).await;
     fail(&world, cleaned, Verb::Provide);
     let deployed = world.enroll("c").await;
-    deploy(&world, "c", json!({"image": "https://h/wrong"})).await;
+    deploy(&world, "c", json!({"image": "https://h/one"})).await;
     fail(&world, deployed, Verb::Rebuild);
+    let other = deploy(&world, "c", json!({"image": "https://h/two"})).await;
+    assert_eq!(
+        other["failed"], 1,
+        "a failed rebuild can have kept its disk"
+    );
 
     let summary = deploy(&world, "*", json!({"image": "https://h/one"})).await;
     assert_eq!(summary["done"], 3, "{summary}");
     assert_eq!(names(&world, "state=active").await, "a b c");
+}
+
+#[tokio::test]
+async fn what_would_fail_or_harm_others_is_refused_before_a_disk_is_erased() {
+    let world = World::new();
+    let set = async |name: &str, path: &str, value: Value| {
+        let patch = json!([{"op": "add", "path": path, "value": value}]);
+        let path = format!("/v1/nodes/{name}");
+        world.patch(&path, patch).await.expect(200);
+    };
+    let host = world.node_after("host", &["manage", "adopt"]).await;
+    world.enroll("card").await;
+    set("card", "/parent_node", json!(host)).await;
+    world.enroll("live").await;
+    set("live", "/deploy_interface", json!("ramdisk")).await;
+    let file = "https://h/agent";
+    let info = json!({"ipmi_address": "192.0.2.1", "deploy_kernel": file, "deploy_ramdisk": file});
+    let portless = json!({"name": "portless", "driver": "ipmi", "driver_info": info});
+    world.post("/v1/nodes", portless).await.expect(201);
+    let paused = world.node_after("paused", &["manage"]).await;
+    let steps =
+        [Verb::Provide, Verb::Wait].map(|verb| NodeChange::Provision { verb, target: None });
+    world.cluster.act(paused, steps.into());
+    let maintenance = world.put("/v1/nodes/paused/maintenance", json!({})).await;
+    maintenance.expect(202);
+    let one = json!({"image": "https://h/one"});
+    world.enroll("rebuilt").await;
+    deploy(&world, "rebuilt", one.clone()).await;
+    set(
+        "rebuilt",
+        "/instance_info/image_source",
+        json!("https://h/two"),
+    )
+    .await;
+    verbs(&world);
+
+    for (name, expected) in [
+        ("card", "parent or child"),
+        ("live", "writes no disk image"),
+        ("portless", "no port"),
+        ("paused", "in maintenance"),
+        ("rebuilt", "has an instance"),
+    ] {
+        let causes = deploy(&world, name, one.clone()).await["causes"].to_string();
+        assert!(causes.contains(expected), "{name}: {causes}");
+    }
+    assert_eq!(verbs(&world), [Verb::Manage, Verb::Inspect], "for the port");
 }

@@ -13,7 +13,8 @@ use super::wait::{self, RETRY_INTERVAL};
 use crate::admin::error::AdminError;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
-use baton_model::hardware::InspectInterface;
+use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
+use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -60,17 +61,12 @@ pub(super) struct Request {
     dry_run: bool,
 }
 
-/// Whether the machine has, or may have, a system that somebody wants to keep.
+/// Whether the machine has, or is getting, a system that somebody may want to keep. A failed
+/// deployment counts, because it can be a rebuild that has not touched the disk.
 pub(super) fn has_instance(node: &NodeRecord) -> bool {
     let state = node.provision_state;
-    node.instance_uuid.is_some()
-        || state.is_deployed()
-        || matches!(state, State::Error | State::AdoptFailed)
-        || state == State::DeployFailed && digest_of(node).is_none()
-}
-
-fn digest_of(node: &NodeRecord) -> Option<Value> {
-    node.instance_info.to_map().remove(DIGEST)
+    let has_failed = matches!(state, State::DeployFailed | State::Error);
+    node.instance_uuid.is_some() || !state.is_vacant() || has_failed
 }
 
 /// What to do next with a node on which no work is running.
@@ -123,7 +119,28 @@ impl Wanted {
     }
 
     fn is_set_in(&self, node: &NodeRecord) -> bool {
-        digest_of(node).as_ref() == self.info.get(DIGEST)
+        let info = node.instance_info.to_map();
+        let is_same = |key| info.get(key) == self.info.get(key);
+        is_same(DIGEST) && is_same("image_source")
+    }
+
+    /// Checks what the deployment will check, which comes too late for the disks.
+    fn check_interfaces(&self, node: &NodeRecord, provided: Provided) -> Result<(), String> {
+        let interface = &node.interfaces.deploy;
+        if !matches!(interface, Direct | Autodetect | Fake) {
+            let name = Slot::Deploy.implementation(&node.interfaces);
+            return Err(format!(
+                "its deploy interface `{name}` writes no disk image"
+            ));
+        }
+        let mut node = node.clone();
+        node.instance_info = Json::from_map(&self.info);
+        for slot in [Slot::Power, Slot::Boot, Slot::Deploy] {
+            if let Validation::Bad(reason) = validate(&node, slot, provided) {
+                return Err(reason.into());
+            }
+        }
+        Ok(())
     }
 
     /// Returns the next step, or `None` if the machine is deployed.
@@ -143,7 +160,9 @@ impl Wanted {
             let error = node.last_error.as_deref();
             return Err(error.unwrap_or(state.as_str()).into());
         }
-        let has_instance = has_instance(node);
+        let is_retry =
+            state == State::DeployFailed && node.instance_uuid.is_none() && self.is_set_in(node);
+        let has_instance = has_instance(node) && !is_retry;
         let obstacle = if has_instance && !overwrites {
             Some("it has an instance, which only --overwrite replaces".to_owned())
         } else if node.protected {
@@ -162,6 +181,10 @@ impl Wanted {
         let needs_inspection = !has_port
             && !did(Step::Send(Verb::Inspect))
             && node.interfaces.inspect != InspectInterface::NoInspect;
+        // Its card may be a port of another node, which is then the same machine.
+        if !has_port && !needs_inspection && PowerDriver::of(node).has_bmc() {
+            return Err(NO_PORT.into());
+        }
         let verb = match state {
             _ if has_instance && state.after(Verb::Delete).is_some() => Verb::Delete,
             _ if has_instance => {
@@ -197,22 +220,36 @@ impl Wanted {
     }
 }
 
+const NO_PORT: &str =
+    "it has no port: add its MAC address, and check that no other node is the same machine";
+
 const CHANGED: &str = "somebody else has changed the node meanwhile";
 
 struct Deployment {
     admin: Arc<Admin>,
     api: Forwarder,
+    provided: Provided,
     wanted: Wanted,
 }
 
 impl Deployment {
-    /// Returns the MAC addresses of a node, those for network boot first.
+    /// Whether the parent or a child of a node has an instance, whose power can depend on it.
+    fn has_relative_in_use(&self, node: &NodeRecord) -> bool {
+        let state = self.admin.ports.state.read();
+        let parent = node.parent_node.and_then(|parent| state.node(parent));
+        let mut relatives = state.children_of(node.id).chain(parent);
+        relatives.any(|relative| has_instance(relative))
+    }
+
+    /// Returns the MAC addresses of a node, those for network boot first, and among equals the
+    /// lowest, which usually is the first card. The order of the ports' UUIDs is random.
     fn macs(&self, node: NodeId) -> Vec<String> {
         let state = self.admin.ports.state.read();
         let ports = state.objects().of_node(node, Kind::Port, None);
         let mut ports: Vec<_> = ports.map(|port| port.body.to_map()).collect();
-        ports.sort_by_key(|port| port.get("pxe_enabled") == Some(&Value::Bool(false)));
         let address = |port: &Map<String, Value>| Some(port.get("address")?.as_str()?.to_owned());
+        ports.sort_by_key(address);
+        ports.sort_by_key(|port| port.get("pxe_enabled") == Some(&Value::Bool(false)));
         ports.iter().filter_map(address).collect()
     }
 
@@ -235,7 +272,12 @@ impl Deployment {
                 progress.report(if is_new { "active" } else { "already deployed" });
                 return Ok(());
             };
-            // A wrong static address is found before the machine is erased.
+            // What can fail without the machine fails before the machine is erased.
+            if !wanted.overwrite && history.steps.is_empty() && self.has_relative_in_use(&node) {
+                let text = "its parent or child node has an instance, so it needs --overwrite";
+                return Err(Failure::skipped(text));
+            }
+            wanted.check_interfaces(&node, self.provided)?;
             let drive = first_boot::config_drive(&node, &macs, &wanted.keys, wanted.tool)?;
             if wanted.dry_run {
                 progress.report("would be erased and deployed");
@@ -286,6 +328,7 @@ impl Deployment {
 pub(super) fn start(
     admin: &Arc<Admin>,
     api: Forwarder,
+    provided: Provided,
     limits: Limits,
     items: Vec<Item<Arc<NodeRecord>>>,
     request: Option<Request>,
@@ -318,7 +361,12 @@ pub(super) fn start(
             wanted.info.insert("image_checksum".to_owned(), digits);
         }
         let admin = shared;
-        let deployment = Arc::new(Deployment { admin, api, wanted });
+        let deployment = Arc::new(Deployment {
+            admin,
+            api,
+            provided,
+            wanted,
+        });
         Ok(move |node: Arc<NodeRecord>, progress: Progress| {
             let deployment = Arc::clone(&deployment);
             async move { deployment.one(node.id, &progress).await }

@@ -20,6 +20,7 @@ use super::error::{AdminError, AdminResult};
 use super::fleet::{SelectQuery, name, selected};
 use super::{Admin, AdminState};
 use crate::http::reply::Reply;
+use crate::options::ApiOptions;
 use axum::Extension;
 use axum::extract::{Path, Query, State};
 use axum::http::{Method, StatusCode};
@@ -223,6 +224,7 @@ pub(super) async fn run(
     State(admin): AdminState,
     Path(action): Path<String>,
     api: Option<Extension<Forwarder>>,
+    options: Option<Extension<Arc<ApiOptions>>>,
     body: Bytes,
 ) -> Result<Response, AdminError> {
     let request: BulkRequest = AdminError::parse(&body, r#"{"select": "<selector>"}"#)?;
@@ -247,7 +249,15 @@ pub(super) async fn run(
         value: node,
     });
     if action == Action::Deploy {
-        return deploy::start(&admin, api, limits, items.collect(), request.deploy);
+        let provided = options.map(|options| options.provided).unwrap_or_default();
+        return deploy::start(
+            &admin,
+            api,
+            provided,
+            limits,
+            items.collect(),
+            request.deploy,
+        );
     }
     let run = Arc::new(Run {
         admin: Arc::clone(&admin),

@@ -82,8 +82,13 @@ pub(in crate::admin) const fn activity(state: ProvisionState) -> Option<&'static
     }
 }
 
+/// Whether the work waits for the machine without a timeout.
+const fn is_paused(node: &NodeRecord) -> bool {
+    node.maintenance && node.provision_state.is_waiting()
+}
+
 /// Reports the running [`activity`] until there is none, and returns the record. The conductor of
-/// the node enforces the timeouts of that work, so only a client that disconnects ends this early.
+/// the node enforces the timeouts of that work, so this has no deadline of its own.
 pub(in crate::admin) async fn settled(
     admin: &Admin,
     node: NodeId,
@@ -94,7 +99,9 @@ pub(in crate::admin) async fn settled(
         progress.report(running);
         let began = Instant::now();
         let has_ended = |now: &NodeRecord| {
-            activity(now.provision_state) != Some(running) || progress.is_cancelled()
+            activity(now.provision_state) != Some(running)
+                || is_paused(now)
+                || progress.is_cancelled()
         };
         record = loop {
             let ended = poll(admin, Arc::clone(&record), &has_ended);
@@ -112,6 +119,9 @@ pub(in crate::admin) async fn settled(
         };
         if progress.is_cancelled() {
             return Err("cancelled".to_owned());
+        }
+        if is_paused(&record) {
+            return Err(format!("it is in maintenance, which pauses the {running}"));
         }
     }
     Ok(record)

@@ -82,7 +82,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("amqprs", &["baton-openstack"]),
     ("russh", &["baton-bmc", "baton-bmc-sim"]),
     ("axum", &["baton-api", "baton-bmc-sim"]),
-    ("flate2", &["baton-provision", "baton-bmc"]),
+    ("flate2", &["baton-provision", "baton-bmc", "baton-bmc-sim"]),
 ];
 
 /// Libraries that the crate `model` must not depend on, because `model` is pure logic without I/O.
