@@ -4,6 +4,7 @@
 //! A report is a [`NodeRequest::Seen`] of the form `subject: details`, so conductors of all
 //! versions accept it. It is never written to the Raft log, because such requests need no login.
 
+use crate::authority::authors::project_controls_inspection;
 use crate::env::Clock;
 use crate::ids::{NodeId, RequestId, Revision};
 use crate::inspection::report::is_inspected;
@@ -105,18 +106,22 @@ impl BootReporter {
     ) -> Vec<BoxFuture<'static, ()>> {
         let nodes = state.expecting_agents();
         let nodes = nodes.filter(|node| Ramdisk::is_booting(node) && can_be(node));
+        // A report ends in `last_error`, where a project must not learn of other machines.
+        let nodes = nodes.filter(|node| node.owner.is_none() && node.lessee.is_none());
         let nodes = nodes.take(RECIPIENTS_MAX);
         nodes.filter_map(|node| self.send(node, report)).collect()
     }
 }
 
 /// Whether the node is inspected over the network and has no port. Its machine is then unknown to
-/// baton until the agent reports the address of its BMC.
+/// baton until the agent reports the address of its BMC. Meanwhile every unknown machine gets the
+/// ramdisk, so a project must not be able to cause this.
 #[must_use]
 pub fn is_found_by_bmc(state: &ClusterState, node: &NodeRecord) -> bool {
     is_inspected(node)
         && BootMethod::of(node) == Some(BootMethod::Network)
         && !has_port(state, node)
+        && !project_controls_inspection(node)
 }
 
 /// Whether the node has a port.

@@ -4,9 +4,11 @@ use crate::policies::{ADMIN, request_as, world_with_policy_and_options};
 use crate::world::World;
 use axum::http::Method;
 use baton_api::DeployListener;
+use baton_model::authority::authors::record_inspection_author;
 use baton_model::command::{Command, NodeChange};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
+use baton_model::node::edit::NodeEdit;
 use baton_model::node::provision::Verb;
 use baton_model::port::node::NodeRequest;
 use bytes::Bytes;
@@ -260,4 +262,19 @@ async fn an_agent_outside_the_networks_of_agents_is_reported() {
         }
         assert_reported(&world, node, "agent_networks").await;
     }
+}
+
+#[tokio::test]
+async fn a_project_neither_captures_unknown_machines_nor_learns_of_them() {
+    let world = World::new();
+    let node = inspected(&world, "192.0.2.1", 623).await;
+    let record = world.cluster.state.read().node(node).cloned();
+    let by_project = record_inspection_author(&record.expect("exists"), true);
+    let edits = [by_project.expect("new"), NodeEdit::Owner(Some("p1".into()))];
+    world.cluster.act(node, edits.map(NodeChange::Edit).into());
+    for bmc in ["192.0.2.1", "192.0.2.99"] {
+        let path = "/v1/continue_inspection";
+        world.post(path, inventory(bmc)).await.expect(404);
+    }
+    assert_eq!(reports(&world, node).await, [""; 0]);
 }

@@ -158,13 +158,14 @@ pub fn parse(
             )));
         }
     };
+    let has_tls = origin.starts_with("https:");
     Ok(RedfishTarget {
         origin: origin.into(),
         root: root.into(),
         system_id: parse_system_id(node, driver_info)?,
         username: text_of(driver_info.get("redfish_username")).filter(|name| !name.is_empty()),
         password: Secret::new(text_of(driver_info.get("redfish_password")).unwrap_or_default()),
-        verify_ca: parse_pin(node, driver_info, parse_verify_ca(node, driver_info)?)?,
+        verify_ca: parse_pin(node, driver_info, has_tls)?,
         auth: parse_auth(node, driver_info)?,
         tls_minimum: parse_tls_minimum(node, driver_info)?,
     })
@@ -350,13 +351,15 @@ fn parse_verify_ca(
 fn parse_pin(
     node: NodeId,
     driver_info: &Map<String, Value>,
-    verify_ca: VerifyCa,
+    has_tls: bool,
 ) -> Result<VerifyCa, DriverInfoError> {
+    let verify_ca = parse_verify_ca(node, driver_info)?;
     let pin = driver_info.get(CERTIFICATE_KEY);
     let Some(pin) = pin.filter(|pin| !pin.is_null()) else {
         return Ok(verify_ca);
     };
     let problem = match pin.as_str().and_then(parse_fingerprint) {
+        Some(_) if !has_tls => "cannot be used with an address that begins with http://",
         Some(pin) if verify_ca != VerifyCa::Off => return Ok(VerifyCa::Pinned(pin)),
         Some(_) => "cannot be used while redfish_verify_ca is false",
         None => "must have 64 hexadecimal digits",

@@ -282,6 +282,8 @@ fn a_pinned_certificate_takes_the_place_of_the_cas() {
     assert_eq!(verify(&pin, json!(true)), pinned);
     assert_eq!(verify(&["AB"; 32].join(":"), json!("/etc/ca")), pinned);
     assert_eq!(verify(&pin, json!(false)), None);
+    let plain = json!({"redfish_address": "http://bmc", CERTIFICATE_KEY: pin});
+    assert!(parsed(&plain).is_err());
     for wrong in ["", "ab", &"xy".repeat(32)] {
         assert_eq!(verify(wrong, json!(true)), None, "{wrong}");
     }
