@@ -105,6 +105,25 @@ pub(super) async fn enroll(
     Ok((enrolled, problems))
 }
 
+/// Puts each node into the rack of its machine.
+pub(super) async fn name_racks(ports: &Ports, farm: &Farm) -> Result<(), Failure> {
+    let admin = Api::new(ports.admin(1));
+    let machines: Vec<MachineInfo> = farm.machines().collect();
+    for rack in machines.chunk_by(|one, next| one.rack() == next.rack()) {
+        let (Some(first), Some(last)) = (rack.first(), rack.last()) else {
+            continue;
+        };
+        let select = format!("sim-[{:05}-{:05}]", first.number, last.number);
+        let body = json!({"select": select, "rack": first.rack()});
+        let sent = admin.send_with_retries(Method::POST, "/admin/v1/racks/assign", body);
+        let (status, response) = sent.await?;
+        if status != 200 {
+            return Err(format!("{status}: {response}").into());
+        }
+    }
+    Ok(())
+}
+
 /// Returns the body of the request that creates the machine's node.
 fn node(machine: &MachineInfo, ca: &Path) -> Value {
     let (driver, info) = match (&machine.ipmi, &machine.redfish) {

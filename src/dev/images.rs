@@ -1,7 +1,7 @@
-//! The images for deploying simulated machines: a placeholder kernel and ramdisk, and a small disk
-//! image.
+//! The simulator's images, as files that the conductors of `baton dev` read.
 
 use super::Failure;
+use baton_bmc_sim::images::{DISK, content};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -13,19 +13,9 @@ impl DevImages {
     pub(super) fn write(data: &Path) -> Result<Self, Failure> {
         let images = Self(data.join("images"));
         fs::create_dir_all(&images.0)?;
-        // The simulated machines look at the kernel parameters only.
-        fs::write(images.path("kernel"), "a kernel\n")?;
-        fs::write(images.path("ramdisk"), "a ramdisk\n")?;
-        fs::write(images.path("bootloader"), "a boot loader\n")?;
-        // A disk whose master boot record lists one Linux partition of 1 MiB at an offset of 1 MiB.
-        let mut disk = vec![0; 2 << 20];
-        let entry = [0x80, 0, 0, 0, 0x83, 0, 0, 0, 0, 8, 0, 0, 0, 8, 0, 0];
-        for (at, bytes) in [(446, &entry[..]), (510, b"\x55\xaa")] {
-            if let Some(place) = disk.get_mut(at..at + bytes.len()) {
-                place.copy_from_slice(bytes);
-            }
+        for name in ["kernel", "ramdisk", "bootloader", DISK, "disk.raw.sha256"] {
+            fs::write(images.path(name), content(name).ok_or(name)?)?;
         }
-        fs::write(images.path("disk.raw"), disk)?;
         Ok(images)
     }
 

@@ -122,6 +122,8 @@ impl DevArgs {
         let given = self.data_dir.as_ref().map(std::path::absolute);
         let data = DataDir::open(given.transpose()?)?;
         print(&format!("data           {}", data.path.display()));
+        // A later run keeps the racks as the user left them. Another version may not know racks.
+        let names_racks = conductors::api_port(&data.path).is_none() && self.program.is_none();
         let ca = data.path.join("bmc-ca.pem");
         let images = DevImages::write(&data.path)?;
         let machines = self.machines(&ports, &ca);
@@ -159,7 +161,7 @@ impl DevArgs {
             cluster.push(conductor);
         }
         let up = async {
-            bring_up(&ports, &farm, &ca, &images, &mut cluster).await?;
+            bring_up(&ports, &farm, &ca, &images, &mut cluster, names_racks).await?;
             if self.demo {
                 demo::begin(&ports, &images, self.nodes).await?;
                 // Kill one conductor, but only if the remaining ones still form a Raft majority.
@@ -220,6 +222,7 @@ impl DevArgs {
                 address: [127, 0, 0, 1].into(),
                 version: self.agent_version,
                 step: Duration::from_millis(self.step_delay.into()),
+                tls: false,
             }),
             ..FarmConfig::default()
         };
@@ -243,6 +246,7 @@ async fn bring_up(
     ca: &Path,
     images: &DevImages,
     cluster: &mut [Conductor],
+    names_racks: bool,
 ) -> Result<(), Failure> {
     enroll::wait_until_ready(ports, cluster).await?;
     for number in ports.conductors() {
@@ -251,6 +255,13 @@ async fn bring_up(
     let (enrolled, problems) = enroll::enroll(ports, farm, ca).await?;
     for problem in problems {
         print(&format!("machine        {problem}"));
+    }
+    // Each request searches all nodes, which takes too long in a fleet for measurements.
+    if names_racks
+        && farm.boots()
+        && let Err(error) = enroll::name_racks(ports, farm).await
+    {
+        print(&format!("racks          have no names: {error}"));
     }
     let (api, admin) = (ports.api(1), ports.admin(1));
     print(&format!(

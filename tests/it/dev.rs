@@ -30,6 +30,9 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
         listed.iter().all(|node| node["power_state"] == "power off"),
         "{listed:?}"
     );
+    let racks = get(dev.admin(1), "/admin/v1/racks").expect("racks");
+    let rack = &racks["racks"][0];
+    assert!(rack["name"] == "r1" && rack["nodes"] == 6, "{racks}");
     let names: Vec<String> = dev.nodes(1).into_keys().collect();
     let (ipmi, redfish) = (names[0].as_str(), names[5].as_str());
     assert_eq!(dev.nodes(1)[ipmi]["driver"], "ipmi");

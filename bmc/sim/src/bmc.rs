@@ -8,6 +8,7 @@
 use super::account::{Account, LoginGuard};
 use super::activity::Activity;
 use super::core::{Contacts, Core, Counters, Limits};
+use super::disk::Disk;
 use super::event_log::EventLog;
 use super::fault::{Fault, FaultKind, Faults, Repeated, UpdateFault};
 use super::firmware::Firmware;
@@ -88,6 +89,7 @@ pub struct Bmc {
     /// The time at which all IPMI requests received so far will have been processed.
     ipmi_free_at: Mono,
     pub(crate) redfish: RedfishService,
+    pub(crate) disk: Disk,
 }
 
 impl Bmc {
@@ -120,6 +122,7 @@ impl Bmc {
             ipmi: IpmiService::default(),
             ipmi_free_at: Mono(0),
             redfish: RedfishService::default(),
+            disk: Disk::default(),
         }
     }
 

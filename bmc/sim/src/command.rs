@@ -3,23 +3,40 @@
 
 use crate::redfish::personality::{self, Personality};
 use crate::redfish::tree::Tree;
+use crate::rehearsal;
 use crate::switch::SwitchLimits;
 use crate::{Account, AgentVersion, Farm, FarmConfig, FarmError, Guests, Initial, Layout, Timing};
 use baton_model::port::BoxFuture;
+use clap::builder::ArgPredicate::IsPresent;
 use clap::{Args, ValueEnum};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The first iPXE script of a conductor that `baton setup --address 127.0.0.1` has configured.
+const BOOT_SCRIPT: &str = "http://127.0.0.1:8089/boot.ipxe";
+
 /// The arguments of `baton bmc-sim`.
 #[derive(Clone, Debug, Args)]
 pub struct BmcSimArgs {
+    /// Simulate a new rack for `baton setup`, `enroll` and `deploy`, and list its machines in this
+    /// CSV file. By default it has 20 machines with IPMI and 20 with Redfish. They have self-signed
+    /// certificates, boot from a conductor on 127.0.0.1:8089, and run a simulated deploy agent.
+    #[arg(
+        long,
+        value_name = "FILE",
+        group = "boots",
+        conflicts_with_all = ["tree", "address", "no_tls", "ca_file", "program"]
+    )]
+    rehearse: Option<PathBuf>,
     /// Number of machines with IPMI only.
     #[arg(long, value_name = "N", default_value_t = 30)]
+    #[arg(default_value_if("rehearse", IsPresent, "20"))]
     ipmi: u32,
     /// Number of machines with Redfish only.
     #[arg(long, value_name = "N", default_value_t = 30)]
+    #[arg(default_value_if("rehearse", IsPresent, "20"))]
     redfish: u32,
     /// Number of machines with both protocols.
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -84,14 +101,20 @@ pub struct BmcSimArgs {
     program: Option<PathBuf>,
     /// Let machines boot from their configured boot device, and run a simulated deploy agent in
     /// each ramdisk. The agents listen on this address, which the conductors must reach.
-    #[arg(long, value_name = "ADDRESS", conflicts_with = "program")]
+    #[arg(
+        long,
+        value_name = "ADDRESS",
+        group = "boots",
+        conflicts_with = "program"
+    )]
     agents: Option<IpAddr>,
     /// URL of a conductor's `boot.ipxe`, for machines that boot over the network. Can be repeated;
     /// a machine uses the first URL that responds.
     #[arg(
         long,
         value_name = "URL",
-        requires = "agents",
+        requires = "boots",
+        default_value_if("rehearse", IsPresent, BOOT_SCRIPT),
         conflicts_with = "program"
     )]
     boot_script: Vec<String>,
@@ -100,7 +123,7 @@ pub struct BmcSimArgs {
         long,
         value_name = "MS",
         default_value_t = 1000,
-        requires = "agents",
+        requires = "boots",
         conflicts_with = "program"
     )]
     step_ms: u64,
@@ -128,12 +151,17 @@ impl BmcSimArgs {
     /// Starts the farm, and returns it with a text that lists the listening addresses.
     ///
     /// # Errors
-    /// [`Farm::start`] fails, or the options ask for no machines at all.
+    /// [`Farm::start`] fails, the options ask for no machines at all, or the spreadsheet cannot be
+    /// written.
     pub fn start(self) -> BoxFuture<'static, Result<(Farm, String), FarmError>> {
         Box::pin(async move {
             let credentials = format!("user `{}`, password `{}`", self.username, self.password);
-            let farm = Farm::start(config(self)?).await?;
-            let text = describe(&farm, &credentials);
+            let farm = Farm::start(config(self.clone())?).await?;
+            let mut text = describe(&farm, &credentials);
+            if let (Some(file), Some(control)) = (&self.rehearse, farm.control()) {
+                rehearsal::write_spreadsheet(file, &farm, &self.username, &self.password)?;
+                text = format!("{text}\n\n{}", rehearsal::next_commands(file, control));
+            }
             Ok((farm, text))
         })
     }
@@ -170,11 +198,14 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
         Ok(0) | Err(_) => (args.ipmi, args.redfish),
         Ok(recorded) => (0, recorded),
     };
-    let agents = args.agents.map(|address| Guests::Agents {
+    let is_rehearsal = args.rehearse.is_some();
+    let on_loopback = is_rehearsal.then_some(Ipv4Addr::LOCALHOST.into());
+    let agents = args.agents.or(on_loopback).map(|address| Guests::Agents {
         scripts: args.boot_script,
         address,
         version: AgentVersion::default(),
         step: Duration::from_millis(args.step_ms),
+        tls: is_rehearsal,
     });
     Ok(FarmConfig {
         ipmi,
@@ -184,6 +215,7 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
         ipmi_layout,
         redfish_layout,
         tls: !args.no_tls,
+        self_signed: is_rehearsal,
         ca_file: args.ca_file,
         control: Some(SocketAddr::new(
             Ipv4Addr::LOCALHOST.into(),
@@ -283,6 +315,31 @@ mod tests {
         farm.stop().await;
     }
 
+    #[tokio::test]
+    async fn a_rehearsal_lists_its_machines_and_replaces_no_other_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("machines.csv");
+        let ports = "--ipmi-port 0 --redfish-port 0 --control-port 0";
+        let args = args(&format!("--rehearse {} {ports}", file.display())).unwrap();
+        assert_eq!(args.boot_script, [BOOT_SCRIPT]);
+        let (farm, _) = args.clone().start().await.unwrap();
+        let read = baton_inventory::read(&std::fs::read(&file).unwrap()).unwrap();
+        assert_eq!(read.rows.len(), 40);
+        for (row, simulated) in read.rows.into_iter().zip(farm.machines()) {
+            let machine = row.machine.unwrap();
+            assert_eq!(machine.name, Some(simulated.name));
+            assert_eq!(machine.rack.as_deref(), Some("r1"));
+            assert_eq!(machine.bmc.unwrap().protocol, None);
+            assert_eq!(simulated.ipmi.is_some(), simulated.number < 20);
+        }
+        rehearsal::write_spreadsheet(&file, &farm, "admin", "password").expect("the same again");
+
+        std::fs::write(&file, "real machines").unwrap();
+        let refused = args.start().await;
+        assert!(matches!(refused, Err(FarmError::Spreadsheet { .. })));
+        assert_eq!(std::fs::read(&file).unwrap(), b"real machines");
+    }
+
     #[test]
     fn wrong_options_are_refused_with_what_is_allowed() {
         let error = args("--personality dell")
@@ -290,6 +347,8 @@ mod tests {
             .map(|error| error.to_string())
             .unwrap_or_default();
         assert!(error.contains("there are generic, "), "{error}");
+        assert!(args("--step-ms 1").is_err());
+        assert!(args("--rehearse machines.csv --address 127.0.0.1").is_err());
         assert!(args("--ca-file ca.pem --no-tls").is_err());
         assert!(config(args("--ipmi 0 --redfish 0").expect("parses")).is_err());
     }

@@ -122,6 +122,7 @@ fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/machines/{machine}", get(read::show))
         .route("/v1/machines/{machine}/journal", get(read::journal))
         .route("/v1/machines/{machine}/activity", get(read::activity))
+        .route("/v1/machines/{machine}/disk", get(read::disk))
         .route("/v1/machines/{machine}/power", put(change::set_power))
         .route(
             "/v1/machines/{machine}/faults",
@@ -154,6 +155,7 @@ fn router(shared: Arc<Shared>) -> Router {
                 .delete(change::remove_switch),
         )
         .route("/v1/ca", get(read::ca))
+        .route("/images/{name}", get(read::image))
         .fallback(unknown_route)
         .method_not_allowed_fallback(wrong_method)
         .layer(axum::extract::DefaultBodyLimit::max(BODY_MAX))
@@ -176,7 +178,7 @@ async fn index(State(farm): Farm) -> Outcome {
         "routes": [
             "GET /v1/machines?offset=0&limit=100", "GET /v1/machines/{machine}",
             "GET /v1/machines/{machine}/journal?after=0",
-            "GET /v1/machines/{machine}/activity?after=0",
+            "GET /v1/machines/{machine}/activity?after=0", "GET /v1/machines/{machine}/disk",
             "PUT /v1/machines/{machine}/power", "PUT /v1/machines/{machine}/faults",
             "DELETE /v1/machines/{machine}/faults?kind=slow",
             "DELETE /v1/machines/{machine}/sessions", "PUT /v1/machines/{machine}/credentials",
@@ -184,6 +186,7 @@ async fn index(State(farm): Farm) -> Outcome {
             "GET /v1/edges?offset=0&limit=100", "GET /v1/counters", "DELETE /v1/counters",
             "GET /v1/contacts?offset=0&limit=100",
             "GET /v1/switch", "PUT /v1/switch", "DELETE /v1/switch", "GET /v1/ca",
+            "GET /images/{name}",
         ],
     }))
 }

@@ -1,9 +1,10 @@
 //! Read-only routes of the BMC simulator's control endpoint: machines, their power journals, power
-//! edges (actual changes of a machine's power), counters and the CA certificate.
+//! edges (actual changes of a machine's power), disks, counters, the CA certificate and images.
 
 use super::{Farm, Machine, Outcome, Problem, Query, ok, view, with};
 use crate::core::Contacts;
-use axum::extract::{RawQuery, State};
+use crate::images;
+use axum::extract::{Path, RawQuery, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use serde_json::json;
@@ -42,6 +43,18 @@ pub(super) async fn activity(machine: Machine, RawQuery(query): RawQuery) -> Out
             "entries": activity.after(after).collect::<Vec<_>>(),
         })
     })
+}
+
+pub(super) async fn disk(machine: Machine) -> Outcome {
+    machine.respond(|bmc, _| bmc.disk.to_json())
+}
+
+pub(super) async fn image(Path(name): Path<String>) -> Outcome {
+    let missing = || {
+        let text = "there are ipa.kernel, ipa.initramfs and disk.raw, each with NAME.sha256";
+        Problem::new(StatusCode::NOT_FOUND, "no-such-image", text)
+    };
+    Ok(images::content(&name).ok_or_else(missing)?.into_response())
 }
 
 pub(super) async fn edges(State(farm): Farm, RawQuery(query): RawQuery) -> Outcome {
@@ -102,7 +115,7 @@ pub(super) async fn ca(State(farm): Farm) -> Outcome {
     match farm.ca_pem() {
         Some(pem) => Ok(pem.to_owned().into_response()),
         None => {
-            let text = "this farm has no Redfish BMC that speaks TLS";
+            let text = "this farm has no Redfish BMC with a certificate from a CA";
             Err(Problem::new(StatusCode::NOT_FOUND, "no-tls", text))
         }
     }

@@ -72,6 +72,9 @@ pub enum Guests {
         version: AgentVersion,
         /// How long a step of the agent takes.
         step: Duration,
+        /// Whether each agent serves its API over TLS with a certificate of its own, as the real
+        /// one does by default.
+        tls: bool,
     },
     /// Runs one instance of this program for each machine that is on. The arguments are the
     /// machine's number, MAC address and boot source: `disk`, `network` or the URL of the image in
@@ -96,6 +99,8 @@ pub struct FarmConfig {
     pub redfish_layout: Layout,
     /// Redfish over TLS.
     pub tls: bool,
+    /// Each BMC of [`Layout::Addresses`] has a self-signed certificate instead of one from the CA.
+    pub self_signed: bool,
     /// The CA certificate is written to this file, for `redfish_verify_ca`.
     pub ca_file: Option<PathBuf>,
     /// Where the control endpoint listens, if it is wanted.
@@ -145,6 +150,7 @@ impl Default for FarmConfig {
                 port: 8443,
             },
             tls: true,
+            self_signed: false,
             ca_file: None,
             control: None,
             accounts: vec![Account::administrator("admin", "password")],

@@ -74,6 +74,15 @@ pub enum FarmError {
         #[source]
         source: io::Error,
     },
+    /// The spreadsheet of a rehearsal could not be written.
+    #[error("cannot write the list of machines to {}", path.display())]
+    Spreadsheet {
+        /// The path of the file.
+        path: PathBuf,
+        /// The operating system's error.
+        #[source]
+        source: io::Error,
+    },
     /// A directory of recorded Redfish responses cannot be loaded.
     #[error(transparent)]
     Tree(#[from] TreeError),
@@ -148,7 +157,10 @@ impl Farm {
             ipmi: udp.endpoints(),
             redfish: tcp.endpoints(),
             tls: config.tls,
-            ca_pem: tls.as_ref().map(|tls| tls.ca_pem().to_owned()),
+            ca_pem: tls
+                .as_ref()
+                .filter(|_| !config.self_signed)
+                .map(|tls| tls.ca_pem().to_owned()),
             started: Instant::now(),
             seed: config.seed,
             switched: AtomicBool::new(false),
@@ -201,7 +213,7 @@ impl Farm {
         self.control
     }
 
-    /// Returns the CA certificate, if Redfish uses TLS.
+    /// Returns the CA certificate, if Redfish uses TLS with certificates from the CA.
     #[must_use]
     pub fn ca_pem(&self) -> Option<&str> {
         self.shared.ca_pem()

@@ -12,6 +12,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// Machines in a rack: one of 42 units has room for these and two switches.
+const RACK_MACHINES: u32 = 40;
+
 /// The name and the BMC addresses of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineInfo {
@@ -27,6 +30,14 @@ pub struct MachineInfo {
     pub redfish: Option<String>,
     /// The value for `redfish_system_id`.
     pub redfish_system_id: Option<String>,
+}
+
+impl MachineInfo {
+    /// Returns the name of its rack: `r1` for the first 40 machines, and so on.
+    #[must_use]
+    pub fn rack(&self) -> String {
+        format!("r{}", self.number / RACK_MACHINES + 1)
+    }
 }
 
 /// The state that the sockets, the control endpoint and the `Farm` handle share.

@@ -9,6 +9,7 @@
 
 use super::FarmError;
 use super::config::{FarmConfig, Layout};
+use crate::certificate::self_signed;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
@@ -39,6 +40,8 @@ pub(super) struct Tls {
     /// The address of the first BMC, if each BMC has its own address. `blocks` then holds a TLS
     /// configuration for each block of addresses.
     first: Option<Ipv4Addr>,
+    /// Whether each block is one BMC, with a self-signed certificate.
+    is_self_signed: bool,
     blocks: Mutex<BTreeMap<u32, Arc<ServerConfig>>>,
     common: Arc<ServerConfig>,
     /// A configuration with a certificate from another CA, for the injected fault
@@ -72,6 +75,7 @@ impl Tls {
             authority,
             tickets,
             first,
+            is_self_signed: config.self_signed,
             blocks: Mutex::new(BTreeMap::new()),
             common,
             foreign,
@@ -88,17 +92,22 @@ impl Tls {
         let (Some(first), Some(ordinal)) = (self.first, ordinal) else {
             return Ok(Arc::clone(&self.common));
         };
-        let block = ordinal / BLOCK;
+        let size = if self.is_self_signed { 1 } else { BLOCK };
+        let block = ordinal / size;
         let mut blocks = self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(config) = blocks.get(&block) {
             return Ok(Arc::clone(config));
         }
-        let start = first.to_bits().saturating_add(block * BLOCK);
-        let mut names = vec!["localhost".to_owned()];
-        names.extend(
-            (start..start.saturating_add(BLOCK)).map(|bits| Ipv4Addr::from_bits(bits).to_string()),
-        );
-        let config = self.authority.server(names, &self.tickets)?;
+        let start = first.to_bits().saturating_add(block * size);
+        let config = if self.is_self_signed {
+            let made = self_signed("simulated BMC", Ipv4Addr::from_bits(start).into());
+            made.map_err(certificate)?.0
+        } else {
+            let addresses = (start..start.saturating_add(BLOCK)).map(Ipv4Addr::from_bits);
+            let mut names = vec!["localhost".to_owned()];
+            names.extend(addresses.map(|address| address.to_string()));
+            self.authority.server(names, &self.tickets)?
+        };
         blocks.insert(block, Arc::clone(&config));
         Ok(config)
     }

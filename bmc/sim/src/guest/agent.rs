@@ -1,5 +1,4 @@
-//! The simulated deploy agent. It behaves like the selected version of ironic-python-agent, without
-//! TLS.
+//! The simulated deploy agent. It behaves like the selected version of ironic-python-agent.
 
 mod api;
 mod version;
@@ -8,7 +7,8 @@ pub use version::AgentVersion;
 
 use super::Guest;
 use super::boot::{Kernel, send_request};
-use crate::activity::Event;
+use crate::activity::{Device, Event};
+use crate::certificate::self_signed;
 use api::Agent;
 use hyper::Method;
 use serde_json::{Value, json};
@@ -17,11 +17,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
 
-/// Delay before a lookup or heartbeat is retried.
+/// Delay before a request to the conductor is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Maximum number of attempts to look up the node.
 const LOOKUPS_MAX: u32 = 120;
+/// Maximum number of attempts to send the inventory while no conductor responds. The real agent
+/// tries for about as many seconds (`inspector.py`).
+const REPORTS_MAX: u32 = 20;
+
 /// Runs the agent until the machine is powered off, or until a `system.lockdown` command stops the
 /// agent.
 pub(super) async fn run(
@@ -30,6 +35,7 @@ pub(super) async fn run(
     address: IpAddr,
     version: AgentVersion,
     step: Duration,
+    tls: bool,
 ) -> Result<(), String> {
     let api = kernel
         .get("ipa-api-url")
@@ -44,14 +50,21 @@ pub(super) async fn run(
     let listener = listener.map_err(|error| error.to_string())?;
     let address = listener.local_addr().map_err(|error| error.to_string())?;
     let agent = Arc::new(Agent::new(version, token.clone(), step));
-    let url = format!("http://{address}");
-    let heartbeat = json!({
+    let url = format!("{}://{address}", if tls { "https" } else { "http" });
+    let mut heartbeat = json!({
         "callback_url": url, "agent_token": token, "agent_version": version.as_str(),
     });
+    let mut acceptor = None;
+    if tls {
+        let made = self_signed("simulated agent", address.ip());
+        let (config, certificate) = made.map_err(|error| error.to_string())?;
+        heartbeat["agent_verify_ca"] = certificate.into();
+        acceptor = Some(TlsAcceptor::from(config));
+    }
     guest.record(Event::AgentStarted { token, url });
     let url = format!("{api}/v1/heartbeat/{node}");
     tokio::select! {
-        () = agent.serve(listener, guest) => Ok(()),
+        () = agent.serve(listener, acceptor, guest) => Ok(()),
         () = agent.run_commands(guest) => Ok(()),
         () = send_heartbeats(&agent, &url, &heartbeat) => Ok(()),
         () = agent.locked_down() => Ok(()),
@@ -60,18 +73,32 @@ pub(super) async fn run(
 
 /// Returns the hardware inventory of the machine.
 fn inventory(guest: &Guest) -> Value {
-    let machine = guest.shared.info(guest.number);
+    let number = guest.number;
+    let machine = guest.shared.info(number);
     let bmc = machine.and_then(|machine| machine.ipmi).map(|bmc| bmc.ip());
+    let personality = guest.shared.bmc(number).map(|bmc| bmc.core.personality);
+    let macs = guest.macs();
+    let booted_from = macs.first().filter(|_| guest.device == Device::Network);
     json!({
-        "interfaces": guest.macs().iter().enumerate().map(|(card, mac)| json!({
+        "interfaces": macs.iter().enumerate().map(|(card, mac)| json!({
             "name": format!("eth{card}"), "mac_address": mac, "has_carrier": true,
         })).collect::<Vec<_>>(),
-        "cpu": {"count": 8, "architecture": "x86_64"},
-        "disks": [{"name": "/dev/sda", "size": 100u64 << 30}],
+        "cpu": {
+            "count": 8, "architecture": "x86_64", "model_name": "Simulated Processor",
+            "frequency": "3000.0000",
+        },
+        "disks": [{
+            "name": "/dev/sda", "size": 100u64 << 30, "rotational": false,
+            "model": "Simulated Disk", "serial": format!("DISK{number:07}"),
+        }],
         "memory": {"physical_mb": 16384},
-        "boot": {"current_boot_mode": "uefi"},
+        "boot": {"current_boot_mode": "uefi", "pxe_interface": booted_from},
         "bmc_address": bmc,
-        "system_vendor": {"manufacturer": "baton"},
+        "system_vendor": {
+            "manufacturer": personality.map(|one| one.vendor),
+            "product_name": personality.map(|one| one.model),
+            "serial_number": format!("SIM{number:07}"),
+        },
     })
 }
 
@@ -90,11 +117,16 @@ async fn inspect(
             json!([{"vendor_id": "10de", "product_id": "1eb8", "bus": "0000:3b:00.0"}]);
     }
     let declares = version.declares_inventory();
-    let (_, body) = send_request(Method::POST, url, Some(&inventory), declares)
-        .await
-        .ok()?;
-    let found: Value = serde_json::from_slice(&body).ok()?;
-    Some(found["uuid"].as_str()?.to_owned())
+    for _ in 0..REPORTS_MAX {
+        match send_request(Method::POST, url, Some(&inventory), declares).await {
+            Ok((500.., _)) | Err(_) => sleep(RETRY_AFTER).await,
+            Ok((_, body)) => {
+                let found: Value = serde_json::from_slice(&body).ok()?;
+                return Some(found["uuid"].as_str()?.to_owned());
+            }
+        }
+    }
+    None
 }
 
 async fn look_up(

@@ -8,6 +8,7 @@ use hyper::{Method, Request, Uri};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// Largest file that a simulated machine loads. The boot files of the tests and of `baton dev` are
 /// small.
@@ -19,6 +20,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// connections and never responds. If all servers fail, each is tried a second time, with
 /// `REQUEST_TIMEOUT`.
 const FIRST_TRY: Duration = Duration::from_secs(2);
+/// Number of attempts to boot from the network. As in baton's iPXE scripts, the pause between them
+/// begins at 1 s and grows by 1 s.
+const BOOTS_MAX: u64 = 10;
 
 /// The command-line parameters of the booted kernel.
 pub(super) struct Kernel(BTreeMap<String, String>);
@@ -64,7 +68,7 @@ pub(super) async fn send_request(
     }
 }
 
-async fn get(url: &str) -> Result<Bytes, String> {
+pub(super) async fn get(url: &str) -> Result<Bytes, String> {
     match send_request(Method::GET, url, None, true).await? {
         (200, body) => Ok(body),
         (status, body) => Err(format!(
@@ -74,9 +78,11 @@ async fn get(url: &str) -> Result<Bytes, String> {
     }
 }
 
-/// Boots a CD: reads the kernel parameters from the boot loader's configuration in the image.
-pub(super) async fn from_medium(image: &str) -> Result<Kernel, String> {
+/// Boots a CD: reads the kernel parameters from the boot loader's configuration in the image. The
+/// download waits for a permit of `loading`.
+pub(super) async fn from_medium(image: &str, loading: &Semaphore) -> Result<Kernel, String> {
     const MARK: &[u8] = b"ipa-api-url=";
+    let _permit = loading.acquire().await;
     let medium = get(image).await?;
     let at = medium.windows(MARK.len()).position(|window| window == MARK);
     let at = at.ok_or_else(|| format!("{image}: no boot medium of a deploy agent"))?;
@@ -89,9 +95,39 @@ pub(super) async fn from_medium(image: &str) -> Result<Kernel, String> {
     ))
 }
 
+/// What the iPXE script of a machine boots.
+enum Target {
+    Kernel(Kernel),
+    /// The URL of an ISO image.
+    Iso(String),
+    Nothing,
+}
+
 /// Boots as iPXE does: the initial script chains to the machine's own script, which names the
-/// kernel and the ramdisk.
-pub(super) async fn from_network(scripts: &[String], macs: &[String]) -> Result<Kernel, String> {
+/// kernel and the ramdisk. A failed download is retried.
+pub(super) async fn from_network(
+    scripts: &[String],
+    macs: &[String],
+    loading: &Semaphore,
+) -> Result<Kernel, String> {
+    let mut attempt = 1;
+    loop {
+        let permit = loading.acquire().await;
+        let target = load(scripts, macs).await;
+        drop(permit);
+        match target {
+            Ok(Target::Kernel(kernel)) => return Ok(kernel),
+            Ok(Target::Iso(url)) => return from_medium(&url, loading).await,
+            Ok(Target::Nothing) => return Err("there is nothing to boot from the network".into()),
+            Err(error) if attempt == BOOTS_MAX => return Err(error),
+            Err(_) => tokio::time::sleep(Duration::from_secs(attempt)).await,
+        }
+        attempt += 1;
+    }
+}
+
+/// Runs the initial script of the first server that responds.
+async fn load(scripts: &[String], macs: &[String]) -> Result<Target, String> {
     let mut problem = "no DHCP server names a script".to_owned();
     for limit in [FIRST_TRY, REQUEST_TIMEOUT] {
         for first in scripts {
@@ -116,7 +152,7 @@ fn iso_of(script: &str) -> Option<String> {
     String::from_utf8(bytes.collect::<Option<_>>()?).ok()
 }
 
-async fn chained(first: &str, macs: &[String]) -> Result<Kernel, String> {
+async fn chained(first: &str, macs: &[String]) -> Result<Target, String> {
     let folder = first.rsplit_once('/').map_or(first, |(folder, _)| folder);
     let macs: Vec<String> = macs
         .iter()
@@ -132,7 +168,7 @@ async fn chained(first: &str, macs: &[String]) -> Result<Kernel, String> {
         } else {
             format!("{folder}/{iso}")
         };
-        return from_medium(&iso).await;
+        return Ok(Target::Iso(iso));
     }
     let file = |command: &str| {
         let line = script.lines().find(|line| line.starts_with(command))?;
@@ -140,12 +176,14 @@ async fn chained(first: &str, macs: &[String]) -> Result<Kernel, String> {
         let mut fields = line.split_ascii_whitespace().skip(3);
         Some((format!("{folder}/{}", fields.next()?), line))
     };
-    let (kernel, line) = file("kernel ").ok_or("there is nothing to boot from the network")?;
+    let Some((kernel, line)) = file("kernel ") else {
+        return Ok(Target::Nothing);
+    };
     let (ramdisk, _) = file("initrd ").ok_or("the script names no ramdisk")?;
     kernel
         .parse::<Uri>()
         .map_err(|error| format!("{kernel}: {error}"))?;
     get(&kernel).await?;
     get(&ramdisk).await?;
-    Ok(Kernel::read(line))
+    Ok(Target::Kernel(Kernel::read(line)))
 }

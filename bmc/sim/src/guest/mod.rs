@@ -12,6 +12,7 @@ pub use agent::AgentVersion;
 
 use crate::activity::{Device, Event};
 use crate::bmc::BootSource;
+use crate::disk::Disk;
 use crate::farm::Shared;
 use crate::farm::config::Guests;
 use crate::redfish::parts::mac;
@@ -75,6 +76,7 @@ pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationT
             *guard = Some(end.clone().drop_guard());
             let guest = Guest {
                 number,
+                device,
                 shared: Arc::clone(&shared),
             };
             let (config, loading) = (Arc::clone(&config), Arc::clone(&loading));
@@ -92,8 +94,11 @@ pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationT
 }
 
 /// The context of the software that runs on one powered-on machine.
+#[derive(Clone)]
 struct Guest {
     number: u32,
+    /// The device that it has booted from.
+    device: Device,
     shared: Arc<Shared>,
 }
 
@@ -113,6 +118,12 @@ impl Guest {
         }
     }
 
+    fn change_disk(&self, change: impl FnOnce(&mut Disk)) {
+        if let Some(mut bmc) = self.shared.bmc(self.number) {
+            change(&mut bmc.disk);
+        }
+    }
+
     /// Powers the machine off as its operating system would, without a BMC command.
     fn power_off(&self) {
         let now = self.shared.now();
@@ -128,13 +139,14 @@ impl Guest {
         source: Option<BootSource>,
         loading: &Semaphore,
     ) -> Result<(), String> {
-        let (scripts, address, version, step) = match guests {
+        let (scripts, address, version, step, tls) = match guests {
             Guests::Agents {
                 scripts,
                 address,
                 version,
                 step,
-            } => (scripts, *address, *version, *step),
+                tls,
+            } => (scripts, *address, *version, *step, *tls),
             Guests::Program(program) => return self.execute(program, source).await,
         };
         let Some(source) = source else {
@@ -142,13 +154,11 @@ impl Guest {
             // there is nothing to run.
             return Ok(());
         };
-        let permit = loading.acquire().await;
         let kernel = match &source {
-            BootSource::Media(image) => boot::from_medium(image).await,
-            BootSource::Network => boot::from_network(scripts, &self.macs()).await,
+            BootSource::Media(image) => boot::from_medium(image, loading).await?,
+            BootSource::Network => boot::from_network(scripts, &self.macs(), loading).await?,
         };
-        drop(permit);
-        agent::run(self, &kernel?, address, version, step).await
+        agent::run(self, &kernel, address, version, step, tls).await
     }
 
     async fn execute(&self, program: &Path, source: Option<BootSource>) -> Result<(), String> {

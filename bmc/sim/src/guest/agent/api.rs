@@ -2,10 +2,11 @@
 //! `extensions/base.py` of the real agent.
 
 use super::super::Guest;
-use super::super::boot::send_request;
+use super::super::boot::{get, send_request};
 use super::inventory;
 use super::version::AgentVersion;
 use crate::activity::Event;
+use crate::disk::Disk;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -19,6 +20,8 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::time::sleep;
+use tokio_rustls::TlsAcceptor;
+use tokio_util::either::Either;
 use uuid::Uuid;
 
 /// Maximum size of a command's request body.
@@ -95,15 +98,23 @@ impl Agent {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) async fn serve(self: &Arc<Self>, listener: TcpListener, guest: &Guest) {
+    pub(super) async fn serve(
+        self: &Arc<Self>,
+        listener: TcpListener,
+        tls: Option<TlsAcceptor>,
+        guest: &Guest,
+    ) {
         let mut connections = tokio::task::JoinSet::new();
         while let Ok((stream, _)) = listener.accept().await {
-            let agent = Arc::clone(self);
-            let guest = Guest {
-                number: guest.number,
-                shared: Arc::clone(&guest.shared),
-            };
+            let (agent, tls, guest) = (Arc::clone(self), tls.clone(), guest.clone());
             connections.spawn(async move {
+                let stream = match tls {
+                    None => Either::Left(stream),
+                    Some(tls) => match tls.accept(stream).await {
+                        Ok(stream) => Either::Right(stream),
+                        Err(_) => return,
+                    },
+                };
                 let service = service_fn(|request| agent.handle(request, &guest));
                 let served = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
                 // Errors are expected: the conductor closes its connections without notice.
@@ -253,16 +264,11 @@ impl Agent {
         guest.record(Event::StepStarted { step: step_name() });
         sleep(self.step).await;
         if let Err(details) = install(step, &params["node"]).await {
-            return State::Failed(Failure {
-                kind: "DeploymentError",
-                code: 500,
-                message: "Deploy step failed",
-                details,
-            });
+            return State::Failed(Failure::of_deployment(details));
         }
         let image = &step["args"]["image_info"];
         let result = match image["urls"][0].as_str() {
-            Some(url) => match self.write(url).await {
+            Some(url) => match write(self.version, url, &step["args"], guest).await {
                 Ok(()) => json!({
                     "result": format!(
                         "prepare_image: image ({}) written to device /dev/sda root_uuid=0x2ea4bdf1",
@@ -278,46 +284,71 @@ impl Agent {
             }
             None => Value::Null,
         };
+        if step_name().starts_with("erase_devices") {
+            guest.change_disk(Disk::erase);
+        }
         guest.record(Event::StepFinished { step: step_name() });
         State::Succeeded(json!({
             format!("{flow}_result"): result, format!("{flow}_step"): step,
         }))
     }
+}
 
-    /// Downloads an image and discards it.
-    async fn write(&self, url: &str) -> Result<(), Failure> {
-        let mut tries = 1;
-        loop {
-            let failure = match send_request(Method::GET, url, None, true).await {
-                Ok((200, _)) => return Ok(()),
-                Ok((status, _)) => Failure {
-                    kind: if status < 500 {
-                        self.version.missing_image()
-                    } else {
-                        "ImageDownloadError"
-                    },
-                    code: 500,
-                    message: "Error downloading image",
-                    details: format!(
-                        "Download of image failed: Received status code {status} from {url}, expected 200."
-                    ),
+/// Writes the image at `url` and the config drive to the disk.
+async fn write(
+    version: AgentVersion,
+    url: &str,
+    args: &Value,
+    guest: &Guest,
+) -> Result<(), Failure> {
+    download(version, url).await?;
+    let drive = config_drive(args).await.map_err(Failure::of_deployment)?;
+    guest.change_disk(|disk| disk.write(drive.as_deref()));
+    Ok(())
+}
+
+/// Downloads the config drive of a step. The real agent tries only once (`partition_utils.py`).
+async fn config_drive(args: &Value) -> Result<Option<Bytes>, String> {
+    let Some(url) = args["configdrive"].as_str() else {
+        return Ok(None);
+    };
+    let failed = |error| format!("Can't download the configdrive content from {error}");
+    get(url).await.map(Some).map_err(failed)
+}
+
+/// Downloads an image and discards it.
+async fn download(version: AgentVersion, url: &str) -> Result<(), Failure> {
+    let mut tries = 1;
+    loop {
+        let failure = match send_request(Method::GET, url, None, true).await {
+            Ok((200, _)) => return Ok(()),
+            Ok((status, _)) => Failure {
+                kind: if status < 500 {
+                    version.missing_image()
+                } else {
+                    "ImageDownloadError"
                 },
-                // The request got no response. In the real agent, the HTTP library then raises an
-                // exception that the handlers for download errors do not catch. So the error is
-                // reported as a generic `CommandExecutionError`.
-                Err(error) => Failure {
-                    kind: "CommandExecutionError",
-                    code: 500,
-                    message: "Command execution failed",
-                    details: format!("HTTPConnectionPool: Max retries exceeded with url: {error}"),
-                },
-            };
-            if tries >= DOWNLOADS_MAX {
-                return Err(failure);
-            }
-            tries += 1;
-            sleep(DOWNLOAD_PAUSE).await;
+                code: 500,
+                message: "Error downloading image",
+                details: format!(
+                    "Download of image failed: Received status code {status} from {url}, expected 200."
+                ),
+            },
+            // The request got no response. In the real agent, the HTTP library then raises an
+            // exception that the handlers for download errors do not catch. So the error is
+            // reported as a generic `CommandExecutionError`.
+            Err(error) => Failure {
+                kind: "CommandExecutionError",
+                code: 500,
+                message: "Command execution failed",
+                details: format!("HTTPConnectionPool: Max retries exceeded with url: {error}"),
+            },
+        };
+        if tries >= DOWNLOADS_MAX {
+            return Err(failure);
         }
+        tries += 1;
+        sleep(DOWNLOAD_PAUSE).await;
     }
 }
 
@@ -334,13 +365,7 @@ async fn install(step: &Value, node: &Value) -> Result<(), String> {
             if let Some(key) = needed.into_iter().find(|key| args.get(key).is_none()) {
                 return Err(format!("TypeError: missing required argument '{key}'"));
             }
-            let Some(url) = args["configdrive"].as_str() else {
-                return Ok(());
-            };
-            match send_request(Method::GET, url, None, true).await? {
-                (200, _) => Ok(()),
-                (status, _) => Err(format!("Can't download the configdrive: status {status}")),
-            }
+            config_drive(args).await.map(drop)
         }
         _ => Ok(()),
     }
@@ -366,6 +391,15 @@ impl Command {
 }
 
 impl Failure {
+    const fn of_deployment(details: String) -> Self {
+        Self {
+            kind: "DeploymentError",
+            code: 500,
+            message: "Deploy step failed",
+            details,
+        }
+    }
+
     fn to_json(&self) -> Value {
         json!({
             "type": self.kind, "code": self.code, "message": self.message, "details": self.details,

@@ -1,0 +1,273 @@
+//! Follows the tutorial for a first rack with simulated machines, as a person at a terminal does.
+
+#![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
+
+use crate::manual::{Example, page};
+use crate::rack::Endpoint;
+use crate::support::{BATON, Running, eventually, get};
+use serde_json::Value;
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+const CONFIG: &str = "--config site/baton.toml";
+
+/// The directory and the processes of a rehearsal.
+struct Rehearsal {
+    conductor: Option<Running>,
+    simulator: Option<Running>,
+    /// It is also the home directory.
+    dir: TempDir,
+    /// The first of the conductor's four ports. The simulator has the next three.
+    port: u16,
+    examples: Vec<Example>,
+}
+
+impl Rehearsal {
+    /// Follows the page until the machines are enrolled. `options` are for the simulator.
+    fn enroll(options: &str) -> Self {
+        let mut site = Self {
+            conductor: None,
+            simulator: None,
+            dir: tempfile::tempdir().expect("a directory"),
+            port: Endpoint::loopback().port,
+            examples: Example::all(&page("tutorial/first-rack.md")),
+        };
+        site.succeeds("mkdir .ssh && ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519");
+        let [files, control, redfish, ipmi] = [3, 4, 5, 6].map(|offset| site.port + offset);
+        site.simulator = Some(site.spawn(&format!(
+            "{} --control-port {control} --redfish-port {redfish} --ipmi-port {ipmi} \
+             --boot-script http://127.0.0.1:{files}/boot.ipxe {options} > simulator.log",
+            site.shown("baton bmc-sim")
+        )));
+        let printed = eventually("the next commands", || {
+            let printed = fs::read_to_string(site.dir.path().join("simulator.log")).ok()?;
+            printed.contains("baton deploy").then_some(printed)
+        });
+        for start in ["baton setup", "baton run", "baton enroll", "baton deploy"] {
+            assert!(printed.contains(&site.shown(start)), "{start}: {printed}");
+        }
+        site.succeeds(&format!(
+            "{} --port {}",
+            site.shown("baton setup"),
+            site.port
+        ));
+        site.start_conductor();
+        site.succeeds(&site.shown("baton enroll"));
+        site
+    }
+
+    const fn control(&self) -> u16 {
+        self.port + 4
+    }
+
+    fn example(&self, start: &str) -> &Example {
+        let mut examples = self.examples.iter();
+        let found = examples.find(|example| example.command.starts_with(start));
+        found.unwrap_or_else(|| panic!("the page has no `{start}`"))
+    }
+
+    /// Returns the command of the page that begins with `start`, with the port of this simulator.
+    fn shown(&self, start: &str) -> String {
+        let command = &self.example(start).command;
+        command.replace(":6390", &format!(":{}", self.control()))
+    }
+
+    fn shell(&self, line: &str) -> Command {
+        let programs = Path::new(BATON).parent().expect("a directory").display();
+        let root = env!("CARGO_MANIFEST_DIR");
+        let mut shell = Command::new("bash");
+        let script = format!("export PATH='{programs}':'{root}/.venv/bin':$PATH\n{line}");
+        shell.args(["-c", &script]).current_dir(self.dir.path());
+        shell.env("HOME", self.dir.path()).env("SHELL", "/bin/bash");
+        shell
+    }
+
+    fn spawn(&self, line: &str) -> Running {
+        let mut shell = self.shell(&format!("exec {line}"));
+        Running(shell.stdin(Stdio::null()).spawn().expect("bash runs"))
+    }
+
+    fn start_conductor(&mut self) {
+        let line = self.shown("baton run");
+        self.conductor = Some(self.spawn(line.trim_end_matches('&')));
+        eventually("a ready conductor", || get(self.port + 1, "/readyz"));
+    }
+
+    /// Runs a command on a terminal, and answers its question with `y`. Returns whether it has
+    /// succeeded, and its output.
+    fn run(&self, line: &str) -> (bool, String) {
+        let mut shell = self.shell(r#"exec script -qec "$LINE" /dev/null"#);
+        let output = self.dir.path().join("output.log");
+        shell.env("LINE", line).stdin(Stdio::piped());
+        shell.stdout(File::create(&output).unwrap());
+        let mut script = Running(shell.spawn().expect("bash runs"));
+        let mut keyboard = script.0.stdin.take().expect("it is piped");
+        let (mut printed, mut has_answered) = (String::new(), false);
+        eprintln!("$ {line}");
+        let status = loop {
+            // Each line of progress starts the deadline again.
+            let known = printed.len();
+            let ended = eventually(&format!("progress of `{line}`"), || {
+                let ended = script.0.try_wait().unwrap();
+                printed = String::from_utf8_lossy(&fs::read(&output).unwrap()).into_owned();
+                (ended.is_some() || printed.len() > known).then_some(ended)
+            });
+            eprint!("{}", printed.get(known..).unwrap_or_default());
+            if let Some(status) = ended {
+                break status;
+            }
+            if !has_answered && printed.contains("[y/N]") {
+                keyboard.write_all(b"y\n").unwrap();
+                has_answered = true;
+            }
+        };
+        (status.success(), printed)
+    }
+
+    #[track_caller]
+    fn succeeds(&self, line: &str) -> String {
+        let (has_succeeded, printed) = self.run(line);
+        assert!(has_succeeded, "`{line}` has failed");
+        printed
+    }
+
+    /// Returns all nodes, read with the `clouds.yaml` that `baton setup` has written.
+    fn nodes(&self) -> Vec<Value> {
+        let mut client = self.shell("baremetal node list --long --sort name -f json");
+        client.env("OS_CLIENT_CONFIG_FILE", "site/clouds.yaml");
+        let output = client.env("OS_CLOUD", "baton").output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let mut nodes: Vec<Value> = serde_json::from_slice(&output.stdout).expect("a list");
+        // The conductor reads the health of a machine at a time of its own.
+        for node in &mut nodes {
+            (node["health"], node["updated_at"]) = (Value::Null, Value::Null);
+        }
+        nodes
+    }
+
+    fn machine(&self, number: usize, part: &str) -> Value {
+        let path = format!("/v1/machines/{number}{part}");
+        get(self.control(), &path).expect("the simulator responds")
+    }
+
+    fn key(&self) -> String {
+        let key = fs::read_to_string(self.dir.path().join(".ssh/id_ed25519.pub"));
+        key.unwrap().trim().to_owned()
+    }
+
+    /// Asserts that all `count` machines run from a disk that was written once, with their host
+    /// name and the key.
+    fn assert_deployed_once(&self, count: usize) {
+        let nodes = self.nodes();
+        assert_eq!(nodes.len(), count);
+        for (number, node) in nodes.iter().enumerate() {
+            assert_eq!(node["provision_state"], "active", "{node}");
+            let driver = if number < count / 2 {
+                "ipmi"
+            } else {
+                "redfish"
+            };
+            assert_eq!(node["driver"], driver);
+            let disk = self.machine(number, "/disk");
+            assert_eq!(disk["writes"], 1, "{disk}");
+            let meta_data = &disk["config_drive"]["meta_data.json"];
+            assert_eq!(meta_data["hostname"], format!("sim-{number:05}"));
+            let keys = meta_data["public_keys"].as_object().expect("keys");
+            assert!(keys.values().eq([&Value::from(self.key())]), "{disk}");
+            eventually("a boot from the disk", || {
+                let activity = self.machine(number, "/activity");
+                (activity["entries"].as_array()?.last()?["device"] == "disk").then_some(())
+            });
+        }
+    }
+}
+
+#[test]
+fn three_commands_install_a_rack() {
+    let site = Rehearsal::enroll("");
+    let deploy = site.shown("baton deploy");
+    site.succeeds(&deploy);
+    site.assert_deployed_once(40);
+    let disk = site.succeeds(&site.shown("curl"));
+    assert!(site.example("curl").matches(&disk));
+
+    // The commands for real hardware, as a second run, change nothing. Nor does another image.
+    let commands = || get(site.control(), "/v1/counters").unwrap()["commands"].take();
+    let before = (site.nodes(), commands());
+    let real = |start: &str| site.shown(&format!("sudo {start}")).replace("sudo ", "");
+    let setup = real("baton setup").replace("192.0.2.1", "127.0.0.1");
+    site.succeeds(&format!("{setup} --dir site"));
+    let enrolled = site.succeeds(&format!("{} {CONFIG}", real("baton enroll")));
+    assert!(enrolled.contains("40 unchanged"));
+    let images = format!("http://127.0.0.1:{}/images", site.control());
+    let other = real("baton deploy").replace("https://images.example", &images);
+    let same = other.replace("debian.raw", "disk.raw");
+    site.succeeds(&format!("{same} {CONFIG}"));
+    let (has_succeeded, refusal) = site.run(&format!("{other} {CONFIG}"));
+    assert!(!has_succeeded && refusal.contains("--overwrite"));
+    assert_eq!((site.nodes(), commands()), before);
+    site.assert_deployed_once(40);
+
+    // Ten machines get a static address in the spreadsheet, and one of them an image with Ignition.
+    let path = site.dir.path().join("machines.csv");
+    let rows = fs::read_to_string(&path).unwrap();
+    let rows = rows.lines().enumerate().map(|(line, row)| match line {
+        0 => format!("{row},ip_address,gateway\n"),
+        31.. => format!("{row},203.0.113.{line}/24,203.0.113.1\n"),
+        _ => format!("{row},,\n"),
+    });
+    fs::write(path, rows.collect::<String>()).unwrap();
+    let enrolled = site.succeeds(&site.shown("baton enroll"));
+    assert!(enrolled.contains("10 to update, 30 unchanged"));
+    let overwrite = |name: &str| format!("{} --overwrite", deploy.replace("rack=r1", name));
+    site.succeeds(&overwrite("'sim-[00030-00038]'"));
+    site.succeeds(&overwrite("sim-00039").replace("disk.raw", "fedora-coreos.raw"));
+    let drive = |number| site.machine(number, "/disk")["config_drive"].take();
+    for number in 30..39 {
+        let network = &drive(number)["network_data.json"];
+        let address = format!("203.0.113.{}", number + 1);
+        assert_eq!(network["networks"][0]["ip_address"], address);
+        let first_card = format!("02:5a:00:00:{number:02x}:01");
+        assert_eq!(network["links"][0]["ethernet_mac_address"], first_card);
+    }
+    let ignition = &drive(39)["user_data"];
+    let user = &ignition["passwd"]["users"][0];
+    assert_eq!(user["sshAuthorizedKeys"][0], site.key(), "{ignition}");
+    let file = |ending: &str| {
+        let mut files = ignition["storage"]["files"].as_array().unwrap().iter();
+        let file = files.find(|file| file["path"].as_str().unwrap().ends_with(ending));
+        let source = file.expect(ending)["contents"]["source"].as_str().unwrap();
+        let encoded = source.strip_prefix("data:;base64,").expect("a data URL");
+        site.succeeds(&format!("echo {encoded} | base64 -d"))
+    };
+    assert_eq!(file("/etc/hostname").trim(), "sim-00039");
+    assert!(file(".nmconnection").contains("address1=203.0.113.40/24,203.0.113.1"));
+    for number in 0..40 {
+        let writes = if number < 30 { 1 } else { 2 };
+        assert_eq!(site.machine(number, "/disk")["writes"], writes);
+    }
+}
+
+#[test]
+fn the_same_command_finishes_a_deployment_whose_conductor_was_killed() {
+    let mut site = Rehearsal::enroll("--ipmi 5 --redfish 5");
+    let deploy = site.shown("baton deploy");
+    let mut interrupted = site.spawn(&deploy);
+    // The machines start one after another, and those with IPMI are slower. So when the first has
+    // its image, others are being written, and the rest are being cleaned.
+    eventually("a written disk", || {
+        (0..10).find(|number| site.machine(*number, "/disk")["writes"] == 1)
+    });
+    site.conductor = None;
+    let status = eventually("the end of the command", || {
+        interrupted.0.try_wait().unwrap()
+    });
+    assert!(!status.success());
+
+    site.start_conductor();
+    site.succeeds(&deploy);
+    site.assert_deployed_once(10);
+}
