@@ -47,7 +47,7 @@ pub enum PasswordCommand {
         /// interrupted rotation.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["save", "length"])]
         from: Option<PathBuf>,
-        /// Length of the generated passwords. IPMI allows at most 20, and some BMCs fewer.
+        /// Length of the generated passwords. At most 16 over IPMI; some BMCs allow fewer.
         #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u8).range(8..=32))]
         length: u8,
         /// Skip the confirmation prompt, which appears for more than one machine. There is no

@@ -176,7 +176,7 @@ fn declined_shared_and_outside_changes_are_reported_for_each_node() {
 
     fails(&["rotate", "*", "--save", file], &["could not create"]);
     std::fs::remove_file(file).expect("removable");
-    succeeds(&["rotate", "*", "--save", file, "--length", "20"]);
+    succeeds(&["rotate", "*", "--save", file, "--length", "12"]);
     assert_eq!(passwords_in(file).len(), 2);
 
     // Only one BMC has got the password of the file.

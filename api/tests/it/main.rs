@@ -23,6 +23,7 @@ mod metrics;
 mod nodes;
 mod objects;
 mod passthru;
+mod passwords;
 mod patches;
 mod policies;
 mod records;

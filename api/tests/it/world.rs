@@ -19,7 +19,7 @@ use baton_model::machine::{
     self, BootDevice, BootState, Call, Component, Indicator, IndicatorState,
 };
 use baton_model::node::edit::Refused;
-use baton_model::node::intent::{Intent, IntentKind};
+use baton_model::node::intent::{Intent, IntentKind, PasswordWork};
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
@@ -192,7 +192,11 @@ pub(crate) struct Owner {
     cluster: Arc<Cluster>,
     pub(crate) requests: Mutex<Vec<(NodeId, RequestId, NodeRequest)>>,
     pub(crate) injected_error: Mutex<Option<NodeError>>,
+    pub(crate) on_password: Mutex<Option<OnPassword>>,
 }
+
+/// Carries out a request about a BMC's password.
+type OnPassword = Box<dyn FnMut(NodeId, PasswordWork) + Send>;
 
 /// Returns the canned BMC response to `call`. The response is the same for every node.
 fn bmc_response(call: &Call) -> machine::CallResponse {
@@ -280,7 +284,13 @@ impl NodeGateway for Owner {
                 NodeRequest::SyncNow | NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) => {
                     Ok(NodeResponse::Accepted)
                 }
-                NodeRequest::Connect(_) | NodeRequest::Password(_) => Ok(NodeResponse::Done),
+                NodeRequest::Connect(_) => Ok(NodeResponse::Done),
+                NodeRequest::Password(work) => {
+                    if let Some(run) = &mut *self.on_password.lock().expect("not poisoned") {
+                        run(node, work);
+                    }
+                    Ok(NodeResponse::Done)
+                }
                 NodeRequest::Console(ConsoleRequest::Url) => {
                     Ok(NodeResponse::Console(ConsoleResponse::Url(None)))
                 }
@@ -397,6 +407,7 @@ impl World {
             cluster: Arc::clone(&cluster),
             requests: Mutex::default(),
             injected_error: Mutex::default(),
+            on_password: Mutex::default(),
         });
         let mut options = ApiOptions {
             enabled: Enabled::everything(),

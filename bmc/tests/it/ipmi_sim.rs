@@ -579,8 +579,14 @@ async fn the_password_of_the_own_user_is_changed() {
     let (sim, client) = (Sim::start().await, client());
     let user = |name, password| sim.target_of(name, password, Some(CipherSuite::Three));
     let mut present = "secret";
-    // `ipmi_sim` stores only 16 bytes (OpenIPMI `lanserv/bmc_app.c`). The 20-byte form is tested
-    // with `baton password`, against the simulator that `ipmitool` checks.
+    // `ipmi_sim` would store only the first 16 bytes.
+    let password = Secret::new("Seventeen-bytes-7".into());
+    let command = BmcCommand::SetPassword(NewPassword { password });
+    let long = send(&client, &user("admin", present), command).await;
+    assert!(
+        matches!(long, Err(BmcError::Unsupported { .. })),
+        "{long:?}"
+    );
     for new in ["Sixteen-bytes-16", "Shorter-9"] {
         let password = Secret::new(new.into());
         let command = BmcCommand::SetPassword(NewPassword { password });

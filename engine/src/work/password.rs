@@ -140,10 +140,16 @@ impl WorkKind for Password {
             // The previous password is restored only after it has worked again. A BMC also declines
             // a password that it already has.
             CallError::Bmc(error) if error.class() == ErrorClass::Declined => {
-                let reason = format!("{error}. The node keeps its previous password.");
+                // The BMC may decline a repetition, and still execute the earlier command.
+                let (kept, restore) = if view.taken_over {
+                    ("both passwords", None)
+                } else {
+                    ("its previous password", restore_previous(view.node))
+                };
+                let reason = format!("{error}. The node keeps {kept}.");
                 let text = self.failure_message(view.node, &reason, false);
                 let mut changes = vec![NodeChange::LastError(Some(text.into()))];
-                changes.extend(restore_previous(view.node));
+                changes.extend(restore);
                 Remedy::Run(vec![LOG_IN, Action::Then(Next::Done(changes))])
             }
             // At most one more attempt. After that, the record keeps both passwords.

@@ -38,18 +38,11 @@ pub fn name(response: &[u8]) -> &[u8] {
     response.split(|byte| *byte == 0).next().unwrap_or_default()
 }
 
-/// Set User Password (§22.30); `None` if the password has more than 20 bytes. Like ipmitool, it
-/// uses the 20-byte form only if the 16-byte form is too short.
+/// Set User Password (§22.30); `None` if the password has more than 16 bytes. The 20-byte form is
+/// not used: OpenIPMI (`lanserv/bmc_app.c`) confirms it, but stores only the first 16 bytes.
 #[must_use]
 pub fn set_password(id: u8, password: &str) -> Option<RawCommand> {
-    fn padded<const N: usize>(user: u8, password: &str) -> RawCommand {
-        let mut bytes = [user, SET].into_iter().chain(password.bytes());
-        let data: [u8; N] = std::array::from_fn(|_| bytes.next().unwrap_or(0));
-        RawCommand::new(NetFn::APP, SET_PASSWORD, data)
-    }
-    match password.len() {
-        ..=16 => Some(padded::<18>(id, password)),
-        17..=20 => Some(padded::<22>(id | 0x80, password)),
-        _ => None,
-    }
+    let mut bytes = [id, SET].into_iter().chain(password.bytes());
+    let data: [u8; 18] = std::array::from_fn(|_| bytes.next().unwrap_or(0));
+    (password.len() <= 16).then(|| RawCommand::new(NetFn::APP, SET_PASSWORD, data))
 }

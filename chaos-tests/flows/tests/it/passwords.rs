@@ -1,7 +1,9 @@
 //! The scenarios in which baton changes the password of the BMC, and their particular results.
 
+use crate::faults::Fault;
 use crate::scenarios::{Scenario, flow};
-use crate::world::World;
+use crate::world::{Point, World};
+use baton_engine::interface::Effect;
 use baton_engine::login;
 use baton_flows::machine::{Account, Event, Machine};
 use baton_model::command::{Refusal, Reply};
@@ -9,6 +11,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::driver::passwords::LOGIN_KEYS;
 use baton_model::ids::{LogIndex, RequestId};
 use baton_model::json::Json;
+use baton_model::machine::Call;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::provision::ProvisionState as State;
@@ -77,12 +80,14 @@ impl World {
         )
     }
 
-    /// Whether the record has only one password, which is the new one unless the BMC declines it.
+    /// Whether the record has only the new password, or uses the old one if the BMC declines it.
     pub(crate) fn has_rotated(&self) -> bool {
         self.machine.account.as_ref().is_none_or(|account| {
-            let expected = if account.declines { OLD } else { NEW };
             let node = self.node();
-            node.previous_password().is_none() && node.driver_info == info_with(node, expected)
+            if account.declines {
+                return &*password_of(node, node.uses_previous_password()) == OLD;
+            }
+            node.previous_password().is_none() && node.driver_info == info_with(node, NEW)
         })
     }
 
@@ -119,8 +124,30 @@ fn a_rotation_costs_one_refused_login_and_its_lock_has_no_password() {
 fn a_declined_password_is_taken_back_with_the_reason() {
     let mut world = World::new(&declined());
     let error = world.error_of_work();
-    assert!(world.has_rotated());
+    let node = world.node();
+    assert!(node.previous_password().is_none() && node.driver_info == info_with(node, OLD));
     assert!(error.contains("it breaks the rules"), "{error}");
+}
+
+#[test]
+fn a_declined_repetition_keeps_the_password_that_the_bmc_may_still_get() {
+    for fault in [Fault::Lost, Fault::KillAfter] {
+        let mut world = World::new(&declined());
+        loop {
+            let point = world.next_point().expect("a command");
+            if let Point::Effect(Effect::Call { call, .. }) = &point
+                && matches!(call, Call::Send { .. })
+            {
+                fault.inject(&mut world, point).expect("no violation");
+                break;
+            }
+            world.pass(point);
+        }
+        let error = world.error_of_work();
+        assert!(error.contains("keeps both passwords"), "{error}");
+        let known = [false, true].map(|is_previous| password_of(world.node(), is_previous));
+        assert_eq!(known, [NEW, OLD].map(Box::<str>::from));
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@ use crate::admin::bulk::lines::Progress;
 use crate::admin::bulk::wait::{OUTAGE_LIMIT, RETRY_INTERVAL, current, until};
 use crate::admin::fleet::name;
 use axum::http::Method;
+use baton_model::driver::passwords::{LOGIN_KEYS, is_same_target};
 use baton_model::ids::NodeId;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::record::NodeRecord;
@@ -20,6 +21,9 @@ use tokio::time::{Instant, sleep};
 /// How long a node's conductor may work on a password: the time limit of its lock, and as much
 /// again for a conductor that takes over.
 const WORK_LIMIT: Duration = Duration::from_secs(1200);
+
+/// The record after a step.
+type Stored = Result<Arc<NodeRecord>, String>;
 
 pub(super) struct Change {
     pub(super) admin: Arc<Admin>,
@@ -42,6 +46,16 @@ fn check_stored(node: &NodeRecord, wanted: &Credentials) -> Result<(), String> {
     Err("somebody else has changed the password in driver_info".to_owned())
 }
 
+/// Checks that a password for the planned node would still go to the same BMC and account.
+fn check_target(planned: &NodeRecord, node: &NodeRecord) -> Result<(), String> {
+    let (before, now) = (planned.driver_info.to_map(), node.driver_info.to_map());
+    let is_same = |key: &&str| is_same_target(key, &before, &now);
+    if Login::of(planned)?.account == Login::of(node)?.account && LOGIN_KEYS.iter().all(is_same) {
+        return Ok(());
+    }
+    Err("somebody else has changed the BMC or its user in driver_info".to_owned())
+}
+
 impl Change {
     /// Checks the caller's rights first, because logins do not go through the Bare Metal API.
     fn credentials<'a>(&self, member: &'a Member) -> Result<&'a Credentials, String> {
@@ -57,26 +71,50 @@ impl Change {
     }
 
     /// Stores the credentials in `driver_info`, and returns the record.
-    async fn store(&self, node: NodeId, wanted: &Credentials) -> Result<Arc<NodeRecord>, String> {
+    async fn store(&self, member: &Member, wanted: &Credentials) -> Stored {
+        let node = member.node.id;
         let (path, deadline) = (format!("/v1/nodes/{node}"), Instant::now() + OUTAGE_LIMIT);
-        let record = current(&self.admin, node).await?;
-        let changes = wanted.changes(&record)?;
-        if changes.is_empty() {
-            return Ok(record);
-        }
         let add = |(key, value)| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": value});
-        let patch: Value = changes.into_iter().map::<Value, _>(add).collect();
-        while let Err(refusal) = self.api.request(Method::PATCH, &path, patch.clone()).await {
+        loop {
+            let record = current(&self.admin, node).await?;
+            let changes = wanted.changes(&record)?;
+            if changes.is_empty() {
+                return Ok(record);
+            }
+            check_target(&member.node, &record)?;
+            let patch: Value = changes.into_iter().map::<Value, _>(add).collect();
+            let Err(refusal) = self.api.request(Method::PATCH, &path, patch).await else {
+                return current(&self.admin, node).await;
+            };
             if !refusal.is_temporary() || Instant::now() > deadline {
                 return Err(refusal.text);
             }
             sleep(RETRY_INTERVAL).await;
         }
-        current(&self.admin, node).await
+    }
+
+    /// Like `store`, if the BMC's password is not known. Storing drops the new password of an
+    /// unfinished change, so a login must first show whether the BMC has that one.
+    async fn replace(&self, member: &Member, wanted: &Credentials) -> Stored {
+        let node = member.node.id;
+        let is_at_risk = |record: &NodeRecord| {
+            record.previous_password().is_some()
+                && record.login_refused.is_none()
+                && check_stored(record, wanted).is_err()
+        };
+        if is_at_risk(&*current(&self.admin, node).await?)
+            && let Err(error) = self.run(node, PasswordWork::Check).await
+            && is_at_risk(&*current(&self.admin, node).await?)
+        {
+            return Err(format!(
+                "not stored, because the BMC may have the password of an unfinished change. {error}"
+            ));
+        }
+        self.store(member, wanted).await
     }
 
     /// Has the node's conductor do the work, and returns the record after it.
-    async fn run(&self, node: NodeId, work: PasswordWork) -> Result<Arc<NodeRecord>, String> {
+    async fn run(&self, node: NodeId, work: PasswordWork) -> Stored {
         let (admin, deadline) = (&*self.admin, Instant::now() + OUTAGE_LIMIT);
         let before = current(admin, node).await?;
         while let Err(error) = admin.request(node, NodeRequest::Password(work)).await {
@@ -101,7 +139,7 @@ impl Change {
     /// Stores a password that was changed elsewhere, and tests it.
     pub(super) async fn set(&self, member: &Member) -> Result<(), String> {
         let (node, wanted) = (member.node.id, self.credentials(member)?);
-        self.store(node, wanted).await?;
+        self.replace(member, wanted).await?;
         let checked = self.run(node, PasswordWork::Check).await;
         let checked = checked.map_err(|error| format!("the password is stored. {error}"))?;
         check_accepted(&checked, wanted)
@@ -138,45 +176,57 @@ impl Change {
         progress.report("changing the password");
         for member in others {
             let stored = async {
-                self.store(member.node.id, wanted).await?;
+                self.replace(member, wanted).await?;
                 self.run(member.node.id, PasswordWork::Check).await
             };
             stored.await.map_err(|error| of(member, error))?;
         }
-        if let Err(error) = self.send(last.node.id, wanted).await {
-            self.restore(last.node.id, others, wanted).await?;
+        // Another rotation of the account, also by another conductor, can replace the password.
+        for member in others {
+            let node = current(&self.admin, member.node.id).await?;
+            check_stored(&node, wanted).map_err(|error| of(member, error))?;
+        }
+        if let Err(error) = self.send(last, wanted).await {
+            self.restore(last, others, wanted).await?;
             return Err(error);
         }
+        // If it has done so since, the node would have no password that works.
+        let mut result = Ok(());
         for member in others {
-            let checked = self.run(member.node.id, PasswordWork::Check).await;
-            let checked = checked.and_then(|node| check_accepted(&node, wanted));
-            checked.map_err(|error| of(member, error))?;
+            let checked = async {
+                self.store(member, wanted).await?;
+                let node = self.run(member.node.id, PasswordWork::Check).await?;
+                check_accepted(&node, wanted)
+            };
+            result = result.and(checked.await.map_err(|error| of(member, error)));
         }
-        Ok(())
+        result
     }
 
     /// Stores the password for this node, and has its conductor give it to the BMC.
-    async fn send(&self, node: NodeId, wanted: &Credentials) -> Result<(), String> {
-        let stored = self.store(node, wanted).await?;
+    async fn send(&self, member: &Member, wanted: &Credentials) -> Result<(), String> {
+        let stored = self.replace(member, wanted).await?;
         check_stored(&stored, wanted)?;
         let previous = stored.previous_password();
         let work = previous.map_or(PasswordWork::Check, |one| PasswordWork::Set(one.index));
-        check_accepted(&*self.run(node, work).await?, wanted)
+        check_accepted(&*self.run(stored.id, work).await?, wanted)
     }
 
     /// If the node `sender` is back at the previous password, the other nodes follow it.
     async fn restore(
         &self,
-        sender: NodeId,
+        sender: &Member,
         others: &[Member],
         wanted: &Credentials,
     ) -> Result<(), String> {
-        let sender = current(&self.admin, sender).await?;
+        let planned = &sender.node;
+        let sender = current(&self.admin, planned.id).await?;
+        check_target(planned, &sender)?;
         let (username, password) = (None, Login::of(&sender)?.password);
         if password != wanted.password && sender.previous_password().is_none() {
             let previous = Credentials { username, password };
             for member in others {
-                self.store(member.node.id, &previous).await?;
+                self.store(member, &previous).await?;
             }
         }
         Ok(())

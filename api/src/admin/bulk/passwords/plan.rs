@@ -19,6 +19,9 @@ use std::sync::Arc;
 /// The ports of IPMI, HTTPS and HTTP. On one host, they all belong to one BMC.
 const DEFAULT_PORTS: [u16; 3] = [623, 443, 80];
 
+/// Some BMCs confirm a longer password over IPMI, but store only this many of its bytes.
+const IPMI_PASSWORD_MAX: usize = 16;
+
 /// The host of a BMC, and its port unless that is a default.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) struct Address(String, Option<u16>);
@@ -177,6 +180,12 @@ impl Member {
             Some(wanted) if wanted.password.expose().contains(char::is_control) => {
                 Err("the password contains a control character")
             }
+            Some(wanted)
+                if login.protocol == "ipmi"
+                    && wanted.password.expose().len() > IPMI_PASSWORD_MAX =>
+            {
+                Err("the password has more than 16 bytes, which some BMCs cut off over IPMI")
+            }
             _ => Ok(()),
         }
     }
@@ -231,6 +240,12 @@ impl Bmcs {
                     _ => true,
                 };
                 let address = address(bmc);
+                // An owner can give their node any address, and so get the password of another.
+                let owners: HashSet<_> = self.at(&address).map(|one| &one.1.owner).collect();
+                if owners.len() > 1 {
+                    let error = "the BMC has nodes of several owners; give the row a node's name";
+                    return Err(error.to_owned());
+                }
                 let mut nodes: Vec<_> = self.at(&address).filter(|one| is_system(&one.0)).collect();
                 let is_user =
                     |login: &Login| Some(&login.account.username) == machine.username.as_ref();
