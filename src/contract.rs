@@ -57,13 +57,13 @@ fn spellings(arg: &Arg) -> Vec<String> {
     pairs.collect()
 }
 
-/// Returns `way`, which is an option with a placeholder value, and two variants of it: one with a
-/// number as the value, and one with an IP address.
+/// Returns `way`, which is an option with a placeholder value, and variants of it with a number, an
+/// IP address and a SHA-256 as the value.
 fn with_values(way: &str) -> impl Iterator<Item = String> {
     let option = way.split_once(' ').map(|(option, _)| option);
-    let others = option
-        .into_iter()
-        .flat_map(|option| ["1", "127.0.0.1"].map(|value| format!("{option} {value}")));
+    let others = option.into_iter().flat_map(|option| {
+        ["1", "127.0.0.1", &"0".repeat(64)].map(|value| format!("{option} {value}"))
+    });
     std::iter::once(way.to_owned()).chain(others)
 }
 
@@ -99,22 +99,21 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
     }
     let optional: Vec<String> = optional.into_iter().flat_map(spellings).collect();
     let others: Vec<String> = optional.iter().flat_map(|way| with_values(way)).collect();
-    for way in &optional {
-        let alone: Vec<String> = with_values(way)
-            .map(|way| format!("{} {way}", lines[0]))
-            .collect();
-        // Some options are accepted only together with another option.
+    // Some command lines are accepted only with one more option.
+    let complete = |alone: Vec<String>| {
         let pairs = alone
             .iter()
             .flat_map(|line| others.iter().map(move |other| format!("{line} {other}")));
-        let accepted = alone
-            .iter()
-            .cloned()
-            .chain(pairs)
-            .find(|line| is_accepted(line));
-        lines.push(accepted.unwrap_or_else(|| alone[0].clone()));
-    }
-    lines
+        let mut all = alone.iter().cloned().chain(pairs);
+        let accepted = all.find(|line| is_accepted(line));
+        accepted.unwrap_or_else(|| alone[0].clone())
+    };
+    let with_option = optional.iter().map(|way| {
+        let alone = with_values(way).map(|way| format!("{} {way}", lines[0]));
+        complete(alone.collect())
+    });
+    let plain = lines.iter().map(|line| complete(vec![line.clone()]));
+    plain.chain(with_option).collect()
 }
 
 #[test]

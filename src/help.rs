@@ -15,6 +15,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
         &[
             "enroll",
             "deploy",
+            "password",
             "power",
             "corrections",
             "baseline",

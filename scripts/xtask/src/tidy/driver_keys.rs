@@ -19,7 +19,11 @@ const PARSERS: &str = "model/src/driver/";
 /// Strings that occur in functions that read `driver_info`, but are not keys of `driver_info`.
 const NOT_KEYS: &[&str] = &[
     "agent_secret_token",
+    "ipmi_",
     "ramdisk_kernel_arguments",
+    "redfish_",
+    "resource_class",
+    "static_address",
     "vnc_host",
     "vnc_port",
 ];
