@@ -138,6 +138,8 @@ impl AdminClient {
         let result = self.run_bulk(PATH, &body, print).await;
         if args.dry_run {
             print("nothing was changed");
+        } else if result.is_err() && !args.overwrite {
+            print("The same command continues, and leaves finished machines alone.");
         }
         result
     }
