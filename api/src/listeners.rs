@@ -142,7 +142,8 @@ where
     B::Error: Into<axum::BoxError>,
 {
     let (mut parts, body) = request.into_parts();
-    if let Some(action) = operators.action(&parts, api.has_projects(), is_open) {
+    let requires_login = api.has_projects() || api.options().admin_requires_login;
+    if let Some(action) = operators.action(&parts, requires_login, is_open) {
         match api.authorize(&parts, action).await {
             Ok(identity) => parts.extensions.insert(identity),
             Err(refused) => return refused.into_response(),

@@ -40,7 +40,9 @@ impl AdminClient {
             reported += usize::from(line.get("error").is_some());
             let text = line["error"].as_str().or(line["progress"].as_str());
             match (text, line["place"].as_str()) {
-                (Some(text), Some(place)) if node.is_empty() || node == place => print(&format!("{place}: {text}")),
+                (Some(text), Some(place)) if node.is_empty() || node == place => {
+                    print(&format!("{place}: {text}"))
+                }
                 (Some(text), Some(place)) => print(&format!("{place}: {node}: {text}")),
                 (Some(text), None) => print(&format!("{node}: {text}")),
                 (None, _) => {}

@@ -42,9 +42,12 @@ use baton_http::{NoResponse, error_text};
 use baton_model::secret::Secret;
 use client::Client;
 use hyper::Method;
+use rustix::fs::{Mode, OFlags};
 use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
 use serde_json::{Value, json};
+use std::fs::File;
+use std::io::Read as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
@@ -76,6 +79,18 @@ struct AdminClient {
     login_advice: &'static str,
     /// How long a request is retried while its node is locked.
     lock_wait: Duration,
+}
+
+/// Reads the token that a conductor has generated. Root may be reading, and baton's user owns the
+/// directory, so the file must not lead to another one.
+fn read_token(path: &Path) -> Option<Secret<String>> {
+    /// Far more than a generated token has.
+    const BYTES_MAX: u64 = 1024;
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(path, flags, Mode::empty()).ok()?);
+    let token = std::io::read_to_string(file.take(BYTES_MAX)).ok()?;
+    let is_token = token.bytes().all(|byte| byte.is_ascii_graphic());
+    is_token.then(|| Secret::new(token))
 }
 
 impl AdminClient {
@@ -126,10 +141,7 @@ impl AdminClient {
             // Use only a configured token. The token that the local conductor has generated must
             // never be sent to another conductor.
             Some(_) => admin.token.clone(),
-            None => admin.configured_token().or_else(|| {
-                let generated = baton_config::text_file::read(&config.admin_token_file());
-                generated.ok().map(Secret::new)
-            }),
+            None => (admin.configured_token()).or_else(|| read_token(&config.admin_token_file())),
         };
         if let Some(token) = token {
             client.authenticate(token.expose());
@@ -404,6 +416,16 @@ fn trusted_in(file: &Path) -> Result<RootCertStore, ClientError> {
 mod tests {
     use super::*;
     use std::io::{BufRead as _, BufReader, Write as _};
+
+    #[test]
+    fn the_token_is_not_read_through_a_link() {
+        let folder = tempfile::tempdir().unwrap();
+        let [file, link] = ["file", "link"].map(|name| folder.path().join(name));
+        std::fs::write(&file, "abc").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        assert_eq!(read_token(&file), Some(Secret::new("abc".to_owned())));
+        assert_eq!(read_token(&link), None);
+    }
 
     /// Returns a client of a test server that sends these responses in order. For status 0, the
     /// server closes the connection without a response.

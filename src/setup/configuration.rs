@@ -83,6 +83,7 @@ key_file = "{key}"
 
 [admin]
 listen = "{local}:{admin}"
+require_login = true
 
 [deploy]
 listen = "{address}:{deploy}"

@@ -142,8 +142,9 @@ impl Layout {
 
     pub(super) fn how_to_start_over(&self) -> String {
         format!(
-            "To start over, and lose all records here, stop baton and move {} and {} away",
+            "To start over, and lose all records here, stop baton and move {}, {} and {} away",
             self.data.display(),
+            self.tftp().display(),
             self.etc.display()
         )
     }

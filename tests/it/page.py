@@ -147,6 +147,9 @@ with sync_playwright() as playwright:
     page.get_by_label("Select all rows").check()
     page.get_by_label("Select sim-00002").click()
     page.get_by_label("Select sim-00008").click(modifiers=["Shift"])
+    # The choice outlasts another grouping.
+    page.locator("label", has_text="by ").locator("select").select_option("state")
+    expect(page.locator("#view")).to_contain_text("3 machines selected")
     page.get_by_role("button", name="Set rack").click()
     page.locator("#ask-input").fill("r9")
     page.locator("#ask-yes").click()

@@ -211,6 +211,11 @@ fn a_new_site_needs_a_login_and_serves_the_real_client() {
         .env("OS_CLOUD", "baton");
     let created = succeeds(&mut create);
     assert!(created.starts_with("ipxe\nagent\n"), "{created}");
+    let hold = format!(
+        "-s --noproxy * --json {{}} -w %{{http_code}} http://127.0.0.1:{}/admin/v1/corrections/hold",
+        lab.port + 1
+    );
+    assert!(succeeds(&mut lab.command("curl", &hold)).ends_with("401"));
     // This command needs the admin token.
     succeeds(&mut lab.baton("cluster backup saved --config c1/baton.toml"));
     let script = format!(

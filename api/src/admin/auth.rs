@@ -2,9 +2,9 @@
 //! password of HTTP Basic, which browsers and Prometheus support.
 //!
 //! Without a configured token the endpoint listens on loopback only, and is open to every local
-//! process. With Keystone, only the API's operators may change anything ([`AdminToken::action`]). A
-//! backup holds the passwords of all BMCs, so it always needs a token. Requests from web pages are
-//! rejected by their `Host` header.
+//! process. With Keystone or `[admin] require_login`, only the API's operators may change anything
+//! ([`AdminToken::action`]). A backup holds the passwords of all BMCs, so it always needs a token.
+//! Requests from web pages are rejected by their `Host` header.
 
 use super::error::AdminError;
 use super::{bulk, enroll, rollouts};
@@ -55,7 +55,7 @@ impl AdminToken {
     pub(super) fn action(
         &self,
         request: &Parts,
-        has_projects: bool,
+        requires_login: bool,
         is_open: bool,
     ) -> Option<Action> {
         let path = request.uri.path();
@@ -67,7 +67,7 @@ impl AdminToken {
         let is_for_admins =
             path.starts_with(rollouts::PATH) || path.starts_with(bulk::passwords::PATH);
         let uses_api = is_bulk || !is_read && (is_enrollment || is_for_admins);
-        let needs_login = has_projects || uses_api && !is_open;
+        let needs_login = requires_login || uses_api && !is_open;
         // Monitoring scripts are allowed to read without a login. Raw Redfish resources are an
         // exception, because secrets in them are not masked.
         let is_public = is_read

@@ -264,10 +264,10 @@ impl AdminApi {
     pub(crate) fn action(
         &self,
         request: &Parts,
-        has_projects: bool,
+        requires_login: bool,
         is_open: bool,
     ) -> Option<Action> {
-        self.gate.action(request, has_projects, is_open)
+        self.gate.action(request, requires_login, is_open)
     }
 
     /// Handles one request. Errors are returned as responses.

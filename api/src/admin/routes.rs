@@ -13,9 +13,9 @@
 
 use super::openapi::{document, operation};
 use super::{
-    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, details, dry_run,
-    enroll,
-    fleet, locks, members, nodes, pins, racks, rebalance, rollouts, sensors, staleness, watch,
+    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, details,
+    dry_run, enroll, fleet, locks, members, nodes, pins, racks, rebalance, rollouts, sensors,
+    staleness, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;

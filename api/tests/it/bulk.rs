@@ -93,7 +93,12 @@ async fn set_maintenance(world: &World, name: &str) {
 }
 
 /// Sends a bulk action as the dashboard does. Returns the status and the body.
-pub(crate) async fn post(world: &World, action: &str, login: Option<&str>, body: Value) -> (u16, String) {
+pub(crate) async fn post(
+    world: &World,
+    action: &str,
+    login: Option<&str>,
+    body: Value,
+) -> (u16, String) {
     let mut request = Request::post(format!("/admin/v1/bulk/{action}"));
     if let Some(login) = login {
         request = request.header("authorization", basic(login));

@@ -22,6 +22,10 @@ section! {
     /// something need a login. For backups, the conductor then generates a token and stores it in
     /// its data directory, where `baton` commands on the same machine find it.
     token: Option<Secret<String>> = Nothing, ours;
+    /// Without `token`, requests that change something need the login of an administrator of the
+    /// API, as they always do with Keystone. `baton` commands of root and of baton's user need
+    /// none.
+    require_login: bool = false, ours;
     /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads
     /// a renewed file within seconds. The certificate of `[cluster]` can be used here too.
     cert_file: Option<PathBuf> = Nothing, ours;

@@ -74,7 +74,11 @@ pub(super) fn find(
 /// # Errors
 /// It has none, or several that could be meant.
 pub fn sha256_in(content: &[u8], path: &str) -> Result<Box<str>, String> {
-    let found = find(&decode(content), &[path.to_owned()], Some(Algorithm::Sha256))?;
+    let found = find(
+        &decode(content),
+        &[path.to_owned()],
+        Some(Algorithm::Sha256),
+    )?;
     Ok(found.digits)
 }
 

@@ -29,10 +29,10 @@ mod temp_url;
 
 pub use checksum::{Algorithm, Checksum};
 pub use direct::DirectDownloads;
-pub use listing::sha256_in;
 pub use error::ImageError;
 pub use glance::Glance;
 pub use layout::Layout;
+pub use listing::sha256_in;
 pub use oci::Registries;
 pub(crate) use spec::ImageRequest;
 

@@ -219,11 +219,7 @@ impl Web {
     }
 
     /// Downloads a small file into memory.
-    pub async fn read(
-        &self,
-        address: &WebAddress,
-        bytes_max: usize,
-    ) -> Result<Bytes, WebError> {
+    pub async fn read(&self, address: &WebAddress, bytes_max: usize) -> Result<Bytes, WebError> {
         refetch(
             || self.read_once(address, bytes_max),
             |error| error.is_interrupted,

@@ -32,8 +32,8 @@ const question = (plan, note) => {
   ].filter(Boolean).map((line) => el('p', {}, line));
 };
 
-/** Asks for confirmation, and runs the action. Calls `onStart` if the user agrees. */
-export const run = async (action, select, onStart) => {
+/** Asks for confirmation, and runs the action. Calls `onStart` if the user agrees. `chosen` has the names that were selected one by one, if any. */
+export const run = async (action, select, onStart, chosen) => {
   const { name, title, note, needsReason, isEmergency, yes = title } = action;
   const path = `/admin/v1/bulk/${name}`;
   let plan;
@@ -45,6 +45,9 @@ export const run = async (action, select, onStart) => {
   if (plan.names.length === 0) {
     return trouble(plan.skipped ? 'All selected machines are in maintenance. End it, or type the name of a machine to include it.' : 'No node matches.');
   }
+  // A name can also be the BMC address of another node.
+  const other = chosen?.size > 0 && plan.names.find((one) => !chosen.has(one));
+  if (other) return trouble(`The selected names also match ${other}. Rename one of the nodes.`);
   const form = action.form?.(plan);
   const agreed = await confirm(`${title}?`, [...question(plan, note), ...form?.fields ?? []], yes, Boolean(needsReason));
   if (!agreed) return undefined;

@@ -35,6 +35,7 @@ export const fleet = ({ root, query }) => {
     const change = (event) => {
       const all = new URLSearchParams(query);
       all.set(name, event.target.value);
+      nodes.keepChoice();
       location.hash = `#/fleet?${all}`;
     };
     return el('label', {}, `${name} `, el('select', { onchange: change },

@@ -29,9 +29,15 @@ const COLUMNS = [
   { title: 'Group', key: (all, at) => all.groups[all.group[at]] || '–', isShown: (all) => all.groups.some(Boolean) },
 ];
 
+/** The choice that the next table takes over. */
+let kept = [];
+
 /** `select` is the selector of the view. `onChange` is called after an action. */
 export const nodeTable = (select, onChange) => {
-  const chosen = new Set();
+  const chosen = new Set(kept);
+  kept = [];
+  /** All chosen machines have left the view. The actions must not silently apply to the whole view then. */
+  let isLost = false;
   const rows = el('div', {});
   const scope = el('span', { role: 'status' });
   const draw = drawer();
@@ -42,14 +48,14 @@ export const nodeTable = (select, onChange) => {
   /** The name in the row that was clicked last, where a range begins. */
   let anchor = null;
 
-  const target = () => (chosen.size > 0 ? selector([...chosen]) : select);
+  const target = () => (chosen.size > 0 ? selector([...chosen]) : !isLost && select);
   const setRack = async () => {
     const names = chosen.size > 0 ? [...chosen] : all.name;
     const rack = await confirm('Set the rack?', el('p', {}, listed(names)), 'Set rack', 'Rack');
     if (rack) await ask('/admin/v1/racks/assign', 'POST', { select: target(), rack }).catch((error) => trouble(error.message));
   };
   const button = (title, kind, act) => el('button', { type: 'button', class: kind, disabled: true, onclick: () => act().then(onChange) }, title);
-  const bulk = (action, kind) => button(action.title, kind, () => run(action, target()));
+  const bulk = (action, kind) => button(action.title, kind, () => run(action, target(), null, chosen));
   const buttons = [
     bulk(DEPLOY, 'primary'), ...ACTIONS.filter((one) => !one.isEmergency).map((one) => bulk(one)), button('Set rack', null, setRack),
     ...ACTIONS.filter((one) => one.isEmergency).map((one) => bulk(one, 'danger')),
@@ -57,6 +63,7 @@ export const nodeTable = (select, onChange) => {
 
   const choose = (names, isChosen) => {
     for (const name of names) if (isChosen) chosen.add(name); else chosen.delete(name);
+    isLost = false;
     showChoice();
   };
   const clear = el('button', { type: 'button', class: 'link', hidden: true, onclick: () => choose([...chosen], false) }, 'Clear');
@@ -76,10 +83,11 @@ export const nodeTable = (select, onChange) => {
     header.checked = shown.every((name) => chosen.has(name));
     header.indeterminate = !header.checked && chosen.size > 0;
     for (const one of buttons) one.disabled = !target() || all.name.length === 0;
-    clear.hidden = chosen.size === 0;
+    clear.hidden = chosen.size === 0 && !isLost;
     everything.hidden = Boolean(select) || all.name.length <= shown.length;
     everything.textContent = `Select all ${count(all.name.length)}`;
     if (chosen.size > 0) scope.textContent = `${machines(chosen.size)} selected`;
+    else if (isLost) scope.textContent = 'the selected machines have left this view';
     else scope.textContent = select ? `actions apply to ${machines(all.name.length)} matching ${select}` : 'select machines for an action; shift-click selects a range';
   }
 
@@ -121,10 +129,15 @@ export const nodeTable = (select, onChange) => {
     show(fleet) {
       if (fleet !== all) {
         const names = new Set(fleet.name);
+        const had = chosen.size;
         for (const name of chosen) if (!names.has(name)) chosen.delete(name);
+        isLost ||= had > 0 && chosen.size === 0;
       }
       all = fleet;
       list();
+    },
+    keepChoice() {
+      kept = [...chosen];
     },
     async readDetails() {
       details = await loadDetails(shown);

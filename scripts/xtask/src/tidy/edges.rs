@@ -20,7 +20,10 @@ const EDGES: &[(&str, &[&str])] = &[
         "baton-bmc",
         &["baton-model", "baton-config", "baton-bmc-sim"],
     ),
-    ("baton-bmc-sim", &["baton-model", "baton-http", "baton-inventory", "baton-bmc"]),
+    (
+        "baton-bmc-sim",
+        &["baton-model", "baton-http", "baton-inventory", "baton-bmc"],
+    ),
     (
         "baton-openstack",
         &[
@@ -39,9 +42,23 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     (
         "baton-api",
-        &["baton-model", "baton-config", "baton-http", "baton-inventory", "baton-cli"],
+        &[
+            "baton-model",
+            "baton-config",
+            "baton-http",
+            "baton-inventory",
+            "baton-cli",
+        ],
     ),
-    ("baton-cli", &["baton-model", "baton-config", "baton-http", "baton-inventory"]),
+    (
+        "baton-cli",
+        &[
+            "baton-model",
+            "baton-config",
+            "baton-http",
+            "baton-inventory",
+        ],
+    ),
     ("baton-xtask", &["baton-model", "baton-config"]),
     ("baton-flows", &["baton-model", "baton-engine"]),
     ("baton", EVERY_LAYER),
