@@ -63,30 +63,34 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Returns valid bodies for a schema: one with only the required fields, and one more for each
-/// optional field.
-fn bodies(schema: &Value) -> Vec<Value> {
-    let value = |schema: &Value| match kind(schema).split(' ').next() {
+/// Returns a valid value for the field `name`. An object has only its required fields.
+fn example(name: &str, schema: &Value) -> Value {
+    match kind(schema).split(' ').next() {
         Some("integer") => json!(1),
         Some("boolean") => json!(true),
         Some("anything") => json!("all"),
-        Some("object") => json!({}),
+        Some("array") => json!([]),
+        Some("object") => {
+            let needed = list(&schema["required"]).iter().filter_map(Value::as_str);
+            let field = |name: &str| (name.to_owned(), example(name, &schema["properties"][name]));
+            needed.map(field).collect::<Map<_, _>>().into()
+        }
+        _ if name == "action" => json!("set"),
         _ => json!("c1"),
-    };
+    }
+}
+
+/// Returns valid bodies for a schema: one with only the required fields, and one more for each
+/// optional field.
+fn bodies(schema: &Value) -> Vec<Value> {
     let all = schema["properties"].as_object().expect("an object");
-    let needed = list(&schema["required"]).iter().filter_map(Value::as_str);
-    let needed: Map<String, Value> = needed
-        .map(|name| (name.to_owned(), value(&all[name])))
-        .collect();
+    let needed = example("", schema);
     let with = |(name, schema): (&String, &Value)| {
         let mut body = needed.clone();
-        body.insert(name.clone(), value(schema));
-        Value::Object(body)
+        body[name] = example(name, schema);
+        body
     };
-    all.iter()
-        .map(with)
-        .chain([Value::Object(needed.clone())])
-        .collect()
+    all.iter().map(with).chain([needed.clone()]).collect()
 }
 
 /// Whether the admin endpoint accepts the request in `line`, which has a method, a path and
