@@ -25,6 +25,10 @@ const HEAD: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255];
 /// An empty final block, which ends the deflate stream (RFC 1951 §3.2.4).
 const END: [u8; 5] = [1, 0, 0, 0xff, 0xff];
 
+/// The fastest level that builds Huffman codes. Level 1 of zlib-rs has only the fixed ones, and
+/// makes zeros twice as large.
+const FAST: Compression = Compression::new(2);
+
 /// Compresses its input into `out`, and computes the checksum of the uncompressed content.
 pub(super) struct GzipWriter<W> {
     out: W,
@@ -136,7 +140,7 @@ impl<W: Write> Write for GzipWriter<W> {
 fn pack(piece: &[u8]) -> io::Result<Packed> {
     let mut crc = Crc32::new();
     crc.update(piece);
-    let mut deflate = Compress::new(Compression::fast(), false);
+    let mut deflate = Compress::new(FAST, false);
     let mut bytes = Vec::with_capacity(piece.len() / 2);
     loop {
         bytes.reserve(64 << 10);
