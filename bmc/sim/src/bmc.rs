@@ -33,6 +33,9 @@ use std::time::Duration;
 /// timeout).
 pub const TCP_RETRANSMIT: Duration = Duration::from_millis(200);
 
+/// The time between the events of a flood: the resolution of the timers.
+const FLOOD_PAUSE: Duration = Duration::from_millis(1);
+
 /// The fewest entries of a journal. Jobs learn of boots from it, and a power cycle has three.
 const JOURNAL_MIN: u16 = 3;
 
@@ -238,8 +241,24 @@ impl Bmc {
     /// Advances the firmware and RAID jobs to `now`.
     pub fn settle(&mut self, now: Mono) {
         if self.redfish.jobs.settle(&mut self.core, now) {
-            self.end_sessions();
+            self.restart();
         }
+    }
+
+    fn restart(&mut self) {
+        self.end_sessions();
+        self.redfish.subscriptions.close_streams();
+    }
+
+    /// Sends the Redfish events that are due, and returns when the next one is.
+    pub(crate) fn publish(&mut self, now: Mono) -> Option<Mono> {
+        let (core, events) = (&mut self.core, &mut self.redfish.subscriptions);
+        events.publish(core, now);
+        if !core.faults.has(FaultKind::EventFlood) {
+            return core.machine.next_change();
+        }
+        events.send(core, now, false);
+        Some(now + FLOOD_PAUSE)
     }
 
     /// Handles the end of a firmware download. `file` is `None` if the download failed.
@@ -299,11 +318,13 @@ impl Bmc {
     pub fn inject(&mut self, now: Mono, fault: Fault) {
         self.settle(now);
         self.redfish.jobs.inject(&mut self.core, now, fault);
-        if fault.kind() == FaultKind::Reboot {
-            self.end_sessions();
-        }
-        if let Fault::Broken { part } = fault {
-            self.core.log.add(now, part);
+        match fault {
+            Fault::Reboot { .. } => self.restart(),
+            Fault::Broken { part } => self.core.log.add(now, part),
+            Fault::DeadStreams => self.redfish.subscriptions.forget_streams(),
+            Fault::LostSubscriptions => self.redfish.subscriptions.lose_subscriptions(),
+            Fault::EventFlood => self.core.machine.notify(),
+            _ => {}
         }
         self.core.faults.set(now, fault);
         if fault.kind() == FaultKind::Lockout {

@@ -80,6 +80,8 @@ pub struct Counters {
     pub power_reads: u64,
     /// Power commands that arrived.
     pub power_commands: u64,
+    /// Redfish events that were queued for a stream or a subscription.
+    pub events: u64,
     /// Restarts of the BMC itself.
     pub bmc_restarts: u64,
     /// Entries of the kind [`Harm`] in the activity log.
@@ -113,6 +115,7 @@ impl Counters {
         self.handshakes_resumed += other.handshakes_resumed;
         self.power_reads += other.power_reads;
         self.power_commands += other.power_commands;
+        self.events += other.events;
         self.bmc_restarts += other.bmc_restarts;
         self.harms += other.harms;
         self.logins += other.logins;

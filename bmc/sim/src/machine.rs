@@ -9,7 +9,9 @@ use super::journal::{Edge, Journal, JournalEvent, Origin, Outcome};
 use baton_model::env::Mono;
 use baton_model::machine::{PowerAction, PowerReading};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// How the machine reacts to a soft-off, which asks its operating system to shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +82,8 @@ pub struct Machine {
     pending: VecDeque<PendingEdge>, // at most two: a cycle is off, then on
     timing: Timing,
     journal: Journal,
+    /// Wakes the task that publishes the BMC's events, if there is one.
+    pub(crate) changed: Option<Arc<Notify>>,
 }
 
 impl Machine {
@@ -94,6 +98,7 @@ impl Machine {
             pending: VecDeque::new(),
             timing,
             journal: Journal::new(journal_capacity),
+            changed: None,
         }
     }
 
@@ -126,6 +131,7 @@ impl Machine {
     /// Executes a power command. It replaces any pending change of an earlier command.
     pub fn command(&mut self, now: Mono, action: PowerAction, origin: Origin) -> Outcome {
         self.settle(now);
+        self.notify();
         let timing = self.timing;
         let outcome = match action {
             PowerAction::On => self.turn(now, Edge::On, timing.on, &origin),
@@ -172,6 +178,7 @@ impl Machine {
     /// fuse, or a shutdown by the operating system.
     pub fn force(&mut self, now: Mono, on: bool, origin: Origin) {
         self.settle(now);
+        self.notify();
         self.pending.clear();
         if self.on != on {
             self.edge(now, if on { Edge::On } else { Edge::Off }, origin);
@@ -195,6 +202,17 @@ impl Machine {
         let since = |at| self.settled_at.since(at);
         self.on
             .then(|| self.started_at.map_or(Duration::MAX, since))
+    }
+
+    /// Returns when the next delayed change is due.
+    pub(crate) fn next_change(&self) -> Option<Mono> {
+        self.pending.front().map(|step| step.due)
+    }
+
+    pub(crate) fn notify(&self) {
+        if let Some(changed) = &self.changed {
+            changed.notify_one();
+        }
     }
 
     /// Sets the delays for future commands.

@@ -59,6 +59,9 @@ pub(super) fn details(farm: &Shared, machine: u32) -> Option<Value> {
     view["now_ms"] = now.0.into();
     view["sessions"] = json!({"ipmi": ipmi, "redfish": redfish});
     view["locked_until_ms"] = json!(bmc.core.guard.locked_until(now).map(|until| until.0));
+    let events = &bmc.redfish().subscriptions;
+    let destinations = Vec::from_iter(events.destinations());
+    view["events"] = json!({"streams": events.streams(), "subscriptions": destinations});
     view["counters"] = json!(bmc.core.counters);
     let boot = bmc.redfish().boot.clone();
     view["boot"] = json!({

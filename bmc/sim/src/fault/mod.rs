@@ -236,6 +236,12 @@ pub enum Fault {
         /// How long the update runs.
         for_ms: u64,
     },
+    /// The event streams that are open now stay open, but get no more events. New ones work.
+    DeadStreams,
+    /// The push subscriptions that exist now are deleted.
+    LostSubscriptions,
+    /// Sends hundreds of events a second which say that the machine was switched off.
+    EventFlood,
     /// A part of the machine has failed, and the sensors report it.
     Broken {
         /// The failed part.
@@ -280,6 +286,9 @@ pub enum FaultKind {
     Update,
     OldTasks,
     OtherUpdate,
+    DeadStreams,
+    LostSubscriptions,
+    EventFlood,
     Broken,
 }
 
@@ -346,6 +355,9 @@ impl Fault {
             Self::Update { .. } => FaultKind::Update,
             Self::OldTasks { .. } => FaultKind::OldTasks,
             Self::OtherUpdate { .. } => FaultKind::OtherUpdate,
+            Self::DeadStreams => FaultKind::DeadStreams,
+            Self::LostSubscriptions => FaultKind::LostSubscriptions,
+            Self::EventFlood => FaultKind::EventFlood,
             Self::Broken { .. } => FaultKind::Broken,
         }
     }
@@ -406,6 +418,9 @@ impl Fault {
             | Self::Update { .. }
             | Self::OldTasks { .. }
             | Self::OneRequest
+            | Self::DeadStreams
+            | Self::LostSubscriptions
+            | Self::EventFlood
             | Self::Broken { .. }
             | Self::NoSerial => Ok(()),
         }

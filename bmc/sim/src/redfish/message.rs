@@ -63,6 +63,8 @@ pub struct RedfishResponse {
     pub retry_after_s: Option<u32>,
     /// `Allow`.
     pub allow: Option<&'static str>,
+    /// Whether the body is a stream of server-sent events instead of `body`.
+    pub is_stream: bool,
 }
 
 impl RedfishResponse {

@@ -163,6 +163,8 @@ impl RedfishService {
             (None, _) => {
                 let response = self.jobs.handle(core, now, request, rest);
                 let response = response.or_else(|| self.accounts(core, request, rest, &caller));
+                let response =
+                    response.or_else(|| self.subscriptions.handle(core, now, request, rest));
                 response.unwrap_or_else(|| self.resource(core, now, request, rest, caller))
             }
         }
@@ -211,9 +213,6 @@ impl RedfishService {
             ((_, _, Some("LogServices")), _) => event_log::handle(core, request, rest),
             (("Registries", file, language), (None, None)) => {
                 registry::handle(request, (file, language))
-            }
-            (("EventService", one, two), (None, None)) => {
-                self.subscriptions.events(request, (one, two))
             }
             (("Managers", _, Some("VirtualMedia")), (one, two)) if is_manager => {
                 self.media.handle(core, now, request, [one, two, last])

@@ -12,7 +12,7 @@ pub(super) use raid::RaidModel;
 
 pub use models::{AMI, CISCO, HUAWEI, IDRAC9_5, IDRAC10, ILO6, SUPERMICRO_UNLICENSED};
 
-use super::quirks::{AccountIds, Accounts, EndedSessions, password_length};
+use super::quirks::{AccountIds, Accounts, EVENTS, EndedSessions, EventService, password_length};
 use super::quirks::{MediaBoot, RedfishQuirks, STANDARD, UpdateStyle, VendorErrorResponse};
 
 /// The properties and behaviour of one vendor's firmware.
@@ -150,6 +150,15 @@ pub const IDRAC: Personality = Personality {
     quirks: RedfishQuirks {
         one_message: true,
         updates: UpdateStyle::Dell,
+        events: EventService {
+            is_enabled: false,
+            stream: Some("/SSE"),
+            on: "SYS1000",
+            off: "SYS1001",
+            needs_https: true,
+            refused: &["RegistryPrefixes", "ResourceTypes"],
+            ..EVENTS
+        },
         // Source: dell/iDRAC-Redfish-Scripting `ChangeIdracUserPasswordREDFISH.py`.
         accounts: Accounts {
             ends: EndedSessions::All,
@@ -204,6 +213,15 @@ pub const ILO: Personality = Personality {
     },
     quirks: RedfishQuirks {
         updates: UpdateStyle::Hpe,
+        events: EventService {
+            on: "iLOEvents.2.1.ServerPoweredOn",
+            off: "iLOEvents.2.1.ServerPoweredOff",
+            retry_s: 30,
+            needs_https: true,
+            keeps_context: false,
+            refused: &["DeliveryRetryPolicy"],
+            ..EVENTS
+        },
         accounts: password_length(8, 39),
         ..STANDARD
     },
@@ -252,6 +270,12 @@ pub const XCC: Personality = Personality {
     product: 0x0100,
     quirks: RedfishQuirks {
         updates: UpdateStyle::Lenovo,
+        events: EventService {
+            stream: Some("/EventService/ServerSentEvent"),
+            on: "FQXSPPW2008I",
+            off: "FQXSPPW0008I",
+            ..EVENTS
+        },
         accounts: password_length(0, 32),
         ..STANDARD
     },
@@ -283,6 +307,13 @@ pub const OPENBMC: Personality = Personality {
     ],
     quirks: RedfishQuirks {
         updates: UpdateStyle::OpenBmc,
+        events: EventService {
+            stream: Some("/EventService/SSE"),
+            on: "OpenBMC.0.1.DCPowerOn",
+            off: "OpenBMC.0.1.DCPowerOff",
+            retry_s: 30,
+            ..EVENTS
+        },
         // Source: bmcweb `account_service.hpp`.
         accounts: Accounts {
             ids: AccountIds::Names,

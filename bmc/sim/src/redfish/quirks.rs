@@ -30,7 +30,44 @@ pub struct RedfishQuirks {
     pub updates: UpdateStyle,
     /// How passwords are changed.
     pub accounts: Accounts,
+    /// How power changes are reported.
+    pub events: EventService,
 }
+
+/// The event service of a firmware. The settings are those of recorded BMCs. Sources of the message
+/// ids: the vendors' registries, Cray-HPE/hms-smd `rfevent.go`, openbmc/x86-power-control. Sources
+/// of the rest: ironcore-dev/metal-operator `bmc/redfish.go`, Cray-HPE/hms-hmcollector.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EventService {
+    /// `ServiceEnabled` at the start.
+    pub is_enabled: bool,
+    /// `ServerSentEventUri` below the service root.
+    pub stream: Option<&'static str>,
+    /// The `MessageId` for a machine that was switched on.
+    pub on: &'static str,
+    /// The `MessageId` for a machine that was switched off.
+    pub off: &'static str,
+    /// `DeliveryRetryIntervalSeconds`.
+    pub retry_s: u64,
+    /// Whether a destination must use HTTPS.
+    pub needs_https: bool,
+    /// Whether the `Context` of a subscription is returned.
+    pub keeps_context: bool,
+    /// The properties that a new subscription must not have.
+    pub refused: &'static [&'static str],
+}
+
+/// An event service with push subscriptions and the standard messages.
+pub const EVENTS: EventService = EventService {
+    is_enabled: true,
+    stream: None,
+    on: "ResourceEvent.1.3.ResourcePoweredOn",
+    off: "ResourceEvent.1.3.ResourcePoweredOff",
+    retry_s: 60,
+    needs_https: false,
+    keeps_context: true,
+    refused: &[],
+};
 
 /// The rules of a firmware for its accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,6 +225,7 @@ pub const STANDARD: RedfishQuirks = RedfishQuirks {
     one_message: false,
     updates: UpdateStyle::Standard,
     accounts: password_length(8, 64),
+    events: EVENTS,
 };
 
 /// An error response with a vendor's status, id and message.

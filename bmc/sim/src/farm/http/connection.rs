@@ -3,8 +3,8 @@
 //! instead stay silent or refuse the handshake.
 
 use super::super::Shared;
-use super::response::{ConnectionAborted, Payload, X_AUTH_TOKEN, no_such_bmc, response};
-use super::transfer;
+use super::response::{ConnectionAborted, Payload, X_AUTH_TOKEN, no_such_bmc, response, stream};
+use super::{events, transfer};
 use crate::bmc::{Reaction, TCP_RETRANSMIT};
 use crate::fault::FaultKind;
 use crate::redfish::message::Request;
@@ -149,12 +149,14 @@ impl ClientConnection {
             remote: Some(self.remote),
         };
         let is_first = self.requests.fetch_add(1, Ordering::Relaxed) == 0;
+        let mut frames = None;
         let reaction = match self.shared.bmc(machine) {
             Some(bmc) if !is_first && bmc.core.faults.has(FaultKind::OneRequest) => {
                 Reaction::Hangup
             }
             Some(mut bmc) => {
                 let reaction = bmc.request(self.shared.now(), &request);
+                frames = events::serve(&self.shared, &mut bmc);
                 if let Some(address) = bmc.redfish.jobs.download.take() {
                     tokio::spawn(transfer::download(
                         Arc::clone(&self.shared),
@@ -169,7 +171,11 @@ impl ClientConnection {
         match reaction {
             Reaction::Respond(reply, delay) => {
                 wait(delay + queued).await;
-                Ok(response(reply, false))
+                Ok(if reply.is_stream {
+                    stream(frames)
+                } else {
+                    response(reply, false)
+                })
             }
             Reaction::Cut(reply, delay) => {
                 wait(delay + queued).await;

@@ -3,6 +3,7 @@
 //! selects the BMC.
 
 mod connection;
+mod events;
 mod response;
 mod transfer;
 

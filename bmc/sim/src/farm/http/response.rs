@@ -5,9 +5,10 @@ use crate::redfish::message::RedfishResponse;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
-use hyper::{Response, StatusCode};
+use hyper::{Response, StatusCode, Version};
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use tokio::sync::mpsc::Receiver;
 
 pub(super) static X_AUTH_TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
 static ODATA_VERSION: HeaderName = HeaderName::from_static("odata-version");
@@ -62,13 +63,27 @@ pub(super) fn response(answer: RedfishResponse, cut: bool) -> Response<Payload> 
     response
 }
 
-/// A response body that can be cut off in the middle.
+/// Returns a stream of server-sent events, which ends at once without `frames`. Like that of
+/// bmcweb, it has neither a length nor chunks; hyper sends such a body only with HTTP/1.0.
+pub(super) fn stream(frames: Option<Receiver<Bytes>>) -> Response<Payload> {
+    let mut response = Response::new(Payload {
+        frames,
+        ..Payload::new(Vec::new(), false)
+    });
+    *response.version_mut() = Version::HTTP_10;
+    let kind = HeaderValue::from_static("text/event-stream");
+    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    response
+}
+
+/// A response body that can be cut off in the middle, or a stream.
 pub(super) struct Payload {
     /// The bytes that are still to be sent.
     rest: Bytes,
     /// Number of bytes that `Content-Length` announces but that are never sent.
     withheld: u64,
     state: State,
+    frames: Option<Receiver<Bytes>>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -98,6 +113,7 @@ impl Payload {
             rest,
             withheld,
             state,
+            frames: None,
         }
     }
 }
@@ -110,6 +126,10 @@ impl Body for Payload {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, ConnectionAborted>>> {
+        if let Some(frames) = &mut self.frames {
+            let next = frames.poll_recv(cx);
+            return next.map(|frame| frame.map(|data| Ok(Frame::data(data))));
+        }
         match self.state {
             State::Send => {
                 self.state = if self.withheld > 0 {
@@ -133,10 +153,13 @@ impl Body for Payload {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.state == State::Done
+        self.state == State::Done && self.frames.is_none()
     }
 
     fn size_hint(&self) -> SizeHint {
+        if self.frames.is_some() {
+            return SizeHint::default();
+        }
         let rest = u64::try_from(self.rest.len()).unwrap_or(0);
         SizeHint::with_exact(rest + self.withheld)
     }

@@ -2,7 +2,7 @@
 //! with their own quirks. Each quirk cites a public source.
 
 use super::{GENERIC, IDRAC, ILO, Personality, SUPERMICRO, VendorErrorResponse};
-use crate::redfish::quirks::{AccountIds, Accounts, password_length};
+use crate::redfish::quirks::{AccountIds, Accounts, EVENTS, EventService, password_length};
 use crate::redfish::quirks::{BootSettings, CD, Drive, MediaBoot, RedfishQuirks, STANDARD};
 
 /// Dell iDRAC 9 with firmware before 6.00: the boot target `Cd` means the physical drive, so a boot
@@ -101,6 +101,11 @@ pub const AMI: Personality = Personality {
             types: &[],
             ..CD
         }],
+        events: EventService {
+            on: "PowerStatusChange",
+            off: "PowerStatusChange",
+            ..EVENTS
+        },
         image_needs: &["TransferProtocolType", "TransferMethod", "UserName"],
         // Source: NVIDIA/libredfish, which sends `If-Match` only to AMI.
         accounts: Accounts {
@@ -144,6 +149,11 @@ pub const CISCO: Personality = Personality {
             },
         ],
         accounts: password_length(1, 20),
+        events: EventService {
+            is_enabled: false,
+            retry_s: 30,
+            ..EVENTS
+        },
         ..STANDARD
     },
     ..GENERIC
