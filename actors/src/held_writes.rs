@@ -12,7 +12,7 @@ use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::{BmcError, Call, CallResponse};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
-use baton_model::port::machine::Machines;
+use baton_model::port::machine::{EventStream, Machines};
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -108,6 +108,14 @@ impl Machines for HeldWrites {
         client: std::net::TcpStream,
     ) -> BoxFuture<'a, Result<(), BmcError>> {
         self.inner.vnc(target, client)
+    }
+
+    fn events<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        path: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn EventStream>, Box<str>>> {
+        self.inner.events(target, path)
     }
 
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {

@@ -115,7 +115,12 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
     };
     if !is_ours {
         // If the pool's mailbox is full, the BMC session is left to expire.
-        drop(shared.pool.try_send(Forget { bmc, node, target }));
+        drop(shared.pool.try_send(Forget {
+            bmc,
+            node,
+            target,
+            may_be_subscribed: false,
+        }));
     }
     Some(reach)
 }

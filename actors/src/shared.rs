@@ -5,6 +5,7 @@ use crate::console::Consoles;
 use crate::sync_pool::SyncPoolActor;
 use actix::Addr;
 use baton_engine::boot_times::BootTimes;
+use baton_engine::node::EventLimit;
 use baton_model::command::Session;
 use baton_model::endpoint::BlockPrefix;
 use baton_model::env::{Env, Mono};
@@ -14,6 +15,7 @@ use baton_model::machine::{Call, SensorCounts, SensorDigest};
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
+use baton_model::port::machine::Machines;
 use baton_model::port::node::{EndedWork, NodeGateway};
 use baton_model::port::peer::Peers;
 use baton_model::port::power::LiveProblem;
@@ -24,6 +26,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
 /// Capacity of the channel that reports finished work, such as a power action or a deployment.
@@ -131,6 +134,14 @@ impl LeaseCheck for Lease {
     }
 }
 
+/// What the node actors of a conductor share for Redfish events.
+pub(crate) struct EventPorts {
+    pub(crate) machines: Arc<dyn Machines>,
+    /// The runtime for connections to BMCs.
+    pub(crate) runtime: Handle,
+    pub(crate) limit: Mutex<EventLimit>,
+}
+
 /// The ports and options that a node actor works with.
 pub struct Shared {
     /// The clock and the source of randomness.
@@ -162,6 +173,7 @@ pub struct Shared {
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     provisioner: OnceLock<Arc<dyn Provisioner>>,
     pub(crate) consoles: OnceLock<Arc<Consoles>>,
+    pub(crate) events: OnceLock<EventPorts>,
     pub(crate) peers: OnceLock<Arc<dyn Peers>>,
     ended: OnceLock<Sender<EndedWork>>,
 }
@@ -204,6 +216,7 @@ impl Shared {
             gateway: OnceLock::new(),
             provisioner: OnceLock::new(),
             consoles: OnceLock::new(),
+            events: OnceLock::new(),
             peers: OnceLock::new(),
             ended: OnceLock::new(),
         }

@@ -12,7 +12,7 @@ use crate::notifier::{ConfigureOutbox, IsIdle, NotifierActor, NotifierView};
 use crate::power_reports::PowerReporter;
 use crate::probe;
 use crate::router::Router;
-use crate::shared::{Lease, Shared};
+use crate::shared::{EventPorts, Lease, Shared};
 use crate::sync_pool::{Configure, SyncPoolActor};
 use actix::Addr;
 use baton_config::Config;
@@ -224,6 +224,11 @@ impl Conductor {
         let router = Arc::new(router);
         shared.set_gateway(router.clone());
         shared.peers.get_or_init(|| peers.clone());
+        shared.events.get_or_init(|| EventPorts {
+            machines: bmc.clone(),
+            runtime: bmc_runtime.clone(),
+            limit: Default::default(),
+        });
         let copies = consoles.map_or_else(Weak::new, |options| {
             let copies = Arc::new(Copies::new(&options, me, state.clone(), peers.clone()));
             let (lease, host) = (shared.lease.clone(), shared.host.clone());

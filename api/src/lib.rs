@@ -23,6 +23,7 @@
 
 mod admin;
 mod audit;
+mod bmc_events;
 mod cluster;
 mod http;
 mod listen;

@@ -7,6 +7,7 @@ use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
 use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder, is_enrollment};
 use crate::audit::AuditLog;
+use crate::bmc_events::BmcEvents;
 use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
 use crate::http::csrf::{name_of, refuse_foreign_page};
@@ -295,6 +296,7 @@ impl Listeners {
             };
             let mut metrics = Registry::default();
             let changes = ports.changes.clone();
+            let events = BmcEvents::new(ports.nodes.clone());
             let api = PublicApi::new(
                 Deps {
                     state: ports.state.clone(),
@@ -349,7 +351,17 @@ impl Listeners {
                 };
                 if let Some(address) = config.deploy.tls_listen {
                     let (option, tls) = ("[deploy] tls_listen", certificates.deploy);
-                    let (_, server) = listen(address, option, tls, handler.clone(), &stop).await?;
+                    let plain = handler.clone();
+                    let handler = move |request: Request<Incoming>| {
+                        let (events, plain) = (events.clone(), plain.clone());
+                        async move {
+                            match BmcEvents::address(&request) {
+                                Some(to) => events.receive(to, request.into_body()).await,
+                                None => plain(request).await,
+                            }
+                        }
+                    };
+                    let (_, server) = listen(address, option, tls, handler, &stop).await?;
                     servers.push(server);
                 }
                 let (_, server) = listen(address, "[deploy] listen", None, handler, &stop).await?;

@@ -14,7 +14,7 @@ use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::{BmcError, Call, CallResponse};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
-use baton_model::port::machine::{Machines, Service};
+use baton_model::port::machine::{EventStream, Machines, Service};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -124,6 +124,17 @@ impl Machines for BmcClient {
             return Box::pin(async { Ok(()) });
         };
         Box::pin(vnc::relay(bmc, server, self.logins.of(target), client))
+    }
+
+    fn events<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        path: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn EventStream>, Box<str>>> {
+        let BmcTarget::Redfish(target) = target else {
+            return Box::pin(async { Err("only Redfish has event streams".into()) });
+        };
+        Box::pin(self.redfish.events(target, path))
     }
 
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {

@@ -134,6 +134,11 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
         Some(_) => line("last read", format!("{} ago", span(confirmed))),
         None => line("last read", "not yet by this conductor".to_owned()),
     }
+    match (live["events"].as_str(), live["no_events_because"].as_str()) {
+        (Some(how), _) => line("events", format!("by {how}")),
+        (None, Some(why)) => line("events", format!("none: {why}")),
+        (None, None) => {}
+    }
     for (name, value) in [
         ("last error", &node["last_error"]),
         ("BMC", &live["bmc_error"]),

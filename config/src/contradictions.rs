@@ -214,6 +214,22 @@ const RULES: &[Contradiction] = &[
         },
     },
     Contradiction {
+        keys: &[("redfish", "event_url")],
+        find: |config| {
+            let url = config.redfish.event_url.as_deref()?;
+            let is_clean = |rest: &str| {
+                rest.starts_with(|c: char| c != '/')
+                    && rest
+                        .chars()
+                        .all(|c| c.is_ascii_graphic() && !"?#@".contains(c))
+            };
+            (!url.strip_prefix("https://").is_some_and(is_clean)).then(|| {
+                "`redfish.event_url` must be the HTTPS address of `deploy.tls_listen`, such as https://192.0.2.10:8443"
+                    .to_owned()
+            })
+        },
+    },
+    Contradiction {
         keys: &[("log", "otlp_endpoint")],
         find: |config| {
             let url = config.log.otlp_endpoint.as_deref()?;

@@ -81,6 +81,8 @@ impl Config {
                 paces_requests: conductor.pace_api_power_on,
                 starts_after_outage: conductor.power_on_after_outage,
             },
+            event_streams: self.redfish.event_streams,
+            event_url: self.redfish.event_url.as_deref().map(base_url),
             health: conductor.enable_health_monitoring,
             sensor_interval: (sensors.send_sensor_data && sensors.enable_for_nodes)
                 .then_some(sensors.interval),

@@ -164,6 +164,20 @@ pub enum Input {
         /// The result; `None` if no conductor matches the `Prober`.
         probed: Option<Probed>,
     },
+    /// The BMC has sent a Redfish event.
+    Event {
+        /// The earliest time for the read that the limit of the whole conductor allows.
+        not_before: Mono,
+        /// Whether a correction would pass now: no operator holds them, and the brake allows one.
+        may_correct: bool,
+    },
+    /// The stream that `NodeCore::event_stream` names was opened, or has ended.
+    Stream {
+        /// The stream's ticket.
+        ticket: Ticket,
+        /// `Ok` if it is open; otherwise the reason why it is not.
+        state: Result<(), Box<str>>,
+    },
     /// A request for this node.
     Request {
         /// The caller that gets the response.

@@ -10,6 +10,8 @@
 use crate::duration::millis;
 use crate::env::Mono;
 use crate::ids::NodeId;
+use crate::level::Since;
+use crate::machine::Coverage;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -39,6 +41,7 @@ pub enum Watch {
 struct Entry {
     watch: Watch,
     confirmed: Option<Mono>,
+    coverage: Coverage,
     /// When power sync began to read this node. It is reset when `confirmed` goes back to `None`.
     since: Mono,
 }
@@ -60,13 +63,21 @@ impl Freshness {
             let is_withdrawn = old.confirmed.is_some() && confirmed.is_none();
             old.watch == Watch::Sync && !is_withdrawn
         };
-        let since = self.0.get(&node).filter(goes_on);
+        let old = self.0.get(&node);
         let entry = Entry {
             watch,
             confirmed,
-            since: since.map_or(now, |old| old.since),
+            coverage: old.map(|old| old.coverage).unwrap_or_default(),
+            since: old.filter(goes_on).map_or(now, |old| old.since),
         };
         self.0.insert(node, entry);
+    }
+
+    /// Notes how this conductor learns of a power change of a node that has an entry.
+    pub fn set_coverage(&mut self, node: NodeId, coverage: Coverage) {
+        if let Some(entry) = self.0.get_mut(&node) {
+            entry.coverage = coverage;
+        }
     }
 
     /// Removes a node that this conductor no longer owns.
@@ -80,6 +91,8 @@ impl Freshness {
     pub fn report(&self, now: Mono, worst: usize, stale_after: Duration) -> FreshnessReport {
         let mut report = FreshnessReport::default();
         for (node, entry) in &self.0 {
+            report.streams += u64::from(entry.coverage == Coverage::Stream);
+            report.subscriptions += u64::from(entry.coverage == Coverage::Subscription);
             match entry.watch {
                 Watch::Nobody => report.unwatched += 1,
                 Watch::Recovery => report.recovering += 1,
@@ -180,6 +193,12 @@ pub struct FreshnessReport {
     pub stale: u64,
     /// The stalest nodes; those that were never confirmed come first.
     pub worst: Vec<StaleNode>,
+    /// The number of nodes with an open event stream.
+    #[serde(with = "Since::<3>")]
+    pub streams: u64,
+    /// The number of nodes whose BMCs push events.
+    #[serde(with = "Since::<3>")]
+    pub subscriptions: u64,
 }
 
 /// One node in `FreshnessReport::worst`.

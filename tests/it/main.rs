@@ -18,6 +18,7 @@ mod doctor;
 mod drivers;
 mod dry_run;
 mod enroll;
+mod events;
 mod failover;
 mod faults;
 mod fencing;

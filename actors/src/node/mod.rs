@@ -7,6 +7,7 @@
 
 mod console;
 pub(crate) mod effects;
+mod events;
 mod messages;
 mod relatives;
 
@@ -34,6 +35,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object};
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use baton_model::settings::NodeSettings;
+use events::StreamTask;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,6 +58,7 @@ pub struct NodeActor {
     callers: BTreeMap<CallerId, oneshot::Sender<Result<NodeResponse, NodeError>>>,
     next_caller: CallerId,
     console: Option<Box<Console>>,
+    stream: Option<Box<StreamTask>>,
     /// The freshness of the node's power state (how it is monitored, and when it was last
     /// confirmed), as last published to `Shared`.
     published_freshness: Option<(Watch, Option<Mono>)>,
@@ -82,6 +85,7 @@ impl NodeActor {
         Self {
             published_freshness: None,
             console: None,
+            stream: None,
             id: record.id,
             core: NodeCore::new(record, context, first, random),
             timer: None,
@@ -105,6 +109,7 @@ impl NodeActor {
         let written = work_inputs(&self.shared, &settings, &record);
         let context = context(&self.shared, &settings, &written, &record);
         let digest = self.core.sensor_digest();
+        let coverage = self.core.coverage();
         let problem = self.core.problem();
         let effects = self.core.step(context, input);
         if problem != self.core.problem() {
@@ -124,12 +129,17 @@ impl NodeActor {
             self.carry_out(effect, ctx);
         }
         self.update_console(ctx);
+        self.update_stream(ctx);
         if self.published_freshness != Some((watch, confirmed)) {
             self.published_freshness = Some((watch, confirmed));
             let now = self.shared.env.clock.now();
             self.shared
                 .freshness()
                 .update(now, self.id, watch, confirmed);
+        }
+        if coverage != self.core.coverage() {
+            let mut freshness = self.shared.freshness();
+            freshness.set_coverage(self.id, self.core.coverage());
         }
     }
 
@@ -245,6 +255,7 @@ impl Handler<Retire> for NodeActor {
             // The caller may have stopped waiting; the response is then discarded.
             drop(caller.send(Err(NodeError::NotOwner(None))));
         }
+        self.stream = None;
         self.forget_bmc();
         ctx.stop();
     }
@@ -258,6 +269,9 @@ impl Handler<HandleRequest> for NodeActor {
     fn handle(&mut self, message: HandleRequest, ctx: &mut Self::Context) -> Self::Result {
         if let NodeRequest::Console(request) = message.request {
             return self.handle_console_request(message.id, request, ctx);
+        }
+        if let NodeRequest::Event(token) = message.request {
+            return Box::pin(std::future::ready(self.handle_pushed_event(token, ctx)));
         }
         let (sender, receiver) = oneshot::channel();
         let caller = self.next_caller;

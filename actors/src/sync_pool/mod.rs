@@ -197,13 +197,19 @@ impl SyncPoolActor {
         send_report(ended.payload.reply_to, report);
     }
 
-    /// Closes the cached session with a BMC in the background.
-    fn end_session(&self, target: BmcTarget) {
-        let Ok(permit) = self.forgets.clone().try_acquire_owned() else {
+    /// Closes the cached session with a BMC in the background. Beyond `FORGETS_MAX`, it waits for
+    /// its turn if it `is_required`; that happens at most once for each node that leaves.
+    fn end_session(&self, target: BmcTarget, is_required: bool) {
+        let (forgets, machines) = (self.forgets.clone(), self.machines.clone());
+        let permit = forgets.clone().try_acquire_owned().ok();
+        if permit.is_none() && !is_required {
             return;
-        };
-        let machines = self.machines.clone();
+        }
         drop(self.runtime.spawn(async move {
+            let permit = match permit {
+                Some(permit) => Some(permit),
+                None => forgets.acquire_owned().await.ok(),
+            };
             let forgotten = tokio::time::timeout(FORGET_BUDGET, machines.forget(&target)).await;
             if forgotten.is_err() {
                 tracing::debug!("could not close a BMC session in time; it will expire");
@@ -285,10 +291,15 @@ impl Handler<Forget> for SyncPoolActor {
     type Result = ();
 
     fn handle(&mut self, message: Forget, ctx: &mut Context<Self>) {
-        let Forget { bmc, node, target } = message;
+        let Forget {
+            bmc,
+            node,
+            target,
+            may_be_subscribed,
+        } = message;
         self.core
             .forget(self.env.clock.now(), bmc, node, &mut self.effects);
-        self.end_session(target);
+        self.end_session(target, may_be_subscribed);
         self.run_effects(ctx);
     }
 }
@@ -316,7 +327,7 @@ impl Handler<CredentialsChanged> for SyncPoolActor {
         self.core
             .credentials_changed(self.env.clock.now(), bmc, &mut self.effects);
         if let Some(old) = old {
-            self.end_session(old);
+            self.end_session(old, false);
         }
         self.run_effects(ctx);
     }

@@ -323,7 +323,16 @@ async fn a_node_that_leaves_gets_its_waiting_jobs_back_and_its_session_ended() {
         bench.submit_call(1, Call::ReadPower);
         bench.submit_call(1, Call::ReadPower);
         let (bmc, node) = (job.endpoint.bmc, job.node);
-        bench.pool.send(Forget { bmc, node, target }).await.unwrap();
+        bench
+            .pool
+            .send(Forget {
+                bmc,
+                node,
+                target,
+                may_be_subscribed: false,
+            })
+            .await
+            .unwrap();
         let report = bench.report().await;
         assert!(matches!(
             report.outcome,

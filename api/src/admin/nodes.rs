@@ -23,6 +23,8 @@ pub(super) fn live(known: &NodeLive) -> Value {
         "next_sync_in_ms": known.next_sync_in_ms,
         "waiting_for": known.waiting_for,
         "boot_problem": known.boot_problem,
+        "events": known.coverage.name(),
+        "no_events_because": known.event_problem,
         "queued": known.queued,
         "sync_failures": known.sync_failures,
         "bmc_error": known.bmc_error,

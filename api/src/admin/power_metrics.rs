@@ -33,6 +33,12 @@ fn write(out: &mut Scrape<'_>, power: &dyn PowerReports) -> fmt::Result {
     out.counter("baton_power_corrections", help, power.corrected())?;
     let help = "Nodes of this conductor by what polls their power state";
     out.gauges("baton_power_state_nodes", help, "read_by", read_by)?;
+    let help = "Nodes of this conductor whose BMCs report power changes as events";
+    let by = [
+        ("stream", report.streams),
+        ("subscription", report.subscriptions),
+    ];
+    out.gauges("baton_power_state_event_nodes", help, "by", by)?;
     let name = "baton_power_state_confirmed_within_nodes";
     let help = "Nodes whose power state was confirmed within this number of seconds";
     out.gauges(name, help, "seconds", within)?;

@@ -100,6 +100,7 @@ fn of_nodes(routes: Routes) -> Routes {
     let live = json!({
         "?": "", "confirmed_at": "text?", "confirmed_age_ms": "int?", "next_sync_in_ms": "int?",
         "waiting_for": "text?", "queued": "int", "sync_failures": "int", "bmc_error": "text?", "rtt_us": "int?",
+        "events": "text?", "no_events_because": "text?",
         "boot_problem": "text?", "timeline": [{"at": "text?", "what": "text"}],
     });
     let event = json!({
@@ -214,7 +215,7 @@ fn of_nodes(routes: Routes) -> Routes {
             json!({
                 "nodes": "int", "synced": "int", "never_confirmed": "int", "recovering": "int", "not_read": "int",
                 "age_ms": ages, "histogram": [{"within_s": "int", "nodes": "int"}], "stale_after_ms": "int", "stale": "int",
-                "alarm": "flag",
+                "alarm": "flag", "events": {"stream": "int", "subscription": "int"},
                 "conductors": [{
                     "id": "int", "host": "text", "error": "text?", "stale?": "int", "synced?": "int", "never_confirmed?": "int",
                     "age_ms?": ages,

@@ -123,6 +123,7 @@ pub(super) async fn report(State(admin): AdminState, Query(query): Query<Stalene
         "stale_after_ms": u64::try_from(admin.ports.power.stale_after().as_millis()).unwrap_or(u64::MAX),
         "stale": stale,
         "alarm": stale > 0,
+        "events": {"stream": sum(|report| report.streams), "subscription": sum(|report| report.subscriptions)},
         "conductors": conductors,
         "worst": worst,
     }))

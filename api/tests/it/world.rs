@@ -297,7 +297,9 @@ impl NodeGateway for Owner {
                 NodeRequest::Console(ConsoleRequest::Viewer) => Ok(NodeResponse::Console(
                     ConsoleResponse::Viewer(Ok("https://bmc/".into())),
                 )),
-                NodeRequest::Console(_) | NodeRequest::Probe(_) => Err(NodeError::NotOwner(None)),
+                NodeRequest::Console(_) | NodeRequest::Probe(_) | NodeRequest::Event(_) => {
+                    Err(NodeError::NotOwner(None))
+                }
                 NodeRequest::Inspect => Ok(NodeResponse::Live(NodeLive {
                     confirmed_at: Some(WallMs(1_700_000_000_000)),
                     confirmed_age_ms: Some(1500),

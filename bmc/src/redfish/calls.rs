@@ -30,11 +30,12 @@ impl RedfishClient {
                     session: BmcSession::Redfish(path),
                     ..
                 } => Some(path),
+                Call::WatchEvents(request) => Some(&request.session),
                 _ => None,
             },
             retries_reads: !matches!(
                 call,
-                Call::ReadPower | Call::ReadSensors(_) | Call::ReadLog(_)
+                Call::ReadPower | Call::ReadSensors(_) | Call::ReadLog(_) | Call::WatchEvents(_)
             ),
             ..CallScope::new(target, call.operation(), budget)
         };
@@ -84,6 +85,10 @@ impl Conversation<'_> {
                 .read_subscriptions()
                 .await
                 .map(CallResponse::Subscriptions),
+            Call::WatchEvents(request) => {
+                let source = Box::pin(self.watch_events(request)).await?;
+                Ok(CallResponse::Events(source))
+            }
             Call::ReadTask(name) if call.is_about_upload() => {
                 self.read_upload(name).await.map(CallResponse::Task)
             }

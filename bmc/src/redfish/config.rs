@@ -29,6 +29,8 @@ pub struct RedfishConfig {
     pub verify_ca: Option<Box<str>>,
     /// Maximum open connections. At the limit, an idle connection is closed for each new one.
     pub connections_max: usize,
+    /// Maximum number of event streams. They count as connections, and get at most half of them.
+    pub streams_max: usize,
     /// A connection unused for this long is closed.
     pub connection_idle: Duration,
     /// Maximum BMCs for which state is cached.
@@ -47,6 +49,7 @@ impl Default for RedfishConfig {
             connect_timeout: Duration::from_secs(30),
             verify_ca: None,
             connections_max: 100_000,
+            streams_max: 10_000,
             connection_idle: Duration::from_secs(150),
             targets_max: 131_072,
             target_idle: Duration::from_secs(1800),
@@ -83,10 +86,12 @@ impl From<&RedfishSection> for RedfishConfig {
             auth_type,
             connect_timeout,
             connection_cache_size,
+            event_streams_max,
             verify_ca,
             tls_minimum_version,
-            // These options control retries of operations on a node. They go into `NodeSettings`,
-            // and this client does not use them.
+            // These options go into `NodeSettings`, and this client does not use them.
+            event_streams: _,
+            event_url: _,
             post_boot_retry_attempts: _,
             post_boot_retry_delay: _,
             // Not implemented yet.
@@ -98,6 +103,7 @@ impl From<&RedfishSection> for RedfishConfig {
             connect_timeout: *connect_timeout,
             verify_ca: verify_ca.as_ref().map(|path| path.to_string_lossy().into()),
             connections_max: usize::try_from(*connection_cache_size).unwrap_or(usize::MAX),
+            streams_max: usize::try_from(*event_streams_max).unwrap_or(usize::MAX),
             ..Self::default()
         }
     }

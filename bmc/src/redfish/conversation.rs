@@ -74,8 +74,8 @@ pub(super) struct Conversation<'a> {
     pub(super) is_null_absent: bool,
     /// When the last response of this call arrived.
     pub(super) responded_at: Option<Instant>,
-    /// The URL of the boot or firmware image that this call uses. The URL can contain a secret, so
-    /// it is masked in errors.
+    /// The URL of the boot or firmware image that this call uses, or of its event subscription. The
+    /// URL can contain a secret, so it is masked in errors.
     pub(super) image: Option<Box<str>>,
     /// The password that this call sets, or empty. A BMC quotes a password that it declines.
     pub(super) new_password: Secret<Box<str>>,

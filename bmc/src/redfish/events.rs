@@ -10,7 +10,7 @@ use hyper::{Method, Uri};
 use serde_json::{Map, Value, json};
 
 /// Maximum number of subscriptions that are read. A BMC can store about twenty.
-const SUBSCRIPTIONS_MAX: usize = 32;
+pub(super) const SUBSCRIPTIONS_MAX: usize = 32;
 
 /// The fields of a subscription that API clients are allowed to see. HTTP headers are omitted
 /// because they can contain secrets.

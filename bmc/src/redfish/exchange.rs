@@ -8,8 +8,10 @@
 use super::stream::Stream;
 use baton_model::causes::with_causes;
 use bytes::{Bytes, BytesMut};
+use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1;
+use hyper::http::response::Parts;
 use hyper::{HeaderMap, Request, StatusCode, Version, header};
 use hyper_util::rt::TokioIo;
 use std::error::Error;
@@ -55,29 +57,9 @@ pub(super) async fn exchange(
     request: Request<impl Payload>,
     body_max: usize,
 ) -> Result<(HttpResponse, Option<Stream>), ExchangeError> {
-    let (mut sender, connection) = http1::Builder::new()
-        .max_buf_size(HEAD_BYTES_MAX)
-        .handshake(TokioIo::new(stream))
-        .await
-        .map_err(|error| classify(&error))?;
-    let mut driver = Driver {
-        connection: Some(connection),
-    };
-    let mut pending = pin!(sender.send_request(request));
-    let response = poll_fn(|cx| {
-        // Poll both futures, the connection and the response, up to twice. Polling one of them can
-        // unblock the other, and the second iteration then saves a trip through the async runtime's
-        // scheduler.
-        for _ in 0..2 {
-            driver.poll_io(cx);
-            if let Poll::Ready(response) = pending.as_mut().poll(cx) {
-                return Poll::Ready(response);
-            }
-        }
-        Poll::Pending
-    })
-    .await
-    .map_err(|error| classify(&error))?;
+    let (mut sender, mut driver) = Driver::handshake(stream).await?;
+    let response = driver.wait_for(pin!(sender.send_request(request))).await;
+    let response = response.map_err(|error| classify(&error))?;
     let (head, mut incoming) = response.into_parts();
     let body = read_body(&mut driver, &mut incoming, body_max).await?;
     drop(incoming);
@@ -89,6 +71,38 @@ pub(super) async fn exchange(
         body,
     };
     Ok((response, stream))
+}
+
+/// A response whose body is read while it arrives. Dropping it closes the connection.
+pub(super) struct OpenResponse {
+    driver: Driver<Full<Bytes>>,
+    body: Incoming,
+    _sender: http1::SendRequest<Full<Bytes>>,
+}
+
+impl OpenResponse {
+    /// Sends the request, and waits for the head of the response.
+    pub(super) async fn get(
+        stream: Stream,
+        request: Request<Full<Bytes>>,
+    ) -> Result<(Parts, Self), ExchangeError> {
+        let (mut sender, mut driver) = Driver::handshake(stream).await?;
+        let response = driver.wait_for(pin!(sender.send_request(request))).await;
+        let (head, body) = response.map_err(|error| classify(&error))?.into_parts();
+        Ok((
+            head,
+            Self {
+                driver,
+                body,
+                _sender: sender,
+            },
+        ))
+    }
+
+    /// Returns the next chunk of the body; `None` at its end.
+    pub(super) async fn chunk(&mut self) -> Result<Option<Bytes>, ExchangeError> {
+        next_data(&mut self.driver, &mut self.body).await
+    }
 }
 
 /// Reads the body, and fails if it exceeds `max` bytes. A body that arrives in a single chunk is
@@ -158,6 +172,35 @@ struct Driver<B: Payload> {
 }
 
 impl<B: Payload> Driver<B> {
+    async fn handshake(stream: Stream) -> Result<(http1::SendRequest<B>, Self), ExchangeError> {
+        let (sender, connection) = http1::Builder::new()
+            .max_buf_size(HEAD_BYTES_MAX)
+            .handshake(TokioIo::new(stream))
+            .await
+            .map_err(|error| classify(&error))?;
+        let connection = Some(connection);
+        Ok((sender, Self { connection }))
+    }
+
+    /// Does the I/O until the response is ready.
+    fn wait_for<F: Future>(
+        &mut self,
+        mut response: Pin<&mut F>,
+    ) -> impl Future<Output = F::Output> {
+        poll_fn(move |cx| {
+            // Poll both futures, the connection and the response, up to twice. Polling one of them
+            // can unblock the other, and the second iteration then saves a trip through the async
+            // runtime's scheduler.
+            for _ in 0..2 {
+                self.poll_io(cx);
+                if let Poll::Ready(response) = response.as_mut().poll(cx) {
+                    return Poll::Ready(response);
+                }
+            }
+            Poll::Pending
+        })
+    }
+
     /// Polls the connection. If the connection ends with an error, this function drops the error,
     /// because the future of the response or body reports the failure.
     fn poll_io(&mut self, cx: &mut Context<'_>) {

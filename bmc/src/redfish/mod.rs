@@ -4,8 +4,8 @@
 //! caller's own Tokio task. Each BMC has at most one connection, one Redfish session, and one call
 //! at a time. The state for one BMC is a `Link`. Links are kept in a bounded pool and closed when
 //! idle. Each call ends within its time limit (`budget`), including logins, reconnects and
-//! handshakes. If a call's future is dropped, its connection is closed. A firmware upload is the
-//! only exception: it has a second connection, and continues after its call has returned.
+//! handshakes. If a call's future is dropped, its connection is closed. A firmware upload and an
+//! event stream are the exceptions: each has a connection of its own, which outlasts the call.
 //!
 //! The modules form layers, each of which uses only the earlier ones: `decode` (JSON), `tls` and
 //! `stream` (a connection), `exchange` (one request), `pool` (state per BMC), `delivery` (choice of
@@ -33,6 +33,8 @@ mod delivery;
 mod detect;
 mod drive;
 mod event_log;
+mod event_source;
+mod event_stream;
 mod events;
 mod exchange;
 mod failure;
@@ -51,6 +53,7 @@ mod reset_type;
 mod resource;
 mod sensors;
 mod session;
+mod sse;
 mod stats;
 mod storage;
 #[cfg(test)]
@@ -122,6 +125,8 @@ struct Shared {
     logouts: TaskTracker,
     logout_permits: Arc<Semaphore>,
     uploads: Uploads,
+    /// One permit for each event stream.
+    streams: Arc<Semaphore>,
     registry_permits: Semaphore,
     long_log_permits: Semaphore,
 }
@@ -157,6 +162,7 @@ impl RedfishClient {
             target_idle: config.target_idle,
             connections_max: config.connections_max.min(allowed).max(1),
         };
+        let streams_max = config.streams_max.min(limits.connections_max / 2);
         Self {
             shared: Arc::new(Shared {
                 auth: config.auth,
@@ -168,6 +174,7 @@ impl RedfishClient {
                 logouts: TaskTracker::new(),
                 logout_permits: Arc::new(Semaphore::new(LOGOUTS_MAX)),
                 uploads: Uploads::default(),
+                streams: Arc::new(Semaphore::new(streams_max)),
                 registry_permits: Semaphore::new(bios_registry::AT_ONCE_MAX),
                 long_log_permits: Semaphore::new(event_log::LONG_AT_ONCE_MAX),
             }),
@@ -279,11 +286,25 @@ impl RedfishClient {
     }
 }
 
-/// Ends the session and the connection of a link that has left the pool.
+/// Ends the subscription, the session and the connection of a link that has left the pool.
 async fn retire(shared: &Shared, link: Retired) {
     let ended = tokio::time::timeout(LOGOUT_BUDGET, async {
         let mut held = link.lock().await;
         let target = Arc::clone(&held.target);
+        let path = held.session_path().map(Box::<str>::from);
+        if held.subscription.is_some() && path.is_some() {
+            let session = held.session.clone();
+            let scope = CallScope {
+                bound_to: path.as_deref(),
+                ..CallScope::new(&target, "unsubscribe", LOGOUT_BUDGET)
+            };
+            let mut conversation = scope.conversation(shared, &mut held);
+            if let Err(error) = Box::pin(conversation.delete_subscription()).await {
+                tracing::debug!(%error, "could not delete the event subscription");
+            }
+            drop(conversation);
+            held.session = session;
+        }
         let scope = CallScope::new(&target, "log out", LOGOUT_BUDGET);
         scope.conversation(shared, &mut held).log_out().await;
         held.stream = None;

@@ -51,12 +51,20 @@ pub(super) enum LoginMethod {
 }
 
 /// An open Redfish session.
+#[derive(Clone)]
 pub(super) struct RedfishSession {
     /// `X-Auth-Token`.
     pub(super) token: HeaderValue,
     /// The path of the session's resource. A DELETE of that path logs out.
     pub(super) location: Option<Uri>,
     pub(super) since: Instant,
+}
+
+/// An event subscription that baton has created for power sync.
+#[derive(Clone)]
+pub(super) struct Subscription {
+    pub(super) path: Uri,
+    pub(super) destination: Box<str>,
 }
 
 /// Everything that is kept about one BMC. Only one call (`Conversation`) holds it at a time.
@@ -92,6 +100,8 @@ pub(super) struct Link {
     pub(super) insertion: Option<Box<Insertion>>,
     /// The firmware upload to this BMC that is waiting or in progress.
     pub(super) upload: Option<Box<Upload>>,
+    /// The subscription is deleted when the link is retired.
+    pub(super) subscription: Option<Box<Subscription>>,
     /// Set when the link is removed from the table. The flag is shared with the link's `Entry`.
     retired: Arc<AtomicBool>,
 }
@@ -119,6 +129,7 @@ impl Link {
             reuse: Reuse::default(),
             insertion: None,
             upload: None,
+            subscription: None,
             retired,
         }
     }

@@ -6,6 +6,7 @@ use baton_model::driver::redfish::RedfishTarget;
 use rustls::HandshakeKind;
 use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, ServerName};
+use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -193,6 +194,20 @@ impl Stream {
             Io::Plain(_) => &[],
             Io::Tls(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),
         }
+    }
+
+    /// Makes reads fail about a minute after the BMC has gone without closing the connection. A BMC
+    /// that has restarted is noticed at the next probe, of which there are two a minute.
+    pub(super) fn keep_alive(&self) -> io::Result<()> {
+        let tcp = match &self.io {
+            Io::Plain(tcp) => tcp,
+            Io::Tls(tls) => tls.get_ref().0,
+        };
+        let probes = TcpKeepalive::new()
+            .with_time(Duration::from_secs(30))
+            .with_interval(Duration::from_secs(10))
+            .with_retries(3);
+        SockRef::from(tcp).set_tcp_keepalive(&probes)
     }
 
     fn writer(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin)> {

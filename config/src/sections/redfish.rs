@@ -24,6 +24,15 @@ section! {
     /// than 1000 machines needs a new login for every read. Regardless of this option, baton uses
     /// at most half of its open file limit (`LimitNOFILE`, `ulimit -n`) for these connections.
     connection_cache_size: u32 = 100_000, range(1, 1_000_000);
+    /// Keep a stream of server-sent events open to each BMC that offers one, and read the power
+    /// state at each event.
+    event_streams: bool = true, ours;
+    /// Maximum number of event streams of this conductor. Each is a connection, and streams get at
+    /// most half of the connections that `connection_cache_size` and the open file limit allow.
+    event_streams_max: u32 = 10_000, ours, range(1, 500_000);
+    /// HTTPS URL under which BMCs reach `[deploy] tls_listen` of this or any other conductor. If
+    /// set, baton creates an event subscription on each BMC from which it has no stream.
+    event_url: Option<String> = Nothing, ours;
     /// CA certificates (PEM file or directory) for nodes whose `redfish_verify_ca` is true or
     /// unset. Unset: the public CAs.
     verify_ca: Option<PathBuf> = Nothing;

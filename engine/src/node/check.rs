@@ -29,6 +29,7 @@ pub fn check_request(
         NodeRequest::SyncNow
         | NodeRequest::Inspect
         | NodeRequest::Probe(_)
+        | NodeRequest::Event(_)
         | NodeRequest::Console(_)
         | NodeRequest::Heartbeat(_)
         | NodeRequest::Seen(_) => return Ok(()),

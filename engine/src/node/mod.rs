@@ -16,6 +16,7 @@ mod agent;
 mod check;
 mod clean_up;
 mod correct;
+mod events;
 mod health;
 mod lock;
 mod login;
@@ -41,6 +42,7 @@ mod waiting;
 mod tests;
 
 pub use check::check_request;
+pub use events::EventLimit;
 
 use crate::interface::{CallerId, Context, Effect, Input};
 use crate::timeline::NodeTimeline;
@@ -53,6 +55,7 @@ use baton_model::node::power::PowerState;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::{NodeRecord, REQUESTS_REMEMBERED};
 use baton_model::port::node::NodeLive;
+use events::Events;
 use login::LoginStatus;
 use requests::QueuedRequest;
 use rotation::Rotation;
@@ -211,6 +214,8 @@ pub struct NodeCore {
     /// can reach the BMC again.
     failback: Option<Box<Failback>>,
     side_reads: SideReads,
+    /// Set while Redfish events are wanted, from the first successful read on.
+    events: Option<Box<Events>>,
     /// The health that came with the last read of the power state.
     health: Option<Health>,
     /// The most recent actions and observations.
@@ -258,6 +263,7 @@ impl NodeCore {
             side_reads: SideReads::new(&record, context.now),
             outage: None,
             failback: None,
+            events: None,
             record,
             phase: Phase::Idle,
             contact: Contact::default(),
@@ -321,6 +327,11 @@ impl NodeCore {
                 self.wake_work(context, ticket, WorkEvent::Relatives(result), &mut out);
             }
             Input::Probed { ticket, probed } => self.on_probed(context, ticket, probed, &mut out),
+            Input::Event {
+                not_before,
+                may_correct,
+            } => self.on_event(context.now, not_before, may_correct),
+            Input::Stream { ticket, state } => self.on_stream(context.now, ticket, state),
             Input::Proposed { ticket, result } => {
                 self.on_proposed(context, ticket, result, &mut out)
             }
@@ -332,6 +343,7 @@ impl NodeCore {
                 self.on_request(context, caller, id, request, &mut out);
             }
         }
+        self.drop_unwanted_events(context);
         self.track_queue_position(context);
         self.advance_probes(context, &mut out);
         self.run_schedule(context, &mut out);
@@ -357,6 +369,8 @@ impl NodeCore {
                 .rtt
                 .map(|rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
             timeline: self.timeline.entries(),
+            coverage: self.coverage(),
+            event_problem: self.event_problem(),
             boot_problem: self.boot_problem().map(Into::into),
         }
     }

@@ -37,6 +37,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::Identify
         | Call::ReadBiosRegistry
         | Call::ReadFirmwareInventory
+        | Call::WatchEvents(_)
         | Call::ReadTask(_)
         | Call::ReadTasks
         | Call::ReadSensors(_)

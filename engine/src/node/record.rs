@@ -52,6 +52,7 @@ impl NodeCore {
             // A rotated password or a corrected address is tried at once, not after an interval.
             out.push(Effect::ForgetBmc);
             self.contact.forget();
+            self.events = None;
             self.bmc_error = None;
         }
         // The stored refusal of a BMC login was removed, because someone might have repaired the

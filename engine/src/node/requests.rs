@@ -77,6 +77,8 @@ impl NodeCore {
             NodeRequest::Console(_) => {
                 out.push(Effect::refuse(caller, Refused::no_console(self.record.id)));
             }
+            // The actor turns the events of the current subscription into `Input::Event`.
+            NodeRequest::Event(_) => out.push(Effect::refuse(caller, Refused::no_subscription())),
             // A probe asks a conductor other than the owner whether it reaches the BMC. Such a
             // conductor normally has no actor for the node, so the core does not serve probes.
             NodeRequest::Probe(_) => out.push(Effect::refuse(caller, NodeError::NotOwner(None))),

@@ -23,6 +23,9 @@ impl NodeCore {
         let Some(result) = result.filter(|_| !is_confirmation) else {
             return;
         };
+        if self.is_event_call(ticket) {
+            return self.on_event_call(context.now, ticket, result);
+        }
         if let Some(read) = self.side_reads.take(ticket) {
             return self.on_side_read(context, read, result, out);
         }
@@ -71,6 +74,7 @@ impl NodeCore {
                 self.rtt = Some(rtt);
                 self.contact.record_read(context.now, read);
                 self.set_health(read.health);
+                self.allow_event_call(context);
                 self.bmc_error = None;
             }
             Ok(_) | Err(CallError::Provision(_)) => {}

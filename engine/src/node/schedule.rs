@@ -109,6 +109,9 @@ impl NodeCore {
         if self.due <= context.now {
             self.scheduled_read(context, out);
         }
+        if matches!(self.phase, Phase::Idle) {
+            self.advance_events(context, out);
+        }
     }
 
     /// Returns when the actor's only timer should fire next.
@@ -131,6 +134,7 @@ impl NodeCore {
                     .into_iter()
                     .chain(self.clean_up_due(context))
                     .chain(self.password_check_due())
+                    .chain(self.events.as_ref().and_then(|events| events.wake_at()))
                     .fold(self.due, Mono::min)
             }
             Phase::Confirming { at, .. } | Phase::InitialRead { deadline: at, .. } => *at,

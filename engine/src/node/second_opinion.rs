@@ -122,8 +122,9 @@ impl NodeCore {
             *read = CallState::At(context.now + RETRY_AFTER);
             is_own = true;
         }
-        // Ignore failed sensor calls: some BMCs are slow only when they read sensors.
-        let counts = context.level >= detour::LEVEL && !self.side_reads.is_sensor_call(ticket);
+        // Ignore failed calls about sensors and events: some BMCs are slow only with those.
+        let is_optional = self.side_reads.is_sensor_call(ticket) || self.is_event_call(ticket);
+        let counts = context.level >= detour::LEVEL && !is_optional;
         match result {
             Err(CallError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
                 if counts =>

@@ -22,6 +22,10 @@ use std::time::Duration;
 /// take from seconds to a minute.
 const TRANSITION_AFTER: Duration = Duration::from_secs(5);
 
+/// Replaces `CONFIRM_AFTER` if an event has caused the read, and the result would be a paced start.
+/// That start waits half a second anyway, and does nothing to a machine that is on after all.
+const CONFIRM_START_AFTER: Duration = Duration::from_millis(250);
+
 /// For this long after a failed power request, baton expects that the machine might still carry the
 /// request out: some BMCs execute a request minutes after they have refused it.
 const LATE_MS_MAX: u64 = 3_600_000;
@@ -55,6 +59,7 @@ impl NodeCore {
 
     /// Starts the scheduled read for power sync or recovery, if the node needs one.
     pub(super) fn scheduled_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        self.end_extra_reads();
         let purpose = if needs_recovery(&self.record) {
             let interval = context.settings.recovery_interval;
             interval.map(|_| ReadPurpose::Recovery)
@@ -181,8 +186,8 @@ impl NodeCore {
             Some(recorded) if purpose == ReadPurpose::Confirm(actual) => {
                 self.on_state_differs(context, actual, recorded, out);
             }
-            Some(_) => {
-                let at = context.now + CONFIRM_AFTER;
+            Some(recorded) => {
+                let at = context.now + self.confirm_after(context, recorded);
                 self.phase = Phase::Confirming { seen: actual, at };
             }
             None => {
@@ -196,9 +201,39 @@ impl NodeCore {
         }
     }
 
+    /// Returns the delay between a read that differs from `recorded` and the second read.
+    fn confirm_after(&self, context: Context<'_>, recorded: PowerState) -> Duration {
+        let is_paced_start = recorded == PowerState::On
+            && context.has_safeguards()
+            && self.can_force(context, recorded)
+            && self.failures < context.settings.sync_retries_max
+            && self.blocking_fault(context, recorded).is_none();
+        if is_paced_start && self.follows_event() {
+            CONFIRM_START_AFTER
+        } else {
+            CONFIRM_AFTER
+        }
+    }
+
+    /// Whether power sync switches the machine back to `recorded`, instead of recording its state.
+    fn can_force(&self, context: Context<'_>, recorded: PowerState) -> bool {
+        context.settings.force
+            && !self.record.disable_power_off
+            && recorded != PowerState::Error
+            && !self.may_be_late(context)
+            // `held` is set if the machine was in an unexpected power state, and the correction
+            // waits for an operator. If such a machine changes its power state again, it has
+            // returned to the expected state by itself. That change must not be undone.
+            && self.record.held.is_none()
+    }
+
     fn on_state_matches(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         self.confirmed = Some((context.now, context.wall));
-        self.failures = 0;
+        // Each correction causes an event. If that ended the count of corrections, a machine that
+        // switches itself off after each start would be started for ever.
+        if !self.is_extra_read() || self.was_unreachable {
+            self.failures = 0;
+        }
         self.was_unreachable = false;
         let mut changes = Vec::from_iter(self.health_change(context));
         changes.extend(self.update_fault(context));
@@ -230,6 +265,7 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         self.confirmed = Some((context.now, context.wall));
+        self.replace_dead_stream(context.now);
         // Reads that failed while the BMC was unreachable do not count as failed attempts to
         // correct the power state. Otherwise the check below could set a power fault, which would
         // lose the information that the machine was running.
@@ -240,15 +276,7 @@ impl NodeCore {
             self.enter_power_fault(context, Some(actual), None, out);
             return;
         }
-        let can_force = context.settings.force
-            && !self.record.disable_power_off
-            && recorded != PowerState::Error
-            && !self.may_be_late(context)
-            // `held` is set if the machine was in an unexpected power state, and the correction
-            // waits for an operator. If such a machine changes its power state again, it has
-            // returned to the expected state by itself. That change must not be undone.
-            && self.record.held.is_none();
-        if can_force {
+        if self.can_force(context, recorded) {
             self.correct(context, recorded, out);
         } else {
             out.push(Effect::Log(LogEvent::Recorded { actual, recorded }));
@@ -281,6 +309,10 @@ impl NodeCore {
                 self.due = self.next_due(context);
             }
             return;
+        }
+        // Only scheduled reads count, so that events cannot bring a power fault forward.
+        if self.is_extra_read() {
+            return self.on_extra_read_failed(context.now, error);
         }
         // Failures do not count after this conductor's lease on the node has expired: the cluster
         // may have moved the node to a conductor that can read it.

@@ -9,6 +9,7 @@ mod corrections;
 mod credentials;
 mod deployment;
 mod drivers;
+mod events;
 mod fencing;
 mod flash_guard;
 mod handover;
@@ -82,6 +83,7 @@ struct World {
     vendor: Option<Box<str>>,
     identified: u32,
     hardware: health::Hardware,
+    event_service: events::Service,
     /// The Redfish task that the BMC reports for each long-running job, such as a firmware update.
     breaker_resets: u32,
     task: Option<Task>,
@@ -222,6 +224,7 @@ impl World {
             storage: Vec::new(),
             identified: 0,
             hardware: health::Hardware::default(),
+            event_service: events::Service::default(),
             obeys: true,
             pending: None,
             commands: Vec::new(),
@@ -506,6 +509,7 @@ impl World {
                 })
             }
             Call::ReadLog(_) => Ok(self.hardware.log()),
+            Call::WatchEvents(request) => Ok(self.event_service.respond(&request)),
             Call::ReadSensors(source) => self.hardware.respond(&source),
             Call::Identify => {
                 self.identified += 1;

@@ -235,6 +235,7 @@ pub(super) fn of_request(
         NodeRequest::SyncNow
         | NodeRequest::Inspect
         | NodeRequest::Probe(_)
+        | NodeRequest::Event(_)
         | NodeRequest::Console(_)
         | NodeRequest::Ask(_)
         | NodeRequest::Heartbeat(_)

@@ -2,6 +2,7 @@
 
 use super::command::BmcCommand;
 use super::event_log::LogSource;
+use super::events::EventRequest;
 use super::job::Receipt;
 use super::provision::ProvisionCall;
 use super::sensor::SensorSource;
@@ -70,6 +71,9 @@ pub enum Call {
     /// Reads what `ReadFirmware` reads, and the versions of all other parts.
     #[serde(serialize_with = "Since::<3>::unit_variant")]
     ReadFirmwareInventory,
+    /// Finds out how the BMC's events can be received, and creates or checks baton's subscription.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    WatchEvents(Box<EventRequest>),
 }
 
 impl Call {
@@ -85,6 +89,7 @@ impl Call {
             Self::ReadInventory => "inspect",
             Self::ReadIndicators => "get indicators",
             Self::ReadSubscriptions => "get subscriptions",
+            Self::WatchEvents(_) => "subscribe to events",
             Self::ReadResource(_) => "get resource",
             Self::ReadSensors(_) => "get sensors",
             Self::ReadLog(_) => "get event log",
@@ -134,6 +139,7 @@ impl Call {
             | Self::ReadInventory
             | Self::ReadIndicators
             | Self::ReadSubscriptions
+            | Self::WatchEvents(_)
             | Self::ReadFirmwareInventory
             | Self::ReadTask(_)
             | Self::ReadTasks

@@ -6,6 +6,7 @@ use super::bios_registry::BiosRegistry;
 use super::boot::{BootMode, BootState};
 use super::call::BmcSession;
 use super::event_log::LogPart;
+use super::events::EventSource;
 use super::health::Health;
 use super::indicator::Indicator;
 use super::job::{Controller, FirmwareFile, Receipt};
@@ -91,6 +92,9 @@ pub enum CallResponse {
     /// is a bootable container and the deploy interface is `autodetect`.
     #[serde(serialize_with = "Since::<3>::unit_variant")]
     Container,
+    /// Response to `WatchEvents`.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Events(EventSource),
 }
 
 impl CallResponse {

@@ -101,6 +101,12 @@ impl Refused {
         )
     }
 
+    /// The response to a pushed Redfish event whose token is not that of the node's subscription.
+    #[must_use]
+    pub fn no_subscription() -> Self {
+        Self::new(404, "There is no such event subscription.")
+    }
+
     /// 404, there is no node of this uuid or name.
     #[must_use]
     pub fn no_such_node(ident: impl Display) -> Self {

@@ -35,6 +35,12 @@ pub struct Certificate {
     pub is_trusted: bool,
 }
 
+/// An open stream of events from a BMC. Dropping it closes it.
+pub trait EventStream: Send {
+    /// Waits for one or more events. Fails with the reason when the stream has ended.
+    fn next(&mut self) -> BoxFuture<'_, Result<(), Box<str>>>;
+}
+
 /// Access to all machines. Implementations keep a bounded number of BMC sessions and connections
 /// open for reuse, for a bounded time. One call never talks to a BMC over several connections or
 /// sessions at once.
@@ -85,7 +91,18 @@ pub trait Machines: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Ends the open session with this BMC, if there is one, and drops the cached data about it.
+    /// Opens the event stream whose path [`Call::WatchEvents`] has returned, in the open BMC
+    /// session. Never logs in.
+    fn events<'a>(
+        &'a self,
+        _: &'a BmcTarget,
+        _path: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn EventStream>, Box<str>>> {
+        Box::pin(async { Err("the BMC has no event stream".into()) })
+    }
+
+    /// Ends baton's event subscription and the open session with this BMC, if there are any, and
+    /// drops the cached data about it.
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()>;
 
     /// Logs out of every BMC session within `budget`, for a graceful shutdown of the conductor.

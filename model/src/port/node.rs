@@ -7,7 +7,7 @@ use super::console::{ConsoleRequest, ConsoleResponse};
 use crate::ids::{ConductorId, NodeId, RequestId, WallMs};
 use crate::json::Json;
 use crate::level::Since;
-use crate::machine::{BmcCommand, Call, CallResponse};
+use crate::machine::{BmcCommand, Call, CallResponse, Coverage};
 use crate::node::edit::Refused;
 use crate::node::intent::{PasswordWork, Rewiring};
 pub use crate::node::power::Caller;
@@ -16,6 +16,7 @@ use crate::node::provision::Verb;
 use crate::node::ramdisk::Heartbeat;
 use crate::node::record::RefusedLogin;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 /// A request to a node's owner. Sent between conductors; append variants only.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -67,6 +68,9 @@ pub enum NodeRequest {
     /// Check or change the password of the BMC.
     #[serde(serialize_with = "Since::<3>::variant")]
     Password(PasswordWork),
+    /// Somebody has pushed a Redfish event to the node's URL with this token.
+    #[serde(serialize_with = "Since::<3>::variant")]
+    Event(Uuid),
 }
 
 /// The owner's response to a request.
@@ -137,6 +141,12 @@ pub struct NodeLive {
     /// Why the deploy agent that the node waits for does not call, and what to check.
     #[serde(with = "Since::<3>")]
     pub boot_problem: Option<Box<str>>,
+    /// How the owner learns of a power change at the machine.
+    #[serde(with = "Since::<3>")]
+    pub coverage: Coverage,
+    /// Why the owner gets no events from the BMC, although it has tried.
+    #[serde(with = "Since::<3>")]
+    pub event_problem: Option<Box<str>>,
 }
 
 /// In an error, the text before the last timeline entry. What follows it differs between machines

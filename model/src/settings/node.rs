@@ -19,6 +19,10 @@ pub struct NodeSettings {
     pub force: bool,
     /// The limits that keep power sync from powering many machines, or faulty machines, on or off.
     pub safeguards: Safeguards,
+    /// `[redfish]event_streams`
+    pub event_streams: bool,
+    /// `[redfish]event_url`, without a trailing slash.
+    pub event_url: Option<Box<str>>,
     /// `enable_health_monitoring`
     pub health: bool,
     /// `[sensor_data]interval`; `None` if sensors are read only on request.
@@ -215,6 +219,8 @@ impl Default for NodeSettings {
             sync_retries_max: 3,
             force: true,
             safeguards: Safeguards::default(),
+            event_streams: true,
+            event_url: None,
             health: true,
             sensor_interval: None,
             sensors_of_undeployed: false,

@@ -66,6 +66,7 @@ impl IpmiClient {
             | Call::ReadIndicators
             | Call::ReadSubscriptions
             | Call::ReadFirmwareInventory
+            | Call::WatchEvents(_)
             | Call::ReadTask(_)
             | Call::ReadTasks
             | Call::ReadStorage

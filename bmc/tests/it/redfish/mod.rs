@@ -9,6 +9,7 @@ mod broken;
 mod commands;
 mod conformance;
 mod event_log;
+mod events;
 mod fake;
 mod jobs;
 mod login;

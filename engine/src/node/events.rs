@@ -1,0 +1,409 @@
+//! Redfish events: gets a stream or a subscription, restores it, and turns events into reads of the
+//! power state (ADR 47).
+//!
+//! An *extra read* is a read of power sync outside its schedule. It follows an event, or a time in
+//! which events may have been missed. Each attempt to get events follows a successful read and uses
+//! its BMC session, so only reads log in.
+
+use super::{NodeCore, READ_LOST_AFTER, ReadPurpose};
+use crate::interface::{CallError, Context, Effect};
+use crate::pool::Priority;
+use baton_model::env::Mono;
+use baton_model::hardware::PowerDriver;
+use baton_model::ids::Ticket;
+use baton_model::machine::{BmcSession, Call, CallResponse, Coverage, EventRequest, EventSource};
+use baton_model::node::provision::ProvisionState;
+use std::borrow::Cow;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// The feature level from which all conductors accept pushed events and reports on coverage.
+const LEVEL: u32 = 3;
+
+/// The events of one node cause ten reads at once, and then one in five seconds. A BMC reports a
+/// boot with a handful of events, and needs up to a second for a read.
+const NODE_RATE: (u32, Duration) = (10, Duration::from_secs(5));
+
+/// The events of all nodes of a conductor cause 1000 reads at once, which is a power loss in 25
+/// racks, and then 500 a second, which is the regular power sync of 60,000 nodes.
+const CONDUCTOR_RATE: (u32, Duration) = (1000, Duration::from_millis(2));
+
+/// An event that would wait longer is dropped: on average, the scheduled read comes sooner.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// The delays before the attempts after a failure. Later attempts follow the scheduled reads: a BMC
+/// that is still away probably restarts, and may refuse logins just after that.
+const RETRIES_S: [u64; 5] = [1, 2, 4, 8, 16];
+
+/// A stream that ends sooner counts as a failure. OpenBMC accepts one stream too many, and closes
+/// it at once.
+const STREAM_MIN: Duration = Duration::from_secs(60);
+
+/// After this many short streams in a row, the BMC is treated as having none at present.
+const SHORT_STREAMS_MAX: u8 = 3;
+
+/// The delay after [`EventSource::Unavailable`], whose cause an operator may remove.
+const UNAVAILABLE_FOR: Duration = Duration::from_hours(1);
+
+/// The delay after [`EventSource::NotOffered`], which only new firmware changes.
+const NOT_OFFERED_FOR: Duration = Duration::from_hours(24);
+
+/// A token bucket, stored as the time at which it is full again.
+#[derive(Clone, Copy, Debug, Default)]
+struct Bucket(Mono);
+
+impl Bucket {
+    /// Takes a token, and returns when it may be used; `None` if that is too late.
+    fn reserve(&mut self, now: Mono, (burst, every): (u32, Duration)) -> Option<Mono> {
+        let at = now.max(self.0 - every * (burst - 1));
+        (at.since(now) <= WAIT_MAX).then(|| {
+            self.0 = self.0.max(now) + every;
+            at
+        })
+    }
+}
+
+/// Limits the reads that the events of all nodes of a conductor cause.
+#[derive(Debug, Default)]
+pub struct EventLimit(Bucket);
+
+impl EventLimit {
+    /// Returns when one more read may begin; `None` if its event is to be dropped.
+    pub fn reserve(&mut self, now: Mono) -> Option<Mono> {
+        self.0.reserve(now, CONDUCTOR_RATE)
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Stage {
+    /// The next attempt follows the first successful read from this time on.
+    Waiting(Mono),
+    /// That read has succeeded.
+    Ready,
+    /// The call is in flight. At this time its response counts as lost.
+    Calling(Ticket, Mono),
+    /// The actor opens or reads the stream.
+    Streaming {
+        ticket: Ticket,
+        path: Box<str>,
+        since: Mono,
+    },
+}
+
+/// The state of a Redfish node that this conductor has read, and whose events it wants.
+#[derive(Clone, Debug)]
+pub(super) struct Events {
+    stage: Stage,
+    coverage: Coverage,
+    /// Why there are no events.
+    problem: Option<Cow<'static, str>>,
+    /// The secret in the destination of the subscription.
+    token: Uuid,
+    /// Failed attempts in a row.
+    failures: u8,
+    short_streams: u8,
+    /// When the extra read for the next attempt is due.
+    retry_at: Option<Mono>,
+    /// When the extra read for an event is due.
+    read_at: Option<Mono>,
+    bucket: Bucket,
+    /// See [`Input::Event`](crate::interface::Input::Event).
+    may_correct: bool,
+    /// The kind of the current or last read of power sync.
+    reading: Reading,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Reading {
+    Scheduled,
+    Extra { may_correct: bool },
+}
+
+impl Events {
+    /// Schedules the next attempt after one that may work soon.
+    fn fail(&mut self, now: Mono, problem: String) {
+        let delay = RETRIES_S.get(usize::from(self.failures));
+        self.retry_at = delay.map(|seconds| now + Duration::from_secs(*seconds));
+        self.failures = self.failures.saturating_add(1);
+        self.stage = Stage::Waiting(self.retry_at.unwrap_or(now));
+        (self.coverage, self.problem) = (Coverage::Polling, Some(problem.into()));
+    }
+
+    /// Schedules the next attempt after one that is not worth repeating before `until`.
+    fn give_up(&mut self, until: Mono, problem: Cow<'static, str>) {
+        (self.failures, self.short_streams) = (0, 0);
+        self.stage = Stage::Waiting(until);
+        (self.coverage, self.problem) = (Coverage::Polling, Some(problem));
+    }
+
+    /// Notes that events arrive from now on, and reads what has happened before.
+    fn begin(&mut self, now: Mono, coverage: Coverage) {
+        (self.coverage, self.problem) = (coverage, None);
+        (self.read_at, self.may_correct) = (Some(now), false);
+    }
+
+    /// Returns when the next extra read is due.
+    pub(super) fn wake_at(&self) -> Option<Mono> {
+        self.read_at.into_iter().chain(self.retry_at).min()
+    }
+}
+
+impl NodeCore {
+    /// Returns how this conductor learns of a power change at the machine.
+    #[must_use]
+    pub fn coverage(&self) -> Coverage {
+        let events = self.events.as_ref();
+        events.map_or(Coverage::Polling, |events| events.coverage)
+    }
+
+    pub(super) fn event_problem(&self) -> Option<Box<str>> {
+        self.events.as_ref()?.problem.as_deref().map(Into::into)
+    }
+
+    /// Returns the ticket and the path of the stream that the actor has to keep open.
+    #[must_use]
+    pub fn event_stream(&self) -> Option<(Ticket, &str)> {
+        match &self.events.as_ref()?.stage {
+            Stage::Streaming { ticket, path, .. } => Some((*ticket, path)),
+            _ => None,
+        }
+    }
+
+    /// Whether a pushed event with this token comes from the current subscription.
+    #[must_use]
+    pub fn is_event_token(&self, token: Uuid) -> bool {
+        let events = self.events.as_ref();
+        events.is_some_and(|events| events.token.as_u128() == token.as_u128())
+    }
+
+    /// Whether an event would cause a read. It would not if one is waiting already.
+    #[must_use]
+    pub fn wants_event(&self) -> bool {
+        let events = self.events.as_ref();
+        events.is_some_and(|events| events.read_at.is_none())
+    }
+
+    fn are_events_wanted(&self, context: Context<'_>) -> bool {
+        let (node, settings) = (&self.record, context.settings);
+        (settings.event_streams || settings.event_url.is_some())
+            && settings.sync_interval.is_some()
+            && context.level >= LEVEL
+            && context.is_owner
+            && !node.maintenance
+            && node.provision_state != ProvisionState::Enroll
+            && PowerDriver::of(node) == PowerDriver::Redfish
+            // While there are two passwords, the BMC session is replaced every few seconds.
+            && self.password_stage().is_none()
+    }
+
+    /// Gives up the stream, and forgets the subscription, if the node needs neither any more.
+    pub(super) fn drop_unwanted_events(&mut self, context: Context<'_>) {
+        if self.events.is_some() && !self.are_events_wanted(context) {
+            self.events = None;
+        }
+    }
+
+    /// Allows the next attempt if it is due. Runs after each successful read of the power state.
+    pub(super) fn allow_event_call(&mut self, context: Context<'_>) {
+        if self.events.is_none() && self.are_events_wanted(context) {
+            let [high, low, ..] = context.randomness;
+            self.events = Some(Box::new(Events {
+                stage: Stage::Ready,
+                coverage: Coverage::Polling,
+                problem: None,
+                token: Uuid::from_u64_pair(high, low),
+                failures: 0,
+                short_streams: 0,
+                retry_at: None,
+                read_at: None,
+                bucket: Bucket::default(),
+                may_correct: false,
+                reading: Reading::Scheduled,
+            }));
+        }
+        if let Some(events) = &mut self.events
+            && let Stage::Waiting(due) | Stage::Calling(_, due) = events.stage
+            && due <= context.now
+            // A subscription that has just delivered an event needs no check.
+            && (events.coverage == Coverage::Polling || events.reading == Reading::Scheduled)
+        {
+            (events.stage, events.retry_at) = (Stage::Ready, None);
+        }
+    }
+
+    /// Makes the next attempt, or else the next extra read, if one is due. Runs while the core is
+    /// idle and no scheduled read is due.
+    pub(super) fn advance_events(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let (now, settings) = (context.now, context.settings);
+        let Some(events) = &mut self.events else {
+            return;
+        };
+        if matches!(events.stage, Stage::Ready) {
+            match self.contact.session(now) {
+                Some(BmcSession::Redfish(session)) => {
+                    let (node, url) = (self.record.id, settings.event_url.as_deref());
+                    let call = Call::WatchEvents(Box::new(EventRequest {
+                        node,
+                        session,
+                        wants_stream: settings.event_streams
+                            && events.short_streams < SHORT_STREAMS_MAX,
+                        destination: url
+                            .map(|url| EventRequest::destination(url, node, events.token)),
+                    }));
+                    let ticket = self.contact.call(call, Priority::Sensors, out);
+                    events.stage = Stage::Calling(ticket, now + READ_LOST_AFTER);
+                }
+                // With basic authentication, each request would be a login that can be refused.
+                Some(_) => events.give_up(now, "events need a Redfish session".into()),
+                None => events.stage = Stage::Waiting(now),
+            }
+        }
+        let is_due = |at: &mut Mono| *at <= now;
+        let is_retry = events.retry_at.take_if(is_due).is_some();
+        let is_event = events.read_at.take_if(is_due).is_some();
+        if (is_retry || is_event) && context.is_synced(&self.record) {
+            let may_correct = is_event && std::mem::take(&mut events.may_correct);
+            events.reading = Reading::Extra { may_correct };
+            self.read(context, ReadPurpose::Sync, out);
+        }
+    }
+
+    pub(super) fn is_event_call(&self, ticket: Ticket) -> bool {
+        let stage = self.events.as_ref().map(|events| &events.stage);
+        matches!(stage, Some(Stage::Calling(sent, _)) if *sent == ticket)
+    }
+
+    /// Handles the response to [`Call::WatchEvents`].
+    pub(super) fn on_event_call(
+        &mut self,
+        now: Mono,
+        ticket: Ticket,
+        result: Result<CallResponse, CallError>,
+    ) {
+        let Some(events) = &mut self.events else {
+            return;
+        };
+        let source = match result {
+            Ok(CallResponse::Events(source)) => source,
+            Ok(_) => EventSource::NotOffered,
+            Err(error) if error.is_transient() || error.bmc().is_none() => {
+                return events.fail(now, error.to_string());
+            }
+            Err(error) => EventSource::Unavailable(error.to_string().into()),
+        };
+        match source {
+            EventSource::Stream(path) => {
+                let since = now;
+                events.coverage = Coverage::Polling;
+                events.stage = Stage::Streaming {
+                    ticket,
+                    path,
+                    since,
+                };
+            }
+            EventSource::Subscription { is_new } => {
+                if is_new || events.coverage == Coverage::Polling {
+                    events.begin(now, Coverage::Subscription);
+                }
+                (events.stage, events.failures) = (Stage::Waiting(now), 0);
+            }
+            EventSource::NotOffered if events.short_streams >= SHORT_STREAMS_MAX => {
+                let problem = events.problem.take().unwrap_or_default();
+                events.give_up(now + UNAVAILABLE_FOR, problem);
+            }
+            EventSource::NotOffered => {
+                let problem = "the BMC offers no event stream";
+                events.give_up(now + NOT_OFFERED_FOR, problem.into());
+            }
+            EventSource::Unavailable(reason) => {
+                events.give_up(now + UNAVAILABLE_FOR, reason.into_string().into());
+            }
+        }
+    }
+
+    /// Handles [`Input::Stream`](crate::interface::Input::Stream).
+    pub(super) fn on_stream(&mut self, now: Mono, of: Ticket, state: Result<(), Box<str>>) {
+        if let Some(events) = &mut self.events
+            && let Stage::Streaming { ticket, since, .. } = events.stage
+            && ticket == of
+        {
+            let Err(reason) = state else {
+                return events.begin(now, Coverage::Stream);
+            };
+            if events.coverage == Coverage::Stream && now.since(since) >= STREAM_MIN {
+                (events.failures, events.short_streams) = (0, 0);
+            } else {
+                events.short_streams += 1;
+            }
+            events.fail(now, reason.into());
+        }
+    }
+
+    /// Handles [`Input::Event`](crate::interface::Input::Event).
+    pub(super) fn on_event(&mut self, now: Mono, not_before: Mono, may_correct: bool) {
+        if let Some(events) = &mut self.events
+            && events.read_at.is_none()
+        {
+            let at = events.bucket.reserve(now, NODE_RATE);
+            events.read_at = at.map(|at| at.max(not_before));
+            events.may_correct = may_correct && events.read_at == Some(now);
+        }
+    }
+
+    /// Notes that a scheduled read begins.
+    pub(super) fn end_extra_reads(&mut self) {
+        if let Some(events) = &mut self.events {
+            events.reading = Reading::Scheduled;
+        }
+    }
+
+    /// Whether the current read of power sync is an extra read, or confirms one.
+    pub(super) fn is_extra_read(&self) -> bool {
+        let events = self.events.as_ref();
+        events.is_some_and(|events| events.reading != Reading::Scheduled)
+    }
+
+    /// Whether the current read directly follows an event, at which a correction was allowed.
+    pub(super) fn follows_event(&self) -> bool {
+        let events = self.events.as_ref();
+        events.is_some_and(|events| events.reading == Reading::Extra { may_correct: true })
+    }
+
+    /// Schedules the next attempt, if the read that has failed was meant to allow one.
+    pub(super) fn on_extra_read_failed(&mut self, now: Mono, error: &str) {
+        if let Some(events) = &mut self.events
+            && events.failures > 0
+            && matches!(events.stage, Stage::Waiting(due) if due <= now)
+        {
+            events.fail(now, error.into());
+        }
+    }
+
+    /// Replaces a stream that has not reported the change that a scheduled read has found. BMCs
+    /// send no heartbeats on streams, so a dead one looks like a quiet one until then.
+    pub(super) fn replace_dead_stream(&mut self, now: Mono) {
+        if let Some(events) = &mut self.events
+            && (events.coverage, events.reading) == (Coverage::Stream, Reading::Scheduled)
+            && events.read_at.is_none()
+        {
+            events.failures = 0;
+            events.fail(now, "the event stream has missed a power change".into());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_from_all_nodes_is_spread_out_and_its_backlog_is_bounded() {
+        let (mut limit, now) = (EventLimit::default(), Mono(5000));
+        let times: Vec<Mono> = (0..100_000).filter_map(|_| limit.reserve(now)).collect();
+        let within = |ms| times.iter().filter(|at| at.0 <= now.0 + ms).count();
+        assert_eq!((within(0), within(1000)), (1000, 1500));
+        assert_eq!(times.last(), Some(&(now + WAIT_MAX)));
+        let later = now + WAIT_MAX * 2;
+        assert_eq!(limit.reserve(later), Some(later));
+    }
+}

@@ -1,0 +1,189 @@
+//! Redfish events: the reads that they cause, and how lost streams and subscriptions return.
+
+use super::*;
+use baton_model::machine::{Coverage, EventRequest, EventSource};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The event service of the scripted BMC.
+#[derive(Default)]
+pub(super) struct Service {
+    has_stream: bool,
+    has_subscription: bool,
+    calls: u32,
+}
+
+impl Service {
+    pub(super) fn respond(&mut self, request: &EventRequest) -> CallResponse {
+        self.calls += 1;
+        CallResponse::Events(if self.has_stream && request.wants_stream {
+            EventSource::Stream("/sse".into())
+        } else if request.destination.is_some() {
+            let is_new = !std::mem::replace(&mut self.has_subscription, true);
+            EventSource::Subscription { is_new }
+        } else {
+            EventSource::NotOffered
+        })
+    }
+}
+
+impl World {
+    /// Creates a Redfish node whose first scheduled read is done. The next one is two minutes away.
+    fn after_first_read(prepare: impl FnOnce(&mut Self)) -> Self {
+        let mut world = Self::new(|node| node.interfaces.power = "redfish".into());
+        world.store(Stored::Level(3));
+        world.session = BmcSession::Redfish("/Sessions/1".into());
+        prepare(&mut world);
+        world.advance(SECOND * 2);
+        world
+    }
+
+    fn streaming() -> Self {
+        let mut world = Self::after_first_read(|world| world.event_service.has_stream = true);
+        world.stream(Ok(()));
+        assert_eq!((world.core.coverage(), world.reads), (Coverage::Stream, 2));
+        world
+    }
+
+    fn stream(&mut self, state: Result<(), Box<str>>) {
+        let (ticket, _) = self.core.event_stream().expect("a stream is wanted");
+        self.step(Input::Stream { ticket, state });
+    }
+
+    fn event(&mut self) {
+        let limit = self.settings.safeguards.limit;
+        let hold = self.state.hold_reason(NODE, limit, WallMs(self.now.0));
+        self.step(Input::Event {
+            not_before: self.now,
+            may_correct: hold.is_none(),
+        });
+    }
+}
+
+#[test]
+fn a_change_is_recorded_after_two_reads_half_a_second_apart() {
+    let mut world = World::streaming();
+    world.settings.force = false;
+    world.bmc = Ok(PowerReading::Off);
+    world.event();
+    world.advance(Duration::from_millis(499));
+    assert_eq!(world.record().power_state, Some(PowerState::On));
+    world.advance(Duration::from_millis(1));
+    assert_eq!(world.record().power_state, Some(PowerState::Off));
+    assert_eq!((world.core.coverage(), world.reads), (Coverage::Stream, 4));
+}
+
+#[test]
+fn a_machine_is_started_within_a_second_unless_the_second_read_disagrees() {
+    let mut world = World::streaming();
+    world.bmc = Ok(PowerReading::Off);
+    world.pending = Some((world.now + SECOND / 5, PowerReading::On));
+    world.event();
+    world.advance(SECOND * 5);
+    assert_eq!(world.commands, []);
+    world.bmc = Ok(PowerReading::Off);
+    world.event();
+    world.advance(Duration::from_millis(750));
+    assert_eq!(world.commands, [ON]);
+}
+
+#[test]
+fn the_brake_applies_and_gets_the_full_delay() {
+    let mut world = World::streaming();
+    world.settings.safeguards.limit.as_mut().unwrap().max = 0;
+    world.bmc = Ok(PowerReading::Off);
+    world.event();
+    world.advance(Duration::from_millis(499));
+    assert_eq!(world.record().held, None);
+    world.advance(SECOND * 5);
+    assert!(world.record().is_held_for(HoldReason::Brake));
+    assert_eq!(world.commands, []);
+}
+
+#[test]
+fn a_machine_that_stops_after_each_start_gets_a_fault_although_events_show_it_running() {
+    let mut world = World::streaming();
+    for _ in 0..5 {
+        world.bmc = Ok(PowerReading::Off);
+        world.event();
+        world.advance(SECOND * 10);
+        world.event();
+        world.advance(SECOND * 5);
+    }
+    assert_eq!(world.commands, [ON, ON, ON]);
+    assert_eq!(world.record().fault, Some(Fault::Power));
+}
+
+#[test]
+fn a_flood_causes_few_reads_and_their_failures_no_fault() {
+    for bmc in [Ok(PowerReading::On), dead()] {
+        let mut world = World::streaming();
+        world.bmc = bmc;
+        for _ in 0..600 {
+            world.event();
+            world.advance(SECOND / 10);
+        }
+        assert_eq!(world.reads - 2, 10 + 12);
+        assert_eq!((world.failures(), world.record().fault), (0, None));
+    }
+}
+
+#[test]
+fn a_lost_stream_is_retried_with_backoff_and_then_after_scheduled_reads() {
+    let mut world = World::streaming();
+    world.bmc = dead();
+    world.stream(Err("closed".into()));
+    world.advance(SECOND * 100);
+    assert_eq!((world.reads - 2, world.event_service.calls), (5, 1));
+    assert_eq!(world.core.coverage(), Coverage::Polling);
+    world.bmc = Ok(PowerReading::On);
+    world.advance(SECOND * 30);
+    let reads = world.reads;
+    world.stream(Ok(()));
+    assert_eq!(world.reads, reads + 1);
+}
+
+#[test]
+fn a_stream_that_misses_a_change_is_replaced() {
+    let mut world = World::streaming();
+    let old = world.core.event_stream().unwrap().0;
+    world.bmc = Ok(PowerReading::Off);
+    world.advance(SECOND * 130);
+    assert_ne!(world.core.event_stream().unwrap().0, old);
+}
+
+#[test]
+fn streams_that_end_at_once_give_way_to_a_subscription_which_each_scheduled_read_checks() {
+    let mut world = World::streaming();
+    world.settings.event_url = Some("https://conductor".into());
+    for _ in 0..3 {
+        world.stream(Err("closed".into()));
+        world.advance(SECOND * 10);
+    }
+    assert_eq!(world.core.coverage(), Coverage::Subscription);
+    let (reads, calls) = (world.reads, world.event_service.calls);
+    world.event();
+    world.interval();
+    assert_eq!(world.reads - reads, 2);
+    world.event_service.has_subscription = false;
+    world.interval();
+    assert_eq!(world.reads - reads, 4);
+    assert_eq!(world.event_service.calls - calls, 2);
+}
+
+#[test]
+fn a_bmc_without_events_is_asked_once_and_others_never() {
+    let calls = |prepare: fn(&mut World)| {
+        let mut world = World::after_first_read(prepare);
+        world.advance(Duration::from_hours(12));
+        world.event_service.calls
+    };
+    assert_eq!(calls(|_| {}), 1);
+    assert_eq!(calls(|world| world.settings.event_streams = false), 0);
+    assert_eq!(calls(|world| world.session = BmcSession::Unbound), 0);
+    assert_eq!(calls(|world| world.bmc = dead()), 0);
+    let mut ipmi = World::new(|_| {});
+    ipmi.store(Stored::Level(3));
+    ipmi.interval();
+    assert!(ipmi.core.events.is_none());
+}
