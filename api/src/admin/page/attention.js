@@ -17,6 +17,7 @@ const figures = (summary, stale) => {
   return el('section', { class: 'figures', 'aria-label': 'Fleet summary' },
     figure('Nodes', count(summary.nodes), `${count(on)} on · ${count(off)} off · ${count(summary.nodes - on - off)} unknown`),
     figure('Oldest power state', span(stale.age_ms.max), `median ${span(stale.age_ms.p50)} · p99 ${span(stale.age_ms.p99)}`, stale.alarm ? 'bad-text' : ''),
+    figure('With BMC events', count(stale.events.stream + stale.events.subscription), `${count(stale.events.stream)} by stream · ${count(stale.events.subscription)} by subscription`),
     figure('Faults', count(faults), Object.entries(summary.fault).map(([name, n]) => `${count(n)} ${name}`).join(' · ') || 'none', faults ? 'bad-text' : ''),
     figure('In maintenance', count(summary.maintenance), `${count(Math.max(0, summary.maintenance - faults))} set manually`),
     figure('Busy', count(summary.locked), `${count(summary.changing_power)} changing power`),
