@@ -53,6 +53,7 @@ class Cluster:
 
     process: subprocess.Popen[str]
     image: str
+    nova: Endpoint
     start_seconds: float
 
     def __init__(
@@ -100,6 +101,8 @@ class Cluster:
                 conductor.config = pathlib.Path(found[3]).with_name("baton.toml")
             if found := re.match(r"image\s+(\S+)", line):
                 self.image = found[1]
+            if found := re.match(r"compute\s.*http://127.0.0.1:(\d+)/", line):
+                self.nova = Endpoint(int(found[1]))
             if line.startswith("stop"):
                 break
         else:

@@ -1,0 +1,96 @@
+"""How soon baton acts on a power change at a machine whose BMC has an event stream.
+
+Machines are switched without their BMCs, one after another. In the first run power sync records the change, and the
+delay ends when the API shows it, and again when the simulated Nova has its event. In the second run power sync switches
+the machines back, and the delay ends when the BMC gets the command. Polling adds a few milliseconds to each delay.
+"""
+
+import argparse
+import os
+import time
+import uuid
+from collections.abc import Callable
+
+from endpoint import Endpoint
+
+from cluster import Cluster, percentile, until
+
+LOOK_S = 0.005
+
+
+def wait_for_streams(cluster: Cluster) -> None:
+    admin = cluster.conductors[0].admin
+
+    def is_covered() -> bool:
+        return bool(admin.must("GET", "/admin/v1/staleness?worst=0")["events"]["stream"] == cluster.nodes)
+
+    until("a stream from each BMC", is_covered, limit=300, every=1)
+
+
+def delays(cluster: Cluster, name: str, state: str, *conditions: Callable[[], object]) -> list[float]:
+    """Switches a machine, and returns the milliseconds until each of the conditions held."""
+    begin = time.monotonic()
+    cluster.control.must("PUT", f"/v1/machines/{name}/power", {"state": state})
+    found = []
+    for condition in conditions:
+        until(f"the change of {name}", condition, every=LOOK_S)
+        found.append((time.monotonic() - begin) * 1000)
+    return found
+
+
+def recorded(cluster: Cluster, nova: Endpoint, name: str) -> list[float]:
+    api, path = cluster.conductors[0].api, f"/v1/nodes/{name}"
+    instance = str(uuid.uuid4())
+    node = api.must("PATCH", path, [{"op": "add", "path": "/instance_uuid", "value": instance}])
+    state = "off" if node["power_state"] == "power on" else "on"
+    return delays(
+        cluster,
+        name,
+        state,
+        lambda: api.must("GET", f"{path}?fields=power_state")["power_state"] == f"power {state}",
+        lambda: instance in nova.must("GET", "/control/servers")["servers"],
+    )
+
+
+def corrected(cluster: Cluster, name: str, state: str) -> float:
+    """Gives a machine the recorded `state`, switches it, and returns the milliseconds until it is back."""
+    api, path = cluster.conductors[0].api, f"/v1/nodes/{name}"
+    api.must("PUT", f"{path}/states/power", {"target": f"power {state}"})
+    until(f"the request for {name}", lambda: not api.must("GET", path)["target_power_state"])
+    other = "off" if state == "on" else "on"
+    machine = f"/v1/machines/{name}"
+    return delays(cluster, name, other, lambda: cluster.control.must("GET", machine)["power"] == state)[0]
+
+
+def row(what: str, values: list[float]) -> None:
+    print(f"{what:28}" + "".join(f"{percentile(values, share):8.0f}" for share in (50, 90, 99, 100)), flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    parser.add_argument("--nodes", type=int, default=3000)
+    parser.add_argument("--changes", type=int, default=100, help="for each row; at most 1000, and half of the nodes")
+    options = parser.parse_args()
+    names = [f"sim-{number:05}" for number in range(2 * options.changes)]
+    # The brake would hold every correction after the fifth.
+    os.environ["BATON__CONDUCTOR__POWER_CORRECTIONS_MAX"] = str(len(names))
+    print(f"{options.nodes} machines with streams, {options.changes} changes for each row")
+    print("milliseconds until               p50     p90     p99     max")
+    for is_forced in (False, True):
+        os.environ["BATON__CONDUCTOR__FORCE_POWER_STATE_DURING_SYNC"] = str(is_forced).lower()
+        cluster = Cluster(options.binary, options.nodes, options.nodes, interval=120)
+        cluster.command.append("--personality=openbmc,xcc")
+        with cluster:
+            wait_for_streams(cluster)
+            if is_forced:
+                row("switched on again", [corrected(cluster, name, "on") for name in names[::2]])
+                row("switched off again", [corrected(cluster, name, "off") for name in names[1::2]])
+            else:
+                found = [recorded(cluster, cluster.nova, name) for name in names[: options.changes]]
+                row("in the record", [record for record, _ in found])
+                row("in Nova", [nova for _, nova in found])
+
+
+if __name__ == "__main__":
+    main()
