@@ -133,5 +133,5 @@ nav:
           - adr/0044-store-rollouts-in-the-log.md
           - adr/0045-store-what-a-live-instance-boots.md
           - adr/0046-change-bmc-passwords-under-the-lock.md
-          - adr/0047-read-the-power-state-at-each-redfish-event.md
           - adr/0047-one-dnsmasq-per-conductor.md
+          - adr/0048-read-the-power-state-at-each-redfish-event.md

@@ -74,6 +74,9 @@ pub struct Context<'a> {
     pub host: &'a str,
     /// Fresh random bits for each input.
     pub randomness: Randomness,
+    /// Further random bits, for the token of an event subscription. Every account of the BMC can
+    /// read that token, so it must share no bits with other secrets.
+    pub event_randomness: [u64; 2],
 }
 
 impl Context<'_> {
@@ -168,8 +171,6 @@ pub enum Input {
     Event {
         /// The earliest time for the read that the limit of the whole conductor allows.
         not_before: Mono,
-        /// Whether a correction would pass now: no operator holds them, and the brake allows one.
-        may_correct: bool,
     },
     /// The stream that `NodeCore::event_stream` names was opened, or has ended.
     Stream {

@@ -2,7 +2,8 @@
 
 Machines are switched without their BMCs, one after another. In the first run power sync records the change, and the
 delay ends when the API shows it, and again when the simulated Nova has its event. In the second run power sync switches
-the machines back, and the delay ends when the BMC gets the command. Polling adds a few milliseconds to each delay.
+the machines off again, and the delay ends when the BMC gets the command. Polling adds a few milliseconds to each delay.
+Starts are not measured: they wait 30 s on purpose.
 """
 
 import argparse
@@ -52,14 +53,13 @@ def recorded(cluster: Cluster, nova: Endpoint, name: str) -> list[float]:
     )
 
 
-def corrected(cluster: Cluster, name: str, state: str) -> float:
-    """Gives a machine the recorded `state`, switches it, and returns the milliseconds until it is back."""
+def corrected(cluster: Cluster, name: str) -> float:
+    """Switches on a machine that is recorded as off, and returns the milliseconds until it is off again."""
     api, path = cluster.conductors[0].api, f"/v1/nodes/{name}"
-    api.must("PUT", f"{path}/states/power", {"target": f"power {state}"})
+    api.must("PUT", f"{path}/states/power", {"target": "power off"})
     until(f"the request for {name}", lambda: not api.must("GET", path)["target_power_state"])
-    other = "off" if state == "on" else "on"
     machine = f"/v1/machines/{name}"
-    return delays(cluster, name, other, lambda: cluster.control.must("GET", machine)["power"] == state)[0]
+    return delays(cluster, name, "on", lambda: cluster.control.must("GET", machine)["power"] == "off")[0]
 
 
 def row(what: str, values: list[float]) -> None:
@@ -70,9 +70,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
     parser.add_argument("--nodes", type=int, default=3000)
-    parser.add_argument("--changes", type=int, default=100, help="for each row; at most 1000, and half of the nodes")
+    parser.add_argument("--changes", type=int, default=100, help="for each row; at most 1000 and --nodes")
     options = parser.parse_args()
-    names = [f"sim-{number:05}" for number in range(2 * options.changes)]
+    names = [f"sim-{number:05}" for number in range(options.changes)]
     # The brake would hold every correction after the fifth.
     os.environ["BATON__CONDUCTOR__POWER_CORRECTIONS_MAX"] = str(len(names))
     print(f"{options.nodes} machines with streams, {options.changes} changes for each row")
@@ -84,10 +84,9 @@ def main() -> None:
         with cluster:
             wait_for_streams(cluster)
             if is_forced:
-                row("switched on again", [corrected(cluster, name, "on") for name in names[::2]])
-                row("switched off again", [corrected(cluster, name, "off") for name in names[1::2]])
+                row("switched off again", [corrected(cluster, name) for name in names])
             else:
-                found = [recorded(cluster, cluster.nova, name) for name in names[: options.changes]]
+                found = [recorded(cluster, cluster.nova, name) for name in names]
                 row("in the record", [record for record, _ in found])
                 row("in Nova", [nova for _, nova in found])
 

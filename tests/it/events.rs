@@ -273,6 +273,9 @@ fn subscriptions_report_changes_are_restored_and_none_is_left_behind() {
     let foreign = format!("{url}/monitoring");
     let passthru = "/vendor_passthru?method=create_subscription";
     deleted.api("POST", passthru, &json!({"Destination": foreign}));
+    // A machine that should be on would be corrected only after 30 s.
+    ilo.api("PUT", "/states/power", &json!({"target": "power off"}));
+    ilo.await_record("off");
     for node in [&ilo, &moved, &deleted] {
         node.move_to(2, "subscription");
     }

@@ -95,13 +95,7 @@ impl NodeActor {
             limit.reserve(shared.env.clock.now())
         });
         let Some(not_before) = not_before else { return };
-        let (limit, wall) = (shared.settings().safeguards.limit, shared.env.clock.wall());
-        let hold = shared.state.read().hold_reason(self.id, limit, wall);
-        let input = Input::Event {
-            not_before,
-            may_correct: hold.is_none(),
-        };
-        self.handle_input(input, ctx);
+        self.handle_input(Input::Event { not_before }, ctx);
     }
 }
 

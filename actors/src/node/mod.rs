@@ -219,6 +219,7 @@ fn context<'a>(
         settings,
         host: &shared.host,
         randomness: std::array::from_fn(|_| shared.env.entropy.next_u64()),
+        event_randomness: std::array::from_fn(|_| shared.env.entropy.next_u64()),
     }
 }
 

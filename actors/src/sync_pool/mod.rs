@@ -26,8 +26,9 @@ use actix::{
 };
 use baton_engine::pool::{Effect, Failure, JobId, Outcome, Report, SyncPool};
 use baton_model::driver::BmcTarget;
-use baton_model::endpoint::MachineKey;
+use baton_model::endpoint::{BmcKey, MachineKey};
 use baton_model::env::{Env, Mono};
+use baton_model::ids::NodeId;
 use baton_model::planted::planted;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
@@ -35,6 +36,7 @@ use baton_model::port::vital::Vitals;
 use baton_model::settings::PoolSettings;
 use futures_util::stream;
 use running_call::{FinishedCall, RunningCall};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -74,6 +76,8 @@ pub struct SyncPoolActor {
     results_tx: mpsc::UnboundedSender<FinishedCall>,
     results_rx: Option<mpsc::UnboundedReceiver<FinishedCall>>,
     forgets: Arc<Semaphore>,
+    /// Cancels a logout that waits for its turn, if the node returns to this conductor.
+    waiting_forgets: BTreeMap<(BmcKey, NodeId), oneshot::Sender<()>>,
     effects: Vec<Effect<Payload>>,
     timer: Option<(Mono, SpawnHandle)>,
 }
@@ -99,6 +103,7 @@ impl SyncPoolActor {
             results_tx: landing,
             results_rx: Some(landed),
             forgets: Arc::new(Semaphore::new(FORGETS_MAX)),
+            waiting_forgets: BTreeMap::new(),
             effects: Vec::new(),
             timer: None,
         }
@@ -198,18 +203,25 @@ impl SyncPoolActor {
     }
 
     /// Closes the cached session with a BMC in the background. Beyond `FORGETS_MAX`, it waits for
-    /// its turn if it `is_required`; that happens at most once for each node that leaves.
-    fn end_session(&self, target: BmcTarget, is_required: bool) {
+    /// its turn if it is `required_for` a node; that happens at most once for each that leaves.
+    fn end_session(&mut self, target: BmcTarget, required_for: Option<(BmcKey, NodeId)>) {
         let (forgets, machines) = (self.forgets.clone(), self.machines.clone());
         let permit = forgets.clone().try_acquire_owned().ok();
-        if permit.is_none() && !is_required {
-            return;
+        let (cancel, mut cancelled) = oneshot::channel();
+        match (&permit, required_for) {
+            (Some(_), _) => self.waiting_forgets.retain(|_, cancel| !cancel.is_closed()),
+            (None, Some(key)) => drop(self.waiting_forgets.insert(key, cancel)),
+            (None, None) => return,
         }
         drop(self.runtime.spawn(async move {
             let permit = match permit {
                 Some(permit) => Some(permit),
                 None => forgets.acquire_owned().await.ok(),
             };
+            if cancelled.try_recv().is_ok() {
+                return;
+            }
+            drop(cancelled);
             let forgotten = tokio::time::timeout(FORGET_BUDGET, machines.forget(&target)).await;
             if forgotten.is_err() {
                 tracing::debug!("could not close a BMC session in time; it will expire");
@@ -261,6 +273,10 @@ impl Handler<Submit> for SyncPoolActor {
             target,
             reply_to,
         } = message;
+        if let Some(cancel) = self.waiting_forgets.remove(&(job.endpoint.bmc, job.node)) {
+            // This fails if the logout has begun.
+            cancel.send(()).unwrap_or_default();
+        }
         let reply_to = ReplyTo::Actor(reply_to);
         let payload = Payload { target, reply_to };
         self.core
@@ -299,7 +315,7 @@ impl Handler<Forget> for SyncPoolActor {
         } = message;
         self.core
             .forget(self.env.clock.now(), bmc, node, &mut self.effects);
-        self.end_session(target, may_be_subscribed);
+        self.end_session(target, may_be_subscribed.then_some((bmc, node)));
         self.run_effects(ctx);
     }
 }
@@ -327,7 +343,7 @@ impl Handler<CredentialsChanged> for SyncPoolActor {
         self.core
             .credentials_changed(self.env.clock.now(), bmc, &mut self.effects);
         if let Some(old) = old {
-            self.end_session(old, false);
+            self.end_session(old, None);
         }
         self.run_effects(ctx);
     }

@@ -242,6 +242,7 @@ struct Faulty {
     now: AtomicUsize,
     most: AtomicUsize,
     targets: Mutex<Vec<BmcTarget>>,
+    forgets: AtomicUsize,
 }
 
 impl Machines for Faulty {
@@ -267,6 +268,7 @@ impl Machines for Faulty {
     }
 
     fn forget<'a>(&'a self, _: &'a BmcTarget) -> BoxFuture<'a, ()> {
+        self.forgets.fetch_add(1, Ordering::SeqCst);
         Box::pin(std::future::pending())
     }
 
@@ -311,6 +313,30 @@ async fn limits_hold_at_the_bmcs_and_every_report_arrives_in_a_full_mailbox_too(
         }
         assert_eq!(seen.len(), 500);
         assert!(bmc.most.load(Ordering::SeqCst) <= 12);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_logout_that_waits_is_cancelled_if_its_node_returns() {
+    local(async {
+        let machines = Arc::new(Faulty::default());
+        let mut bench = Bench::new(machines.clone(), PoolSettings::default());
+        let last = FORGETS_MAX as u128 + 1;
+        for n in 0..=last {
+            let (job, target) = bench.job(n, Call::ReadPower, Priority::User);
+            let forget = Forget {
+                bmc: job.endpoint.bmc,
+                node: job.node,
+                target,
+                may_be_subscribed: true,
+            };
+            bench.pool.send(forget).await.unwrap();
+        }
+        bench.submit_call(last, Call::ReadPower);
+        assert!(bench.report().await.outcome.is_ok());
+        tokio::time::sleep(FORGET_BUDGET * 3).await;
+        assert_eq!(machines.forgets.load(Ordering::SeqCst), FORGETS_MAX + 1);
     })
     .await;
 }

@@ -67,6 +67,12 @@ impl Conversation<'_> {
         }
         self.link.subscription = None;
 
+        // Each of their nodes would take one of the BMC's 10 or 20 streams or subscriptions, and be
+        // read at the events of all. Without `system_id`, the power read has found only one.
+        let has_several_systems = self.target.system_id.is_some() && {
+            let systems = self.linked_from_root("/Systems").await?;
+            decode::members(&systems.unwrap_or_default()).len() > 1
+        };
         let stream = service["ServerSentEventUri"].as_str();
         let stream = stream.filter(|path| request.wants_stream && decode::link(path).is_some());
         let unavailable = |reason: &str| Ok(EventSource::Unavailable(reason.into()));
@@ -75,6 +81,7 @@ impl Conversation<'_> {
             _ if service["ServiceEnabled"] == false => {
                 unavailable("the event service of the BMC is disabled")
             }
+            _ if has_several_systems => unavailable("the BMC manages several systems"),
             (Some(path), _) if self.shared.streams.available_permits() > 0 => {
                 Ok(EventSource::Stream(path.into()))
             }

@@ -226,17 +226,17 @@ impl RedfishClient {
     /// or when the node moves to another conductor.
     pub async fn forget(&self, target: &RedfishTarget) {
         if let Some(link) = self.shared.pool.remove(target) {
-            retire(&self.shared, link).await;
+            retire(&self.shared, link, Instant::now() + LOGOUT_BUDGET).await;
         }
     }
 
     /// Logs out of all BMCs, within `budget`.
     pub async fn close(&self, budget: Duration) {
         let shared = &self.shared;
-        let links = shared.pool.drain();
+        let (links, deadline) = (shared.pool.drain(), Instant::now() + budget);
         let all = async {
             futures_util::stream::iter(links)
-                .for_each_concurrent(LOGOUTS_MAX, |link| retire(shared, link))
+                .for_each_concurrent(LOGOUTS_MAX, |link| retire(shared, link, deadline))
                 .await;
             shared.logouts.close();
             shared.logouts.wait().await;
@@ -279,28 +279,34 @@ impl RedfishClient {
         if let Ok(permit) = Arc::clone(&self.shared.logout_permits).try_acquire_owned() {
             let shared = Arc::clone(&self.shared);
             self.shared.logouts.spawn(async move {
-                retire(&shared, link).await;
+                retire(&shared, link, Instant::now() + LOGOUT_BUDGET).await;
                 drop(permit);
             });
         }
     }
 }
 
-/// Ends the subscription, the session and the connection of a link that has left the pool.
-async fn retire(shared: &Shared, link: Retired) {
+/// Ends the subscription, the session and the connection of a link that has left the pool. The
+/// caller stops waiting at `deadline`.
+async fn retire(shared: &Shared, link: Retired, deadline: Instant) {
+    let deadline = deadline.min(Instant::now() + LOGOUT_BUDGET);
     let ended = tokio::time::timeout(LOGOUT_BUDGET, async {
         let mut held = link.lock().await;
         let target = Arc::clone(&held.target);
         let path = held.session_path().map(Box::<str>::from);
         if held.subscription.is_some() && path.is_some() {
             let session = held.session.clone();
+            // The other half is for the logout.
+            let budget = deadline.saturating_duration_since(Instant::now()) / 2;
             let scope = CallScope {
                 bound_to: path.as_deref(),
-                ..CallScope::new(&target, "unsubscribe", LOGOUT_BUDGET)
+                ..CallScope::new(&target, "unsubscribe", budget)
             };
             let mut conversation = scope.conversation(shared, &mut held);
-            if let Err(error) = Box::pin(conversation.delete_subscription()).await {
-                tracing::debug!(%error, "could not delete the event subscription");
+            let delete = Box::pin(conversation.delete_subscription());
+            let result = tokio::time::timeout(budget, delete).await;
+            if !matches!(result, Ok(Ok(()))) {
+                tracing::debug!(?result, "could not delete the event subscription");
             }
             drop(conversation);
             held.session = session;

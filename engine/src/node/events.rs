@@ -1,5 +1,5 @@
 //! Redfish events: gets a stream or a subscription, restores it, and turns events into reads of the
-//! power state (ADR 47).
+//! power state (ADR 48).
 //!
 //! An *extra read* is a read of power sync outside its schedule. It follows an event, or a time in
 //! which events may have been missed. Each attempt to get events follows a successful read and uses
@@ -107,8 +107,8 @@ pub(super) struct Events {
     /// When the extra read for an event is due.
     read_at: Option<Mono>,
     bucket: Bucket,
-    /// See [`Input::Event`](crate::interface::Input::Event).
-    may_correct: bool,
+    /// When the last extra read is repeated, and why. An event or another read cancels that.
+    again: Option<(Mono, ReadPurpose)>,
     /// The kind of the current or last read of power sync.
     reading: Reading,
 }
@@ -116,7 +116,7 @@ pub(super) struct Events {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Reading {
     Scheduled,
-    Extra { may_correct: bool },
+    Extra,
 }
 
 impl Events {
@@ -139,12 +139,16 @@ impl Events {
     /// Notes that events arrive from now on, and reads what has happened before.
     fn begin(&mut self, now: Mono, coverage: Coverage) {
         (self.coverage, self.problem) = (coverage, None);
-        (self.read_at, self.may_correct) = (Some(now), false);
+        self.read_at = Some(now);
     }
 
     /// Returns when the next extra read is due.
     pub(super) fn wake_at(&self) -> Option<Mono> {
-        self.read_at.into_iter().chain(self.retry_at).min()
+        let again = self.again.map(|(at, _)| at);
+        [self.read_at, self.retry_at, again]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }
 
@@ -206,7 +210,7 @@ impl NodeCore {
     /// Allows the next attempt if it is due. Runs after each successful read of the power state.
     pub(super) fn allow_event_call(&mut self, context: Context<'_>) {
         if self.events.is_none() && self.are_events_wanted(context) {
-            let [high, low, ..] = context.randomness;
+            let [high, low] = context.event_randomness;
             self.events = Some(Box::new(Events {
                 stage: Stage::Ready,
                 coverage: Coverage::Polling,
@@ -217,12 +221,15 @@ impl NodeCore {
                 retry_at: None,
                 read_at: None,
                 bucket: Bucket::default(),
-                may_correct: false,
+                again: None,
                 reading: Reading::Scheduled,
             }));
         }
-        if let Some(events) = &mut self.events
-            && let Stage::Waiting(due) | Stage::Calling(_, due) = events.stage
+        let Some(events) = &mut self.events else {
+            return;
+        };
+        events.again = None;
+        if let Stage::Waiting(due) | Stage::Calling(_, due) = events.stage
             && due <= context.now
             // A subscription that has just delivered an event needs no check.
             && (events.coverage == Coverage::Polling || events.reading == Reading::Scheduled)
@@ -261,10 +268,11 @@ impl NodeCore {
         let is_due = |at: &mut Mono| *at <= now;
         let is_retry = events.retry_at.take_if(is_due).is_some();
         let is_event = events.read_at.take_if(is_due).is_some();
-        if (is_retry || is_event) && context.is_synced(&self.record) {
-            let may_correct = is_event && std::mem::take(&mut events.may_correct);
-            events.reading = Reading::Extra { may_correct };
-            self.read(context, ReadPurpose::Sync, out);
+        let again = events.again.take_if(|(at, _)| *at <= now);
+        let purpose = again.map_or(ReadPurpose::Sync, |(_, purpose)| purpose);
+        if (is_retry || is_event || again.is_some()) && context.is_synced(&self.record) {
+            events.reading = Reading::Extra;
+            self.read(context, purpose, out);
         }
     }
 
@@ -340,20 +348,32 @@ impl NodeCore {
     }
 
     /// Handles [`Input::Event`](crate::interface::Input::Event).
-    pub(super) fn on_event(&mut self, now: Mono, not_before: Mono, may_correct: bool) {
+    pub(super) fn on_event(&mut self, now: Mono, not_before: Mono) {
         if let Some(events) = &mut self.events
             && events.read_at.is_none()
         {
             let at = events.bucket.reserve(now, NODE_RATE);
-            events.read_at = at.map(|at| at.max(not_before));
-            events.may_correct = may_correct && events.read_at == Some(now);
+            (events.read_at, events.again) = (at.map(|at| at.max(not_before)), None);
+        }
+    }
+
+    /// Repeats the extra read that has just ended, unless the read for another event is waiting.
+    pub(super) fn read_again(&mut self, at: Mono, purpose: ReadPurpose) {
+        if let Some(events) = &mut self.events
+            && events.read_at.is_none()
+        {
+            events.again = Some((at, purpose));
         }
     }
 
     /// Notes that a scheduled read begins.
-    pub(super) fn end_extra_reads(&mut self) {
+    pub(super) fn end_extra_reads(&mut self, now: Mono) {
         if let Some(events) = &mut self.events {
             events.reading = Reading::Scheduled;
+            // An unconfirmed change counts as a waiting event: the stream has not missed it.
+            if let Some((_, ReadPurpose::Confirm(_))) = events.again.take() {
+                events.read_at.get_or_insert(now);
+            }
         }
     }
 
@@ -361,12 +381,6 @@ impl NodeCore {
     pub(super) fn is_extra_read(&self) -> bool {
         let events = self.events.as_ref();
         events.is_some_and(|events| events.reading != Reading::Scheduled)
-    }
-
-    /// Whether the current read directly follows an event, at which a correction was allowed.
-    pub(super) fn follows_event(&self) -> bool {
-        let events = self.events.as_ref();
-        events.is_some_and(|events| events.reading == Reading::Extra { may_correct: true })
     }
 
     /// Schedules the next attempt, if the read that has failed was meant to allow one.

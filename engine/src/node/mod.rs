@@ -147,6 +147,8 @@ enum ReadPurpose {
 enum AfterCommit {
     /// Return to the schedule.
     Idle,
+    /// Like `Idle`, but a scheduled read that has become due meanwhile is not skipped.
+    KeepSchedule,
     /// Begin the work for which the proposal has taken the lock.
     Start {
         caller: Option<CallerId>,
@@ -327,10 +329,7 @@ impl NodeCore {
                 self.wake_work(context, ticket, WorkEvent::Relatives(result), &mut out);
             }
             Input::Probed { ticket, probed } => self.on_probed(context, ticket, probed, &mut out),
-            Input::Event {
-                not_before,
-                may_correct,
-            } => self.on_event(context.now, not_before, may_correct),
+            Input::Event { not_before } => self.on_event(context.now, not_before),
             Input::Stream { ticket, state } => self.on_stream(context.now, ticket, state),
             Input::Proposed { ticket, result } => {
                 self.on_proposed(context, ticket, result, &mut out)

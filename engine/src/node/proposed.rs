@@ -85,6 +85,7 @@ impl NodeCore {
     fn on_applied(&mut self, context: Context<'_>, then: AfterCommit, out: &mut Vec<Effect>) {
         match then {
             AfterCommit::Idle => self.due = self.next_due(context),
+            AfterCommit::KeepSchedule => {}
             AfterCommit::Start {
                 caller,
                 is_awaited: true,
@@ -172,6 +173,7 @@ impl NodeCore {
             AfterCommit::Start { .. }
             | AfterCommit::Respond { .. }
             | AfterCommit::Idle
+            | AfterCommit::KeepSchedule
             | AfterCommit::Resume => self.back_off(context),
         }
     }

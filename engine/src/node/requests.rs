@@ -68,7 +68,7 @@ impl NodeCore {
                 out.push(Effect::Respond { caller, response });
             }
             NodeRequest::SyncNow => {
-                if matches!(self.phase, Phase::Idle) {
+                if matches!(self.phase, Phase::Idle) || self.is_extra_read() {
                     self.due = context.now;
                 }
                 out.push(Effect::accept(caller));

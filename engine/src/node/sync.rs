@@ -2,7 +2,7 @@
 //! that fault. Source: Ironic `conductor/manager.py:do_sync_power_state` and
 //! `_power_failure_recovery`.
 
-use super::{CONFIRM_AFTER, NodeCore, Phase, ReadPurpose};
+use super::{AfterCommit, CONFIRM_AFTER, NodeCore, Phase, ReadPurpose};
 use crate::interface::{CallError, Context, Effect, LogEvent};
 use crate::pool::Priority;
 use crate::work::early_end::{Cause, end_early};
@@ -22,9 +22,10 @@ use std::time::Duration;
 /// take from seconds to a minute.
 const TRANSITION_AFTER: Duration = Duration::from_secs(5);
 
-/// Replaces `CONFIRM_AFTER` if an event has caused the read, and the result would be a paced start.
-/// That start waits half a second anyway, and does nothing to a machine that is on after all.
-const CONFIRM_START_AFTER: Duration = Duration::from_millis(250);
+/// Replaces `CONFIRM_AFTER` if an extra read finds a machine off that power sync would keep on.
+/// Many machines are off for some seconds during a reboot, which scheduled reads nearly always
+/// miss.
+const CONFIRM_OFF_AFTER: Duration = Duration::from_secs(30);
 
 /// For this long after a failed power request, baton expects that the machine might still carry the
 /// request out: some BMCs execute a request minutes after they have refused it.
@@ -59,7 +60,7 @@ impl NodeCore {
 
     /// Starts the scheduled read for power sync or recovery, if the node needs one.
     pub(super) fn scheduled_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        self.end_extra_reads();
+        self.end_extra_reads(context.now);
         let purpose = if needs_recovery(&self.record) {
             let interval = context.settings.recovery_interval;
             interval.map(|_| ReadPurpose::Recovery)
@@ -118,6 +119,7 @@ impl NodeCore {
             _ => PowerReading::Unknown,
         });
         self.phase = Phase::Idle;
+        let (is_extra, due) = (self.is_extra_read(), self.due);
         match result {
             Err(CallError::QueueFull(_)) => self.back_off(context),
             // The node has changed while the read was in flight, so discard the result and run the
@@ -126,7 +128,9 @@ impl NodeCore {
             _ if purpose == ReadPurpose::Observe => self.observed(context, &result),
             Err(error) if self.is_not_yet_reachable(&error) => self.due = self.next_due(context),
             Err(error) => {
-                self.was_unreachable = purpose != ReadPurpose::Recovery && error.is_transient();
+                if !is_extra {
+                    self.was_unreachable = purpose != ReadPurpose::Recovery && error.is_transient();
+                }
                 self.read_failed(context, purpose, &error.to_string(), out);
             }
             Ok(reading) => match (purpose, PowerState::from_reading(reading)) {
@@ -141,8 +145,20 @@ impl NodeCore {
                 }
                 // The power state is in transition, which neither confirms nor contradicts the
                 // record.
+                (_, None) if is_extra => {
+                    self.read_again(context.now + TRANSITION_AFTER, ReadPurpose::Sync);
+                }
                 (_, None) => self.due = context.now + TRANSITION_AFTER,
             },
+        }
+        // Whatever its result, an extra read neither moves nor replaces the scheduled read.
+        if is_extra {
+            self.due = due;
+            if let Phase::Proposing { then, .. } = &mut self.phase
+                && matches!(then, AfterCommit::Idle)
+            {
+                *then = AfterCommit::KeepSchedule;
+            }
         }
     }
 
@@ -186,8 +202,13 @@ impl NodeCore {
             Some(recorded) if purpose == ReadPurpose::Confirm(actual) => {
                 self.on_state_differs(context, actual, recorded, out);
             }
-            Some(recorded) => {
-                let at = context.now + self.confirm_after(context, recorded);
+            // The core stays idle, so that nothing else has to wait.
+            Some(PowerState::On) if self.is_extra_read() && context.settings.force => {
+                let at = context.now + CONFIRM_OFF_AFTER;
+                self.read_again(at, ReadPurpose::Confirm(actual));
+            }
+            Some(_) => {
+                let at = context.now + CONFIRM_AFTER;
                 self.phase = Phase::Confirming { seen: actual, at };
             }
             None => {
@@ -199,32 +220,6 @@ impl NodeCore {
                 self.propose_if_unchanged(changes, out);
             }
         }
-    }
-
-    /// Returns the delay between a read that differs from `recorded` and the second read.
-    fn confirm_after(&self, context: Context<'_>, recorded: PowerState) -> Duration {
-        let is_paced_start = recorded == PowerState::On
-            && context.has_safeguards()
-            && self.can_force(context, recorded)
-            && self.failures < context.settings.sync_retries_max
-            && self.blocking_fault(context, recorded).is_none();
-        if is_paced_start && self.follows_event() {
-            CONFIRM_START_AFTER
-        } else {
-            CONFIRM_AFTER
-        }
-    }
-
-    /// Whether power sync switches the machine back to `recorded`, instead of recording its state.
-    fn can_force(&self, context: Context<'_>, recorded: PowerState) -> bool {
-        context.settings.force
-            && !self.record.disable_power_off
-            && recorded != PowerState::Error
-            && !self.may_be_late(context)
-            // `held` is set if the machine was in an unexpected power state, and the correction
-            // waits for an operator. If such a machine changes its power state again, it has
-            // returned to the expected state by itself. That change must not be undone.
-            && self.record.held.is_none()
     }
 
     fn on_state_matches(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
@@ -264,7 +259,6 @@ impl NodeCore {
         recorded: PowerState,
         out: &mut Vec<Effect>,
     ) {
-        self.confirmed = Some((context.now, context.wall));
         self.replace_dead_stream(context.now);
         // Reads that failed while the BMC was unreachable do not count as failed attempts to
         // correct the power state. Otherwise the check below could set a power fault, which would
@@ -272,11 +266,25 @@ impl NodeCore {
         if self.was_unreachable && context.has_safeguards() {
             self.failures = 0;
         }
-        if self.failures >= context.settings.sync_retries_max {
+        let has_given_up = self.failures >= context.settings.sync_retries_max;
+        // Only a scheduled read sets a power fault.
+        if has_given_up && self.is_extra_read() {
+            return;
+        }
+        self.confirmed = Some((context.now, context.wall));
+        if has_given_up {
             self.enter_power_fault(context, Some(actual), None, out);
             return;
         }
-        if self.can_force(context, recorded) {
+        let can_force = context.settings.force
+            && !self.record.disable_power_off
+            && recorded != PowerState::Error
+            && !self.may_be_late(context)
+            // `held` is set if the machine was in an unexpected power state, and the correction
+            // waits for an operator. If such a machine changes its power state again, it has
+            // returned to the expected state by itself. That change must not be undone.
+            && self.record.held.is_none();
+        if can_force {
             self.correct(context, recorded, out);
         } else {
             out.push(Effect::Log(LogEvent::Recorded { actual, recorded }));

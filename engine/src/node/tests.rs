@@ -200,6 +200,7 @@ impl World {
             settings: &settings,
             host: "one",
             randomness: [7; 6],
+            event_randomness: [1, 2],
         };
         let core = NodeCore::new(
             Arc::new(record.clone()),
@@ -303,6 +304,7 @@ impl World {
             settings: Box::leak(Box::new(self.settings.clone())),
             host: "one",
             randomness: [self.index; 6],
+            event_randomness: [1, 2],
         }
     }
 

@@ -404,6 +404,7 @@ mod tests {
                 settings: &settings,
                 host: "one",
                 randomness: [0; 6],
+                event_randomness: [1, 2],
             },
             reading: None,
             last_heartbeat: None,

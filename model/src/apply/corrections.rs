@@ -26,11 +26,16 @@ impl Entry<'_> {
         record: &mut NodeRecord,
         correction: Correction,
     ) -> Option<NodeChange> {
-        let expected = correction.expected;
+        let (expected, corrections) = (correction.expected, self.state.corrections());
+        let is_braked = correction.limit.is_some_and(|limit| {
+            self.state.is_braked() || !corrections.allows(record.id, limit, self.at)
+        });
         let reason = if correction.fault.is_some() {
             HoldReason::Fault
-        } else if let Some(reason) = self.state.hold_reason(record.id, correction.limit, self.at) {
-            reason
+        } else if corrections.hold_at(self.at).is_some() {
+            HoldReason::Hold
+        } else if is_braked {
+            HoldReason::Brake
         } else {
             self.queue_correction(record, expected, correction.is_paced);
             return None;

@@ -1,5 +1,5 @@
 //! Redfish events, with which a BMC says that something has happened. baton takes an event only as
-//! a reason to read the power state (ADR 47).
+//! a reason to read the power state (ADR 48).
 
 use crate::ids::NodeId;
 use crate::secret::Secret;

@@ -4,8 +4,7 @@
 //! machines are in the wrong state within a short time.
 
 use super::ClusterState;
-use crate::corrections::Limit;
-use crate::ids::{NodeId, WallMs};
+use crate::ids::NodeId;
 use crate::node::held::HoldReason;
 use crate::node::queued::{AHEAD_MAX, QueueStatus};
 use crate::node::record::NodeRecord;
@@ -52,22 +51,6 @@ impl ClusterState {
     #[must_use]
     pub fn is_braked(&self) -> bool {
         !self.power.braked.is_empty()
-    }
-
-    /// Returns why a correction of `node` would be held at the time `at`, hardware faults aside.
-    #[must_use]
-    pub fn hold_reason(
-        &self,
-        node: NodeId,
-        limit: Option<Limit>,
-        at: WallMs,
-    ) -> Option<HoldReason> {
-        let corrections = self.corrections();
-        if corrections.hold_at(at).is_some() {
-            return Some(HoldReason::Hold);
-        }
-        let is_braked = |limit| self.is_braked() || !corrections.allows(node, limit, at);
-        limit.is_some_and(is_braked).then_some(HoldReason::Brake)
     }
 
     /// Returns the status of the node's queued power change; `None` if it has none, or is locked.

@@ -109,6 +109,7 @@ fn context(settings: &NodeSettings, now: Mono, level: u32, random: u64) -> Conte
         settings,
         host: "conductor",
         randomness: [random; 6],
+        event_randomness: [1, 2],
     }
 }
 

@@ -51,12 +51,15 @@ impl World {
     }
 
     fn event(&mut self) {
-        let limit = self.settings.safeguards.limit;
-        let hold = self.state.hold_reason(NODE, limit, WallMs(self.now.0));
-        self.step(Input::Event {
-            not_before: self.now,
-            may_correct: hold.is_none(),
-        });
+        let not_before = self.now;
+        self.step(Input::Event { not_before });
+    }
+
+    /// Changes what the BMC reports, sends an event, and lets `seconds` pass.
+    fn report(&mut self, power: PowerReading, seconds: u32) {
+        self.bmc = Ok(power);
+        self.event();
+        self.advance(SECOND * seconds);
     }
 }
 
@@ -74,26 +77,64 @@ fn a_change_is_recorded_after_two_reads_half_a_second_apart() {
 }
 
 #[test]
-fn a_machine_is_started_within_a_second_unless_the_second_read_disagrees() {
+fn a_machine_is_started_when_it_is_still_off_30_seconds_after_its_last_event() {
     let mut world = World::streaming();
-    world.bmc = Ok(PowerReading::Off);
-    world.pending = Some((world.now + SECOND / 5, PowerReading::On));
-    world.event();
-    world.advance(SECOND * 5);
+    world.report(PowerReading::Off, 1);
+    world.report(PowerReading::Off, 29);
+    assert_eq!((world.record().queued.is_some(), world.reads), (false, 4));
     assert_eq!(world.commands, []);
-    world.bmc = Ok(PowerReading::Off);
-    world.event();
-    world.advance(Duration::from_millis(750));
+    world.advance(SECOND * 2);
     assert_eq!(world.commands, [ON]);
 }
 
 #[test]
-fn the_brake_applies_and_gets_the_full_delay() {
+fn reboots_with_a_short_time_off_change_nothing() {
+    for disable_power_off in [false, true] {
+        let mut world = World::streaming();
+        let mut record = world.record().clone();
+        record.disable_power_off = disable_power_off;
+        world.store(Stored::Node(Arc::new(record)));
+        world.rebuild();
+        world.advance(SECOND * 2);
+        world.stream(Ok(()));
+        let index = world.index;
+        for _ in 0..6 {
+            world.report(PowerReading::Off, 1);
+            world.report(PowerReading::Off, 1);
+            world.report(PowerReading::On, 10);
+        }
+        world.interval();
+        assert_eq!((world.index, world.commands), (index, vec![]));
+    }
+}
+
+#[test]
+fn a_request_does_not_wait_for_the_second_read_and_cancels_it() {
+    let mut world = World::streaming();
+    world.report(PowerReading::Off, 1);
+    world.power(1, PowerRequest::On);
+    world.advance(SECOND * 15);
+    assert_eq!(world.commands, [ON]);
+    world.bmc = Ok(PowerReading::Off);
+    world.advance(SECOND * 30);
+    assert_eq!(world.commands, [ON]);
+}
+
+#[test]
+fn a_scheduled_read_does_not_wait_for_the_second_read_and_keeps_the_stream() {
+    let mut world = World::streaming();
+    let stream = world.core.event_stream().unwrap().0;
+    world.advance(SECOND * 110);
+    world.report(PowerReading::Off, 15);
+    assert_eq!(world.commands, [ON]);
+    assert_eq!(world.core.event_stream().unwrap().0, stream);
+}
+
+#[test]
+fn the_brake_applies() {
     let mut world = World::streaming();
     world.settings.safeguards.limit.as_mut().unwrap().max = 0;
-    world.bmc = Ok(PowerReading::Off);
-    world.event();
-    world.advance(Duration::from_millis(499));
+    world.report(PowerReading::Off, 29);
     assert_eq!(world.record().held, None);
     world.advance(SECOND * 5);
     assert!(world.record().is_held_for(HoldReason::Brake));
@@ -101,17 +142,66 @@ fn the_brake_applies_and_gets_the_full_delay() {
 }
 
 #[test]
-fn a_machine_that_stops_after_each_start_gets_a_fault_although_events_show_it_running() {
-    let mut world = World::streaming();
+fn a_machine_that_stops_after_each_start_gets_its_fault_only_from_a_scheduled_read() {
+    let mut world = World::after_first_read(|world| {
+        world.event_service.has_stream = true;
+        world.settings.sync_interval = Some(SECOND * 600);
+    });
+    world.stream(Ok(()));
     for _ in 0..5 {
-        world.bmc = Ok(PowerReading::Off);
-        world.event();
-        world.advance(SECOND * 10);
+        world.report(PowerReading::Off, 40);
         world.event();
         world.advance(SECOND * 5);
     }
     assert_eq!(world.commands, [ON, ON, ON]);
+    assert_eq!(world.record().fault, None);
+    world.advance(SECOND * 600);
     assert_eq!(world.record().fault, Some(Fault::Power));
+}
+
+#[test]
+fn a_failed_extra_read_does_not_turn_a_shutdown_into_an_outage() {
+    let mut world = World::streaming();
+    world.settings.force = false;
+    world.bmc = dead();
+    world.event();
+    world.report(PowerReading::Off, 5);
+    assert_eq!(world.record().power_state, Some(PowerState::Off));
+    assert_eq!(world.record().held, None);
+}
+
+#[test]
+fn an_extra_read_of_a_transition_is_repeated_outside_the_schedule() {
+    let mut world = World::streaming();
+    world.settings.force = false;
+    let due = world.core.due;
+    world.report(PowerReading::PoweringOff, 1);
+    assert_eq!(world.core.due, due);
+    world.bmc = Ok(PowerReading::Off);
+    world.advance(SECOND * 5);
+    assert_eq!(world.record().power_state, Some(PowerState::Off));
+}
+
+#[test]
+fn an_extra_read_does_not_replace_the_scheduled_read_that_it_delays() {
+    for (power, extra_reads) in [(PowerReading::On, 1), (PowerReading::Off, 2)] {
+        let mut world = World::streaming();
+        (world.settings.force, world.delays_reads) = (false, true);
+        world.advance(SECOND * 115);
+        world.report(power, 10);
+        world.delays_reads = false;
+        let ticket = world.unanswered.pop().unwrap();
+        world.respond_to_read(ticket, Ok(power));
+        world.advance(SECOND);
+        assert_eq!(world.reads - 2, extra_reads + 1);
+    }
+}
+
+#[test]
+fn the_token_shares_no_bits_with_other_secrets() {
+    let world = World::streaming();
+    let [high, low] = world.context().event_randomness;
+    assert!(world.core.is_event_token(Uuid::from_u64_pair(high, low)));
 }
 
 #[test]

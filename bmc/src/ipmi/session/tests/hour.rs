@@ -200,6 +200,7 @@ fn context(now: Mono, settings: &NodeSettings) -> Context<'_> {
         settings,
         host: "one",
         randomness: [0; 6],
+        event_randomness: [1, 2],
     }
 }
 
