@@ -2,9 +2,9 @@
 //! public API, over several concurrent connections.
 //!
 //! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES [FIRST]`, where KIND is `show`,
-//! `list`, `detail`, `patch`, `create` or `walk`. The existing nodes must be named `sim-00000` and
-//! up, which is how `baton dev` enrolls them. FIRST is the number in the name of the first node
-//! that `create` makes.
+//! `list`, `detail`, `patch`, `create`, `manage`, `enroll`, `walk`, or a path to GET. The existing
+//! nodes must be named `sim-00000` and up, which is how `baton dev` enrolls them. FIRST is the
+//! number in the name of the first new node, and the first value that `patch` writes.
 //!
 //! Prints one line of JSON: seconds, requests, and p50, p99 and maximum latency in milliseconds.
 
@@ -14,6 +14,7 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Method, Request};
 use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
 use std::io::Write as _;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -25,18 +26,26 @@ use tokio::time::Instant;
 /// Number of nodes in one page of a list. It is also Ironic's default `max_limit`.
 const PAGE: usize = 1000;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// How long verification may go on after the last request of `enroll`. Ironic needs seconds.
+const VERIFY_LIMIT: Duration = Duration::from_secs(120);
+
+/// Short against a run of `enroll`, and long against the search that each poll causes.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+#[derive(PartialEq, Eq)]
 enum Kind {
     /// One node by name.
     Show,
-    /// A page of 1000 nodes, default fields.
-    List,
-    /// A page of 1000 nodes, every field.
-    Detail,
+    /// The same path each time.
+    Get(String),
     /// One field of one node.
     Patch,
     /// A new fake node.
     Create,
+    /// `manage` right after `Create`. The latency is that of `manage` alone.
+    Manage,
+    /// `Create` and `manage`. The run ends when all the nodes are `manageable`.
+    Enroll,
     /// The list of all nodes, page after page.
     Walk,
 }
@@ -79,44 +88,72 @@ impl Connection {
         }
         Ok(body)
     }
+
+    async fn get(&mut self, path: &str) -> anyhow::Result<Bytes> {
+        self.request(Method::GET, path, String::new()).await
+    }
+
+    async fn list(&mut self, query: &str) -> anyhow::Result<Vec<Value>> {
+        let body = self.get(&format!("/v1/nodes?{query}")).await?;
+        let mut page: Value = serde_json::from_slice(&body)?;
+        serde_json::from_value(page["nodes"].take()).context("a list has nodes")
+    }
 }
 
 impl Load {
     /// A prime multiplier that spreads consecutive request numbers over the fleet.
     const STRIDE: usize = 7919;
 
-    async fn one(&self, connection: &mut Connection, number: usize) -> anyhow::Result<()> {
+    /// Sends the requests with this number, and returns their latency.
+    async fn one(&self, connection: &mut Connection, number: usize) -> anyhow::Result<Duration> {
         let node = number.wrapping_mul(Self::STRIDE) % self.nodes.max(1);
-        match self.kind {
-            Kind::Show => {
-                let path = format!("/v1/nodes/sim-{node:05}");
-                connection
-                    .request(Method::GET, &path, String::new())
-                    .await?;
-            }
-            Kind::List => {
-                let path = format!("/v1/nodes?limit={PAGE}");
-                connection
-                    .request(Method::GET, &path, String::new())
-                    .await?;
-            }
-            Kind::Detail => {
-                let path = format!("/v1/nodes/detail?limit={PAGE}");
-                connection
-                    .request(Method::GET, &path, String::new())
-                    .await?;
-            }
+        let node = format!("/v1/nodes/sim-{node:05}");
+        let number = self.first + number;
+        let mut begin = Instant::now();
+        match &self.kind {
+            Kind::Show => drop(connection.get(&node).await?),
+            Kind::Get(path) => drop(connection.get(path).await?),
             Kind::Patch => {
-                let path = format!("/v1/nodes/sim-{node:05}");
                 let body = format!(r#"[{{"op":"add","path":"/extra/load","value":{number}}}]"#);
-                connection.request(Method::PATCH, &path, body).await?;
+                connection.request(Method::PATCH, &node, body).await?;
             }
-            Kind::Create => {
-                let name = self.first + number;
-                let body = format!(r#"{{"driver":"fake-hardware","name":"load-{name}"}}"#);
+            Kind::Create | Kind::Manage | Kind::Enroll => {
+                let class = self.resource_class();
+                let body = format!(
+                    r#"{{"driver":"fake-hardware","name":"load-{number}","resource_class":"{class}"}}"#
+                );
                 connection.request(Method::POST, "/v1/nodes", body).await?;
+                if self.kind == Kind::Manage {
+                    begin = Instant::now();
+                }
+                if self.kind != Kind::Create {
+                    let path = format!("/v1/nodes/load-{number}/states/provision");
+                    let body = r#"{"target":"manage"}"#.to_owned();
+                    connection.request(Method::PUT, &path, body).await?;
+                }
             }
             Kind::Walk => self.walk(connection).await?,
+        }
+        Ok(begin.elapsed())
+    }
+
+    /// Tells the new nodes of this run from those of other runs.
+    fn resource_class(&self) -> String {
+        format!("load-{}", self.first)
+    }
+
+    async fn wait_until_manageable(&self, port: u16) -> anyhow::Result<()> {
+        let mut connection = Connection::open(port).await?;
+        let (class, deadline) = (self.resource_class(), Instant::now() + VERIFY_LIMIT);
+        // A node whose verification fails returns to `enroll`.
+        for state in ["verifying", "enroll"] {
+            let query = format!("resource_class={class}&provision_state={state}&limit=1");
+            while let Some(node) = connection.list(&query).await?.first() {
+                if Instant::now() > deadline {
+                    bail!("{} stays in `{state}`", node["name"]);
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
         }
         Ok(())
     }
@@ -124,12 +161,7 @@ impl Load {
     async fn walk(&self, connection: &mut Connection) -> anyhow::Result<()> {
         let (mut seen, mut marker) = (0, String::new());
         loop {
-            let path = format!("/v1/nodes?limit={PAGE}{marker}");
-            let body = connection
-                .request(Method::GET, &path, String::new())
-                .await?;
-            let page: serde_json::Value = serde_json::from_slice(&body)?;
-            let nodes = page["nodes"].as_array().context("a list has nodes")?;
+            let nodes = connection.list(&format!("limit={PAGE}{marker}")).await?;
             seen += nodes.len();
             let Some(last) = nodes.last().filter(|_| nodes.len() == PAGE) else {
                 break;
@@ -151,9 +183,7 @@ impl Load {
             if number >= self.count {
                 return Ok(took);
             }
-            let begin = Instant::now();
-            self.one(&mut connection, number).await?;
-            took.push(begin.elapsed());
+            took.push(self.one(&mut connection, number).await?);
         }
     }
 }
@@ -161,11 +191,14 @@ impl Load {
 fn kind(word: &str) -> anyhow::Result<Kind> {
     Ok(match word {
         "show" => Kind::Show,
-        "list" => Kind::List,
-        "detail" => Kind::Detail,
+        "list" => Kind::Get(format!("/v1/nodes?limit={PAGE}")),
+        "detail" => Kind::Get(format!("/v1/nodes/detail?limit={PAGE}")),
         "patch" => Kind::Patch,
         "create" => Kind::Create,
+        "manage" => Kind::Manage,
+        "enroll" => Kind::Enroll,
         "walk" => Kind::Walk,
+        path if path.starts_with('/') => Kind::Get(path.to_owned()),
         other => bail!("there is no kind of request `{other}`"),
     })
 }
@@ -206,9 +239,13 @@ fn main() -> anyhow::Result<()> {
         for worker in workers {
             took.extend(worker.await??);
         }
+        if load.kind == Kind::Enroll {
+            let port = ports.first().copied().unwrap_or_default();
+            load.wait_until_manageable(port).await?;
+        }
         let seconds = begin.elapsed().as_secs_f64();
         took.sort_unstable();
-        let line = serde_json::json!({
+        let line = json!({
             "seconds": seconds, "requests": took.len(),
             "p50_ms": at(&took, 50), "p99_ms": at(&took, 99), "max_ms": at(&took, 100),
         });

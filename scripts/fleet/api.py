@@ -1,57 +1,111 @@
-"""What requests cost at a cluster of three: CPU of all conductors together for a thousand requests, and their latency.
+"""What requests cost at a cluster of three: their rate and latency, and the CPU of all conductors together.
 
-The load is made by `examples/api_load.rs`, a process of its own with 16 connections spread over the conductors.
-Ironic's figures beside are those of Ironic 39 with MariaDB on such a machine (CPU seconds for a thousand requests).
+The load is made by `examples/api_load.rs`, a process of its own. It is looked for beside the first program.
 """
 
 import argparse
+import itertools
 import json
 import pathlib
 import subprocess
+import sys
 import time
-from typing import Any
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
 
-from cluster import Cluster, spent
+from figures import Figure
+from suite import arguments, compare
 
-IRONIC_CPU_S = {"show": 16, "list": 300, "patch": 60, "create": 30}
+from cluster import Cluster
+
 CONNECTIONS = 16
+ENROLLING_CONNECTIONS = 8
+# Requests of each kind, for some seconds of load.
+COUNTS = {"show": 40_000, "list": 600, "detail": 200, "patch": 10_000, "create": 10_000}
+ENROLLED = 2000
+# Requests on one connection, for a median.
+SAMPLES = 50
+FIRST_PAGES = [
+    "",
+    "sort_key=name",
+    "sort_dir=desc",
+    "sort_key=updated_at",
+    # These match nothing.
+    "resource_class=none",
+    "provision_state=deleting",
+    "description_contains=zzz",
+]
+# Each run of the tool has numbers of its own, for the names of new nodes and the values of patches.
+FIRSTS = itertools.count(0, 10_000_000)
 
 
-def load(cluster: Cluster, tool: str, kind: str, count: int, connections: int = CONNECTIONS) -> Any:
-    """What the tool tells, and the CPU seconds for a thousand requests."""
-    ports = ",".join(str(one.api.port) for one in cluster.conductors)
-    before = cluster.usage()
-    words = [tool, kind, str(count), str(connections), ports, str(cluster.nodes), "0"]
-    found = json.loads(subprocess.run(words, check=True, stdout=subprocess.PIPE).stdout)
-    found["cpu"] = spent(before, cluster.usage()) * 1000 / count
-    return found
+@dataclass
+class Target:
+    """An Ironic API on these ports, with nodes from `sim-00000` on. `cpu` returns the CPU seconds of its servers."""
+
+    tool: str
+    ports: list[int]
+    nodes: int
+    cpu: Callable[[], float]
+
+    @staticmethod
+    def of(cluster: Cluster, options: argparse.Namespace) -> "Target":
+        tool = str(pathlib.Path(options.programs[0]).parent / "examples/api_load")
+        return Target(tool, [one.api.port for one in cluster.conductors], cluster.nodes, cluster.cpu)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    parser.add_argument("--nodes", type=int, default=10_000)
-    interval = "seconds between reads of a machine; long, to measure the API alone"
-    parser.add_argument("--interval", type=int, default=600, help=interval)
-    options = parser.parse_args()
-    tool = str(pathlib.Path(options.binary).parent / "examples/api_load")
-    with Cluster(options.binary, options.nodes, 0, options.interval) as cluster:
-        each = options.nodes / cluster.start_seconds
-        print(f"{options.nodes} machines enrolled to `available` in {cluster.start_seconds:.0f} s ({each:.0f}/s)")
+def load(target: Target, kind: str, count: int, connections: int = CONNECTIONS) -> dict[str, float]:
+    """What the tool prints, and as `cpu` the CPU seconds for 1,000 requests."""
+    ports = ",".join(map(str, target.ports))
+    words = [target.tool, kind, str(count), str(connections), ports, str(target.nodes), str(next(FIRSTS))]
+    before = target.cpu()
+    found: dict[str, float] = json.loads(subprocess.run(words, check=True, stdout=subprocess.PIPE).stdout)
+    return found | {"cpu": (target.cpu() - before) * 1000 / count}
+
+
+def latency(target: Target, name: str, kind: str, count: int = SAMPLES) -> Figure:
+    return Figure(f"{name}, p50", load(target, kind, count, connections=1)["p50_ms"], "ms")
+
+
+def first_pages(target: Target, count: int = SAMPLES) -> Iterator[Figure]:
+    for query in FIRST_PAGES:
+        yield latency(target, f"first page {query}".strip(), f"/v1/nodes?limit=100&{query}".rstrip("&"), count)
+
+
+def requests(target: Target, kind: str, count: int) -> Iterator[Figure]:
+    found = load(target, kind, count)
+    yield Figure(kind, count / found["seconds"], "requests/s")
+    yield Figure(f"{kind}, p50", found["p50_ms"], "ms")
+    yield Figure(f"{kind}, p99", found["p99_ms"], "ms")
+    yield Figure(f"{kind}, CPU for 1,000", found["cpu"], "s")
+
+
+def enrollment(target: Target, count: int) -> Iterator[Figure]:
+    found = load(target, "enroll", count, ENROLLING_CONNECTIONS)
+    yield Figure("enroll and manage", count / found["seconds"], "nodes/s")
+    yield Figure("enroll and manage, CPU for each node", found["cpu"], "ms")
+
+
+def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
+    with Cluster(program, options.nodes, 0, options.interval) as cluster:
+        yield cluster.enrollment()
+        target = Target.of(cluster, options)
         time.sleep(10)
-        print("request     count     req/s   p50 ms   p99 ms   max ms  CPU-s per 1000   Ironic  times", flush=True)
-        for kind, count in [("show", 40_000), ("list", 600), ("detail", 200), ("patch", 10_000), ("create", 10_000)]:
-            found = load(cluster, tool, kind, count)
-            ironic = IRONIC_CPU_S.get(kind)
-            beside = f"{ironic:8} {ironic / found['cpu']:6.0f}" if ironic else ""
-            print(
-                f"{kind:8} {count:8} {count / found['seconds']:9.0f} {found['p50_ms']:8.2f} {found['p99_ms']:8.2f} "
-                f"{found['max_ms']:8.1f} {found['cpu']:15.3f} {beside}",
-                flush=True,
-            )
-        found = load(cluster, tool, "walk", 3, connections=1)
-        print(f"the whole fleet, page after page of 1000: {found['p50_ms'] / 1000:.2f} s")
+        # Before the requests that add nodes.
+        yield from first_pages(target)
+        yield latency(target, "all nodes in pages of 1,000", "walk", 3)
+        for kind, count in COUNTS.items():
+            yield from requests(target, kind, max(1, int(count * options.requests)))
+        follower = replace(target, ports=[cluster.roles()[1][0].api.port])
+        yield latency(follower, "patch at a follower", "patch", 4 * SAMPLES)
+        yield latency(follower, "manage after create at a follower", "manage", 4 * SAMPLES)
+        yield from enrollment(target, max(1, int(ENROLLED * options.requests)))
 
 
 if __name__ == "__main__":
-    main()
+    parser = arguments(__doc__)
+    parser.add_argument("--nodes", type=int, default=10_000)
+    interval = "seconds between reads of a machine; long, to measure the API alone"
+    parser.add_argument("--interval", type=int, default=600, help=interval)
+    parser.add_argument("--requests", type=float, default=1, help="factor for the number of requests")
+    sys.exit(compare(parser.parse_args(), measure))

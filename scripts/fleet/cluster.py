@@ -3,14 +3,12 @@
 Standard library only, so that a bench needs nothing but Python and the binary.
 """
 
-import contextlib
 import http.client
 import os
 import pathlib
 import re
 import signal
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -19,8 +17,11 @@ from typing import Any, TypeVar
 
 from endpoint import Endpoint
 from farm import Farm, shares, skip
+from figures import Figure
 
+# The limit of a start is the sum. Enrollment is several times faster than this.
 START_LIMIT_S = 1200
+START_LIMIT_PER_NODE_S = 0.02
 PAGE = 1000
 
 Found = TypeVar("Found")
@@ -42,6 +43,8 @@ class Conductor:
         os.kill(self.pid, how)
 
     def restart(self, binary: str) -> None:
+        if self.process:
+            self.process.wait()
         with self.config.with_name("again.log").open("ab") as log:
             command = [binary, "run", "--config", str(self.config)]
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -49,7 +52,7 @@ class Conductor:
 
 
 class Cluster:
-    """`baton dev` with this many machines; use as a context."""
+    """`baton dev` with this many machines; use as a context. `keep` is a data directory that outlasts it."""
 
     process: subprocess.Popen[str]
     image: str
@@ -65,6 +68,7 @@ class Cluster:
         port: int = 7385,
         conductors: int = 3,
         power_delay: int = 0,
+        keep: str | None = None,
     ) -> None:
         self.binary = binary
         self.nodes = nodes
@@ -72,7 +76,9 @@ class Cluster:
         self.farms: list[Farm] = []
         redfish, self.farmed = shares(redfish)
         self.conductors = [Conductor(n, port + 10 * (n - 1)) for n in range(1, conductors + 1)]
-        self.data = tempfile.mkdtemp(prefix="baton-fleet-", dir=os.environ.get("BATON_BENCH_DIR"))
+        self.keep = keep
+        self.is_reused = bool(keep and pathlib.Path(keep, "conductor-1").exists())
+        self.data = keep or tempfile.mkdtemp(prefix="baton-fleet-", dir=os.environ.get("BATON_BENCH_DIR"))
         self.command = [binary, "dev", f"--nodes={nodes - sum(self.farmed)}", f"--redfish={redfish}"]
         self.command += [f"--sync-interval={interval}", f"--power-delay={power_delay}", f"--api-port={port}"]
         self.command += [f"--conductors={conductors}", f"--data-dir={self.data}"]
@@ -91,7 +97,7 @@ class Cluster:
     def start(self) -> None:
         """Waits until the cluster serves, and adds the machines of further simulators."""
         assert self.process.stdout
-        limit = threading.Timer(START_LIMIT_S, self.process.kill)
+        limit = threading.Timer(START_LIMIT_S + START_LIMIT_PER_NODE_S * self.nodes, self.process.terminate)
         limit.daemon = True
         limit.start()
         for line in self.process.stdout:
@@ -103,9 +109,12 @@ class Cluster:
                 self.image = found[1]
             if found := re.match(r"compute\s.*http://127.0.0.1:(\d+)/", line):
                 self.nova = Endpoint(int(found[1]))
+            if line.startswith("machine "):
+                print(line, end="", flush=True)
             if line.startswith("stop"):
                 break
         else:
+            limit.cancel()
             raise RuntimeError("the cluster did not start")
         limit.cancel()
         skip(self.process.stdout)
@@ -119,19 +128,32 @@ class Cluster:
         for conductor in self.conductors:
             if conductor.process:
                 conductor.process.kill()
+                conductor.process.wait()
         for farm in self.farms:
             farm.stop()
         self.process.send_signal(signal.SIGINT)
         try:
-            self.process.wait(40)
+            self.process.wait(60)
         except subprocess.TimeoutExpired:
             self.process.kill()
-        subprocess.run(["rm", "-rf", self.data], check=False)
+        if not self.keep:
+            subprocess.run(["rm", "-rf", self.data], check=False)
 
     # --- Looking ---------------------------------------------------------------------------------
 
-    def leader(self, by: Conductor) -> Any:
-        return by.admin.must("GET", "/admin/v1/cluster").get("leader")
+    def enrollment(self) -> Figure:
+        return Figure("enrollment by `baton dev`", self.nodes / self.start_seconds, "nodes/s")
+
+    def roles(self) -> tuple[Conductor, list[Conductor]]:
+        """The leader, and the followers."""
+
+        def leaders() -> list[Conductor]:
+            members = self.conductors[0].admin.must("GET", "/admin/v1/members")["members"]
+            hosts = [one["host"] for one in members if one["leader"]]
+            return [one for one in self.conductors if one.host in hosts]
+
+        leader = until("a leader", leaders)[0]
+        return leader, [one for one in self.conductors if one is not leader]
 
     def listed(self, fields: str, by: Conductor | None = None, select: str = "") -> Iterator[Any]:
         """The names and these fields of nodes, as `by` sees them; the first conductor, if none is named."""
@@ -157,12 +179,15 @@ class Cluster:
         for farm in self.farms:
             yield farm.control, farm.first, farm.count, farm.process.pid
 
-    def contacts(self) -> tuple[dict[str, tuple[float | None, float | None]], float]:
-        """`machine -> (first_ms, last_ms)` and the time now, all on the clock of the first simulator."""
+    def contacts(self, pages: int | None = None) -> tuple[dict[str, tuple[float | None, float | None]], float]:
+        """`machine -> (first_ms, last_ms)` and the time now, all on the clock of the first simulator.
+
+        `pages` limits this to the first machines of each simulator.
+        """
         contacts, clock = {}, self.farm_clock()
         for control, number, count, _ in self.simulators():
             behind = 0 if control is self.control else clock - self.farm_clock(control)
-            for offset in range(0, count, PAGE):
+            for offset in range(0, count, PAGE)[:pages]:
                 page = control.must("GET", f"/v1/contacts?offset={offset}&limit={PAGE}")["contacts"]
                 for machine, *times in page:
                     first, last = (None if at is None else at + behind for at in times)
@@ -200,21 +225,14 @@ class Cluster:
         answer = by.api.must("GET", "/v1/conductors")
         return {one["hostname"] for one in answer["conductors"] if one["alive"]}
 
-    def usage(self) -> dict[str, tuple[float, float]]:
-        """CPU seconds and resident MiB of each conductor."""
-        used = {}
-        for conductor in self.conductors:
-            with contextlib.suppress(OSError):
-                cpu = cpu_of(conductor.pid)
-                status = pathlib.Path(f"/proc/{conductor.pid}/status").read_text()
-                rss = int(status.split("VmRSS:")[1].split()[0]) / 1024
-                used[conductor.host] = cpu, rss
-        return used
+    def cpu(self) -> float:
+        """CPU seconds that the running conductors have used."""
+        return sum(cpu_of(conductor.pid) for conductor in self.conductors)
 
-
-def spent(before: dict[str, tuple[float, float]], after: dict[str, tuple[float, float]]) -> float:
-    """CPU seconds that all conductors have used between two answers of `usage`."""
-    return sum(after[host][0] - before[host][0] for host in before)
+    def memory(self) -> float:
+        """Resident MiB of the largest conductor."""
+        statuses = (pathlib.Path(f"/proc/{conductor.pid}/status").read_text() for conductor in self.conductors)
+        return max(int(status.split("VmRSS:")[1].split()[0]) for status in statuses) / 1024
 
 
 def cpu_of(pid: int) -> float:
@@ -223,21 +241,19 @@ def cpu_of(pid: int) -> float:
     return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def stolen() -> float:
-    """CPU seconds that the host of this virtual machine has given to others while there was work here."""
-    cpu = pathlib.Path("/proc/stat").read_text().split("\n", 1)[0].split()
-    return int(cpu[8]) / os.sysconf("SC_CLK_TCK")
-
-
 def until(what: str, condition: Callable[[], Found], limit: float = 60.0, every: float = 0.05) -> Found:
     """What the condition gives, once that is something."""
     end = time.monotonic() + limit
+    cause = ""
     while time.monotonic() < end:
-        with contextlib.suppress(OSError, http.client.HTTPException, RuntimeError):
+        try:
             if found := condition():
                 return found
+            cause = ""
+        except (OSError, http.client.HTTPException, RuntimeError) as error:
+            cause = f" ({error})"
         time.sleep(every)
-    sys.exit(f"gave up waiting: {what}")
+    raise RuntimeError(f"gave up waiting: {what}{cause}")
 
 
 def percentile(values: Iterable[float], percent: float) -> float:

@@ -10,7 +10,11 @@ import os
 import random
 import sys
 import time
+from collections.abc import Iterator
 from typing import Any
+
+from figures import Figure
+from suite import Wrong, arguments, compare
 
 from cluster import Cluster, percentile, until
 
@@ -33,20 +37,13 @@ def deploy(cluster: Cluster, names: list[str]) -> dict[str, float]:
         return dict(zip(names, threads.map(begin, names), strict=True))
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    parser.add_argument("--nodes", type=int, default=1000)
-    kills_help = "how often a conductor is killed meanwhile, and started again"
-    parser.add_argument("--kills", type=int, default=0, help=kills_help)
-    parser.add_argument("--seed", type=int, default=1)
-    args = parser.parse_args()
-    random.seed(args.seed)
+def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
+    random.seed(options.seed)
     # As many at once as there are; Ironic's default is 250.
-    os.environ["BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY"] = str(args.nodes)
-    with Cluster(args.binary, args.nodes, args.nodes, 60) as cluster:
-        names = [f"sim-{number:05}" for number in range(args.nodes)]
-        before = sum(cpu for cpu, _ in cluster.usage().values())
+    os.environ["BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY"] = str(options.nodes)
+    with Cluster(program, options.nodes, options.nodes, 60) as cluster:
+        names = [f"sim-{number:05}" for number in range(options.nodes)]
+        before = cluster.cpu()
         started = time.monotonic()
         begun = deploy(cluster, names)
         ended: dict[str, tuple[float, Any]] = {}
@@ -66,28 +63,34 @@ def main() -> None:
                 left = [node for node in cluster.listed("provision_state,last_error") if node["name"] not in ended]
                 for node in left[:5]:
                     print(f"  {node['name']}: {node['provision_state']} {node['last_error'] or ''}")
-                sys.exit(f"{len(left)} machines stand still for {STILL_S} seconds")
-            if kills < args.kills:
+                raise Wrong(f"{len(left)} machines stand still for {STILL_S} seconds")
+            if kills < options.kills:
                 # The first one answers this script.
                 victim = random.choice(cluster.conductors[1:])
                 time.sleep(random.uniform(0.2, 2))
                 victim.kill()
-                victim.restart(args.binary)
+                victim.restart(program)
                 kills += 1
                 until("the conductor is back", all_alive)
             time.sleep(0.2)
-        spent = sum(cpu for cpu, _ in cluster.usage().values()) - before
         failed = [node for _, node in ended.values() if node["provision_state"] != "active"]
         took = [at - begun[name] for name, (at, _) in ended.items()]
         print(f"{len(names) - len(failed)} of {len(names)} machines deployed, with {kills} conductors killed meanwhile")
         for node in failed[:5]:
             print(f"  {node['name']}: {node['last_error']}")
-        print(f"  all of them: {time.monotonic() - started:.1f} s")
-        print(f"  each: median {percentile(took, 50):.1f} s, longest {max(took):.1f} s")
+        yield Figure("all deployments", time.monotonic() - started, "s")
+        yield Figure("a deployment, p50", percentile(took, 50), "s")
+        yield Figure("a deployment, longest", max(took), "s")
         if not kills:
-            print(f"  CPU of the conductors for each: {spent / len(names) * 1000:.0f} ms")
-        sys.exit(bool(failed))
+            yield Figure("CPU for each deployment", (cluster.cpu() - before) / len(names) * 1000, "ms")
+        if failed:
+            raise Wrong(f"{len(failed)} deployments failed")
 
 
 if __name__ == "__main__":
-    main()
+    parser = arguments(__doc__)
+    parser.add_argument("--nodes", type=int, default=1000)
+    kills_help = "how often a conductor is killed meanwhile, and started again"
+    parser.add_argument("--kills", type=int, default=0, help=kills_help)
+    parser.add_argument("--seed", type=int, default=1)
+    sys.exit(compare(parser.parse_args(), measure))

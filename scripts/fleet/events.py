@@ -8,11 +8,14 @@ Starts are not measured: they wait 30 s on purpose.
 
 import argparse
 import os
+import sys
 import time
 import uuid
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from endpoint import Endpoint
+from figures import Figure
+from suite import arguments, compare
 
 from cluster import Cluster, percentile, until
 
@@ -62,34 +65,31 @@ def corrected(cluster: Cluster, name: str) -> float:
     return delays(cluster, name, "on", lambda: cluster.control.must("GET", machine)["power"] == "off")[0]
 
 
-def row(what: str, values: list[float]) -> None:
-    print(f"{what:28}" + "".join(f"{percentile(values, share):8.0f}" for share in (50, 90, 99, 100)), flush=True)
+def percentiles(what: str, values: list[float]) -> Iterator[Figure]:
+    for percent in 50, 99:
+        yield Figure(f"{what}, p{percent}", percentile(values, percent), "ms")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    parser.add_argument("--nodes", type=int, default=3000)
-    parser.add_argument("--changes", type=int, default=100, help="for each row; at most 1000 and --nodes")
-    options = parser.parse_args()
+def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
     names = [f"sim-{number:05}" for number in range(options.changes)]
     # The brake would hold every correction after the fifth.
     os.environ["BATON__CONDUCTOR__POWER_CORRECTIONS_MAX"] = str(len(names))
-    print(f"{options.nodes} machines with streams, {options.changes} changes for each row")
-    print("milliseconds until               p50     p90     p99     max")
     for is_forced in (False, True):
         os.environ["BATON__CONDUCTOR__FORCE_POWER_STATE_DURING_SYNC"] = str(is_forced).lower()
-        cluster = Cluster(options.binary, options.nodes, options.nodes, interval=120)
+        cluster = Cluster(program, options.nodes, options.nodes, interval=120)
         cluster.command.append("--personality=openbmc,xcc")
         with cluster:
             wait_for_streams(cluster)
             if is_forced:
-                row("switched off again", [corrected(cluster, name) for name in names])
+                yield from percentiles("switched off again", [corrected(cluster, name) for name in names])
             else:
                 found = [recorded(cluster, cluster.nova, name) for name in names]
-                row("in the record", [record for record, _ in found])
-                row("in Nova", [nova for _, nova in found])
+                yield from percentiles("in the record", [record for record, _ in found])
+                yield from percentiles("in Nova", [nova for _, nova in found])
 
 
 if __name__ == "__main__":
-    main()
+    parser = arguments(__doc__)
+    parser.add_argument("--nodes", type=int, default=3000)
+    parser.add_argument("--changes", type=int, default=100, help="for each run; at most 1000 and --nodes")
+    sys.exit(compare(parser.parse_args(), measure))

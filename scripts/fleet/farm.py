@@ -9,7 +9,6 @@ import concurrent.futures
 import pathlib
 import resource
 import subprocess
-import sys
 import threading
 import time
 from typing import IO
@@ -49,7 +48,7 @@ class Farm:
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         assert self.process.stdout
         if not self.process.stdout.readline():
-            sys.exit(f"the simulator on port {self.control.port} did not start")
+            raise RuntimeError(f"the simulator on port {self.control.port} did not start")
         skip(self.process.stdout)
 
     def enroll(self, apis: list[Endpoint]) -> None:
@@ -75,12 +74,12 @@ class Farm:
             if state == "available" and node["power_state"]:
                 return
             if state == "enroll" and node["last_error"]:
-                sys.exit(f"{name}: {node['last_error']}")
+                raise RuntimeError(f"{name}: {node['last_error']}")
             if verb := verbs.get(state):
                 # A refusal means that the node has moved meanwhile.
                 api.request("PUT", f"/v1/nodes/{name}/states/provision", {"target": verb})
             time.sleep(ENROLL_LOOK_S)
-        sys.exit(f"{name} was not available after {ENROLL_LIMIT_S} s")
+        raise RuntimeError(f"{name} was not available after {ENROLL_LIMIT_S} s")
 
     def stop(self) -> None:
         self.process.terminate()

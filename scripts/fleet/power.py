@@ -1,45 +1,87 @@
 """Power sync of a whole fleet: how old the newest read of each machine is, and what keeping it so costs.
 
-Ages are taken at the simulated BMCs (when each was last read), not from baton's own word. CPU and memory are the
-conductors' own processes; the simulator's cost is shown apart. A tenth of the BMCs then falls silent, and the same is
-measured for the healthy ones: while their nodes go into maintenance (`power_state_sync_max_retries` intervals), and
-after it. At the end the journal of every BMC is asked whether anything was switched that nobody asked for.
+Ages and reads are counted at the simulated BMCs, not by baton. CPU and memory are those of the conductors; net figures
+are without what a cluster with no nodes needs. A tenth of the BMCs then falls silent, and the ages of the others are
+measured again: while the silent ones go into maintenance, and after it. No machine may have been switched at the end.
+With `--redfish 0`, FreeIPMI's `ipmipower` reads the same BMCs for comparison.
 """
 
 import argparse
+import functools
+import resource
+import shutil
+import subprocess
 import sys
 import time
+from collections.abc import Iterator
 
-from cluster import PAGE, Cluster, cpu_of, percentile, spent, until
+from figures import Figure
+from suite import Wrong, arguments, compare
+
+from cluster import Cluster, percentile, until
 
 SAMPLES = 6
+IDLE_S = 10
+GROSS, NET = "CPU for 1,000 reads, gross", "CPU for 1,000 reads, net"
+# ipmipower has two sockets for each BMC, and a process may often open only 1,024 files.
+IPMIPOWER_HOSTS = 250
+IPMIPOWER_RUNS = 20
+OTHERS: dict[str, list[Figure]] = {}
 
 
-def farms_cpu(cluster: Cluster) -> float:
-    return sum(cpu_of(pid) for *_, pid in cluster.simulators())
+@functools.cache
+def idle(program: str) -> tuple[float, float]:
+    """Cores of all conductors and MiB of one, in a cluster without nodes."""
+    with Cluster(program, 0, 0, 60) as cluster:
+        time.sleep(2)
+        before = cluster.cpu()
+        time.sleep(IDLE_S)
+        return (cluster.cpu() - before) / IDLE_S, cluster.memory()
 
 
-def measure(cluster: Cluster, interval: int, healthy: set[str]) -> dict[str, float]:
-    """Ages of the healthy machines in seconds over two intervals, and what the conductors used meanwhile."""
-    begin, used, farm = time.monotonic(), cluster.usage(), farms_cpu(cluster)
-    reads = cluster.counted("counters", "power_reads")
-    ages: list[float] = []
-    for _ in range(SAMPLES):
-        time.sleep(2 * interval / SAMPLES)
-        contacts, now = cluster.contacts()
-        ages += [(now - last) / 1000 for name, (_, last) in contacts.items() if last is not None and name in healthy]
-    span = time.monotonic() - begin
-    after = cluster.usage()
+def costs(cluster: Cluster, empty: tuple[float, float], seconds: float) -> Iterator[Figure]:
+    """CPU and memory during this time. `empty` is the result of `idle`."""
+    reads, cpu, begin = cluster.counted("counters", "power_reads"), cluster.cpu(), time.monotonic()
+    time.sleep(seconds)
     reads = cluster.counted("counters", "power_reads") - reads
-    return {
-        "p50": percentile(ages, 50),
-        "p99": percentile(ages, 99),
-        "max": percentile(ages, 100),
-        "cores": spent(used, after) / span,
-        "farm": (farms_cpu(cluster) - farm) / span,
-        "rss": max(rss for _, rss in after.values()),
-        "reads": reads / span,
-    }
+    cpu, seconds, memory = cluster.cpu() - cpu, time.monotonic() - begin, cluster.memory()
+    idle_cores, idle_memory = empty
+    yield Figure("power reads", reads / seconds, "reads/s")
+    yield Figure("CPU of all conductors", cpu / seconds, "cores")
+    yield Figure(GROSS, cpu * 1000 / reads, "s")
+    yield Figure(NET, (cpu - idle_cores * seconds) * 1000 / reads, "s")
+    yield Figure("memory for each node and conductor, gross", memory * 1024 / cluster.nodes, "KiB")
+    yield Figure("memory for each node and conductor, net", (memory - idle_memory) * 1024 / cluster.nodes, "KiB")
+
+
+def ages(cluster: Cluster, phase: str, seconds: float, silent: set[str]) -> Iterator[Figure]:
+    """Ages of the power states of the machines that respond, and the CPU that the conductors use meanwhile."""
+    cpu, begin = cluster.cpu(), time.monotonic()
+    found: list[float] = []
+    for _ in range(SAMPLES):
+        time.sleep(seconds / SAMPLES)
+        contacts, now = cluster.contacts()
+        found += [(now - last) / 1000 for name, (_, last) in contacts.items() if last and name not in silent]
+    yield Figure(f"{phase}: age, p99", percentile(found, 99), "s")
+    yield Figure(f"{phase}: age, longest", max(found), "s")
+    if silent:
+        yield Figure(f"{phase}: CPU", (cluster.cpu() - cpu) / (time.monotonic() - begin), "cores")
+
+
+def ipmipower(cluster: Cluster) -> list[Figure]:
+    """It has no idle cost, so gross and net are the same."""
+    machines = cluster.control.must("GET", f"/v1/machines?limit={IPMIPOWER_HOSTS}")["machines"]
+    command = ["ipmipower", "--driver-type=LAN_2_0", "--username=admin", "--password=password", "--stat"]
+    command.append("--hostname=" + ",".join(machine["ipmi"] for machine in machines))
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    for _ in range(IPMIPOWER_RUNS):
+        lines = subprocess.run(command, check=False, stdout=subprocess.PIPE, text=True).stdout.splitlines()
+        failed = [line for line in lines if not line.endswith((": on", ": off"))]
+        if failed or len(lines) != len(machines):
+            raise RuntimeError(f"ipmipower did not read all {len(machines)} BMCs: {failed[:3]}")
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    cpu = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+    return [Figure(name, cpu * 1000 / IPMIPOWER_RUNS / len(machines), "s") for name in (GROSS, NET)]
 
 
 def in_maintenance(cluster: Cluster) -> int:
@@ -47,44 +89,32 @@ def in_maintenance(cluster: Cluster) -> int:
     return sum(1 for _ in cluster.listed("fault", select="&fault=power%20failure"))
 
 
-def row(what: str, found: dict[str, float], nodes: int) -> None:
-    print(
-        f"{what:22} {found['p50']:7.1f} {found['p99']:7.1f} {found['max']:7.1f} {found['cores']:10.3f} "
-        f"{found['farm']:9.3f} {found['reads']:8.0f} {found['rss'] * 1024 / nodes:12.1f}",
-        flush=True,
-    )
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    parser.add_argument("--nodes", type=int, default=30_000)
-    parser.add_argument("--redfish", type=int)
-    parser.add_argument("--interval", type=int, default=45)
-    options = parser.parse_args()
-    redfish = options.nodes // 2 if options.redfish is None else options.redfish
-    with Cluster(options.binary, options.nodes, redfish, options.interval) as cluster:
-        print(
-            f"{options.nodes} machines ({redfish} Redfish) enrolled in {cluster.start_seconds:.0f} s, "
-            f"interval {options.interval} s"
-        )
-        begin = time.monotonic()
-        listed = sum(len(names) for names in cluster.owned(cluster.conductors[0]).values())
-        print(f"{listed} nodes listed, {PAGE} a page, in {time.monotonic() - begin:.1f} s", flush=True)
-        everybody = {f"sim-{n:05}" for n in range(options.nodes)}
-        time.sleep(1.5 * options.interval)
-        print("                        age p50     p99     max  conductors  simulator  reads/s  KiB per node")
-        row("all healthy", measure(cluster, options.interval, everybody), options.nodes)
-        silent = cluster.silence(0.1)
-        row(f"{len(silent)} fall silent", measure(cluster, options.interval, everybody - silent), options.nodes)
-        until("maintenance of all silent ones", lambda: in_maintenance(cluster) >= len(silent), limit=900, every=5)
-        time.sleep(options.interval)
-        row(f"{len(silent)} are silent", measure(cluster, options.interval, everybody - silent), options.nodes)
-        edges = cluster.counted("edges")
-        print(f"power edges {edges}, power commands {cluster.counted('commands')} (none were asked for)")
-        print(f"in maintenance by a power failure: {in_maintenance(cluster)}")
-        return 1 if edges else 0
+def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
+    redfish, interval = options.nodes // 2 if options.redfish is None else options.redfish, options.interval
+    empty = idle(program)
+    with Cluster(program, options.nodes, redfish, interval) as cluster:
+        yield cluster.enrollment()
+        time.sleep(interval)
+        yield from costs(cluster, empty, 2 * interval)
+        yield from ages(cluster, "all respond", interval, set())
+        if not redfish and not OTHERS:
+            if shutil.which("ipmipower"):
+                OTHERS["ipmipower"] = ipmipower(cluster)
+            else:
+                print("no comparison with ipmipower: run `apt install freeipmi-tools`, and add /usr/sbin to PATH")
+        if not options.no_silent:
+            silent = cluster.silence(0.1)
+            yield from ages(cluster, "a tenth falls silent", 2 * interval, silent)
+            until("maintenance of all silent ones", lambda: in_maintenance(cluster) >= len(silent), limit=900, every=2)
+            yield from ages(cluster, "a tenth is silent", interval, silent)
+        if edges := cluster.counted("edges"):
+            raise Wrong(f"{edges} power changes and {cluster.counted('commands')} commands, which nobody asked for")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    parser = arguments(__doc__)
+    parser.add_argument("--nodes", type=int, default=10_000)
+    parser.add_argument("--redfish", type=int, help="machines with Redfish instead of IPMI; default: half")
+    parser.add_argument("--interval", type=int, default=10)
+    parser.add_argument("--no-silent", action="store_true", help="skip the phases with silent BMCs")
+    sys.exit(compare(parser.parse_args(), measure, OTHERS))

@@ -14,6 +14,10 @@ import random
 import sys
 import threading
 import time
+from collections.abc import Iterator
+
+from figures import Figure
+from suite import Wrong, arguments, compare
 
 from cluster import Cluster, Conductor, percentile, until
 
@@ -69,10 +73,8 @@ def reached(cluster: Cluster, machines: set[str]) -> list[float]:
 
 def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> tuple[list[float], float]:
     """Milliseconds until each orphan was reached, and the longest pause between two writes."""
-    by = cluster.conductors[0]
-    leader = until("a leader", lambda: cluster.leader(by))
-    victims = [one for one in cluster.conductors if (str(leader) in (one.host, str(one.number))) == victim_leads]
-    victim = random.choice(victims)
+    leader, followers = cluster.roles()
+    victim = leader if victim_leads else random.choice(followers)
     survivors = [one for one in cluster.conductors if one is not victim]
     orphans = cluster.owned(survivors[0])[victim.host]
     offset = cluster.farm_clock()
@@ -86,8 +88,6 @@ def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> tuple[lis
     first = until("every orphan reached", lambda: reached(cluster, orphans), limit=120.0, every=0.5)
     pause = writer.longest_pause(killed, time.monotonic())
     latencies = [at - killed_ms for at in first]
-    if victim.process:
-        victim.process.wait()
     victim.restart(cluster.binary)
     until("the conductor's return", lambda: victim.host in cluster.alive(survivors[0]))
     until("its own nodes", lambda: victim.host in cluster.owned(survivors[0]))
@@ -95,8 +95,8 @@ def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> tuple[lis
     return latencies, pause
 
 
-def drain(cluster: Cluster) -> tuple[float, int, int]:
-    """Seconds until every drained machine was reached by its new owner, how many, and the power changes that failed."""
+def drain(cluster: Cluster) -> tuple[float, int]:
+    """Seconds until every drained machine was reached by its new owner, and the power changes that failed."""
     conductor, by = cluster.conductors[1], cluster.conductors[0]
     drained = cluster.owned(by)[conductor.host]
     switched = random.sample(sorted(drained), SWITCHED)
@@ -116,7 +116,7 @@ def drain(cluster: Cluster) -> tuple[float, int, int]:
     until("all switched off", lambda: all(settled(by, name, "power off") for name in switched))
     failed = sum(by.api.must("GET", f"/v1/nodes/{name}")["last_error"] is not None for name in switched)
     by.admin.must("POST", f"/admin/v1/conductors/{conductor.host}/undrain")
-    return latest / 1000, len(drained), failed
+    return latest / 1000, failed
 
 
 def settled(by: Conductor, name: str, power: str) -> bool:
@@ -124,46 +124,44 @@ def settled(by: Conductor, name: str, power: str) -> bool:
     return (states["power_state"], states["target_power_state"]) == (power, None)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    parser.add_argument("--nodes", type=int, default=30_000)
-    parser.add_argument("--redfish", type=int, default=0)
-    parser.add_argument("--rounds", type=int, default=50)
-    parser.add_argument("--interval", type=int, default=60)
-    options = parser.parse_args()
-    with Cluster(options.binary, options.nodes, options.redfish, options.interval) as cluster:
-        print(f"{options.nodes} machines enrolled in {cluster.start_seconds:.0f} s", flush=True)
+def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
+    with Cluster(program, options.nodes, options.redfish, options.interval) as cluster:
+        yield cluster.enrollment()
         time.sleep(5)
         writer = Writer(cluster)
         writer.start()
-        everything: list[float] = []
-        pauses = []
-        print("round  killed    orphans  p50 s   p99 s   max s   longest pause of writes s", flush=True)
-        for number in range(1, options.rounds + 1):
-            victim = "leader" if number % 2 == 1 else "follower"
-            latencies, pause = one_round(cluster, writer, victim == "leader")
-            everything += latencies
-            pauses.append(pause)
-            of = [f"{percentile(latencies, p) / 1000:7.2f}" for p in (50, 99, 100)]
-            print(f"{number:5}  {victim:8} {len(latencies):8} {' '.join(of)} {pause:9.2f}", flush=True)
-            time.sleep(random.uniform(2, 4))
-        writer.running = False
-        writer.join()
-        seconds, count, failed = drain(cluster)
-        print(
-            f"drain: {count} machines reached by their new owners after {seconds:.2f} s, "
-            f"{failed} of {SWITCHED} changes failed"
-        )
+        rounds: dict[str, list[tuple[list[float], float]]] = {}
+        try:
+            for number in range(1, options.rounds + 1):
+                victim = "leader" if number % 2 == 1 else "follower"
+                latencies, pause = one_round(cluster, writer, victim == "leader")
+                rounds.setdefault(victim, []).append((latencies, pause))
+                print(f"round {number}: the {victim}'s machines read after {max(latencies) / 1000:.2f} s", flush=True)
+                time.sleep(random.uniform(2, 4))
+        finally:
+            writer.running = False
+            writer.join()
+        for victim, found in rounds.items():
+            everything = [at / 1000 for latencies, _ in found for at in latencies]
+            for name, percent in ("p50", 50), ("p99", 99), ("longest", 100):
+                yield Figure(f"{victim} killed: machine read again, {name}", percentile(everything, percent), "s")
+            yield Figure(f"{victim} killed: longest pause of writes", max(pause for _, pause in found), "s")
         lost = 0
         for name, value in writer.acknowledged.items():
             node = cluster.conductors[0].api.must("GET", f"/v1/nodes/{name}")
             lost += node["extra"].get("bench", 0) < value
-        of = [f"{percentile(everything, p) / 1000:7.2f}" for p in (50, 99, 100)]
-        print(f"  all           {len(everything):8} {' '.join(of)} {max(pauses):9.2f}")
         print(f"{len(writer.times)} writes acknowledged, {writer.errors} refused or unanswered, {lost} lost")
-        return 1 if lost else 0
+        if lost:
+            raise Wrong(f"{lost} acknowledged writes were lost")
+        seconds, failed = drain(cluster)
+        yield Figure("drain: all machines read again", seconds, "s")
+        yield Figure(f"drain: failed power changes of {SWITCHED}", failed, "")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    parser = arguments(__doc__)
+    parser.add_argument("--nodes", type=int, default=30_000)
+    parser.add_argument("--redfish", type=int, default=0)
+    parser.add_argument("--rounds", type=int, default=6)
+    parser.add_argument("--interval", type=int, default=60)
+    sys.exit(compare(parser.parse_args(), measure))
