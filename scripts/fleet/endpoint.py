@@ -1,10 +1,8 @@
 """What answers JSON on a port of this machine: a conductor or a simulator."""
 
-import contextlib
 import http.client
 import json
 import threading
-from collections.abc import Iterator
 from typing import Any
 
 
@@ -33,16 +31,6 @@ class Endpoint:
             self.local.connection = None
             raise
         return answer.status, json.loads(text) if text else None
-
-    def download(self, path: str) -> Iterator[bytes]:
-        """A body that is not JSON, in parts."""
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=self.timeout)) as connection:
-            connection.request("GET", path)
-            answer = connection.getresponse()
-            if answer.status >= 300:
-                raise RuntimeError(f"GET {path}: {answer.status} {answer.read()!r}")
-            while part := answer.read(1 << 20):
-                yield part
 
     def must(self, method: str, path: str, body: object = None) -> Any:
         """The body of an answer without an error."""

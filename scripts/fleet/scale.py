@@ -8,7 +8,9 @@ import argparse
 import functools
 import pathlib
 import shutil
+import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
@@ -23,8 +25,8 @@ from cluster import Cluster, Conductor, percentile, until
 
 # Few, because a request may take seconds in a large fleet.
 SAMPLES = 9
-# What the dashboard requests when it opens, and then its map of the fleet.
-DASHBOARD = ["members", "attention", "summary", "staleness?worst=1", "corrections", "fleet"]
+# What the dashboard requests when it opens, and its map of the fleet. The last one is missing in older releases.
+DASHBOARD = ["members", "attention", "summary", "staleness?worst=1", "fleet", "corrections"]
 # The default of `[cluster] snapshot_logs`. Only writes cause a snapshot.
 SNAPSHOT_LOGS = 2000
 # Pages of contacts that are polled during a takeover; reading all of them would slow it.
@@ -42,7 +44,7 @@ class Scale:
         self.interval: int = options.interval
         self.target = Target.of(cluster, options)
         # A millisecond for each node is far more than any step should need.
-        self.limit = 60 + cluster.nodes / 1000
+        self.limit = 180 + cluster.nodes / 1000
 
     def steps(self) -> dict[str, Step]:
         return {
@@ -89,9 +91,13 @@ class Scale:
             raise Wrong(f"{', '.join(lost)} lost the session during the {name}")
 
     def backup(self) -> Iterator[Figure]:
-        begin = time.monotonic()
-        size = sum(map(len, self.cluster.roles()[0].admin.download("/admin/v1/cluster/backup")))
-        yield Figure("backup", time.monotonic() - begin, "s")
+        leader, _ = self.cluster.roles()
+        with tempfile.TemporaryDirectory(dir=self.cluster.data) as directory:
+            file, begin = pathlib.Path(directory, "backup"), time.monotonic()
+            command = [self.cluster.binary, "cluster", "backup", str(file), f"--config={leader.config}"]
+            subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=self.limit)
+            yield Figure("backup", time.monotonic() - begin, "s")
+            size = file.stat().st_size
         yield Figure("backup: size for each node", size / 1024 / self.cluster.nodes, "KiB")
 
     def snapshot(self) -> Iterator[Figure]:

@@ -1,6 +1,7 @@
 """Reads the sensors and event logs of a whole fleet: how many reads succeed, and what they cost beside power sync."""
 
 import argparse
+import http.client
 import os
 import re
 import sys
@@ -17,7 +18,9 @@ def samples(cluster: Cluster, metric: str) -> list[float]:
     """The values of this metric, with its labels, on all conductors."""
     values: list[float] = []
     for conductor in cluster.conductors:
-        text = b"".join(conductor.admin.download("/metrics")).decode()
+        connection = http.client.HTTPConnection("127.0.0.1", conductor.admin.port, timeout=30)
+        connection.request("GET", "/metrics")
+        text = connection.getresponse().read().decode()
         values += map(float, re.findall(rf"^{re.escape(metric)} (\S+)", text, re.MULTILINE))
     return values
 
