@@ -17,7 +17,7 @@ from cluster import Cluster, until
 def has_its_feature_level(cluster: Cluster) -> bool:
     """A new cluster refuses to enroll until it has raised its level."""
     found = cluster.conductors[0].admin.must("GET", "/admin/v1/members")
-    return all(one["feature_level"] == found["feature_level"] for one in found["members"])
+    return {one["feature_level"] for one in found["members"]} - {None} == {found["feature_level"]}
 
 
 def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
