@@ -135,3 +135,4 @@ nav:
           - adr/0046-change-bmc-passwords-under-the-lock.md
           - adr/0047-one-dnsmasq-per-conductor.md
           - adr/0048-read-the-power-state-at-each-redfish-event.md
+          - adr/0049-share-the-state-between-its-copies.md

@@ -4,8 +4,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_config::tls::{system_authorities, trusting};
-use baton_http::{HttpRequest, Transport, json_request};
-use http_body_util::BodyExt as _;
+use baton_http::{HttpRequest, NoResponse, Transport, json_request};
+use http_body_util::{BodyExt as _, LengthLimitError};
 use hyper::body::Body as _;
 use hyper::{Method, Request};
 use rustls::pki_types::ServerName;
@@ -143,8 +143,18 @@ impl Client {
         };
         // The error message omits the query of the URL, because the query can contain a signature.
         let place = path.split('?').next().unwrap_or_default();
-        let what = format!("{method} {}{place} got no response", self.base);
-        exchange.await.map_err(ClientError::because(what))
+        let what = format!("{method} {}{place}", self.base);
+        exchange.await.map_err(|error| match error.downcast_ref() {
+            Some(NoResponse::Body(cause)) if cause.is::<LengthLimitError>() => {
+                let mebibytes = RESPONSE_BYTES_MAX >> 20;
+                let mut text = format!("the response to {what} is larger than {mebibytes} MiB");
+                if path.contains("select=") {
+                    text += "; select fewer nodes, for example with `rack=NAME`";
+                }
+                ClientError::new(text)
+            }
+            _ => ClientError::because(format!("{what} got no response"))(error),
+        })
     }
 
     /// Like `send`, for a request that waits for a BMC and therefore has a timeout of its own.
@@ -245,5 +255,35 @@ impl Client {
         };
         let what = format!("could not write the whole response to {}", file.display());
         save.await.map_err(ClientError::because(what))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn a_list_that_is_too_large_gets_an_error_with_the_remedy() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = Client::new(format!("http://{}", listener.local_addr().unwrap()));
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
+            let response = format!(
+                "HTTP/1.1 200 OK\r\n\r\n{}",
+                " ".repeat(RESPONSE_BYTES_MAX + 1)
+            );
+            stream.write_all(response.as_bytes()).await
+        });
+        let sent = client
+            .send(Method::GET, "/admin/v1/fleet?select=", None)
+            .await;
+        let error = sent.unwrap_err().to_string();
+        assert!(
+            error.contains("larger than 16 MiB; select fewer nodes"),
+            "{error}"
+        );
     }
 }

@@ -2,9 +2,9 @@
 //! to `active`.
 
 use super::args::names;
-use super::nodes::select_query;
+use super::nodes::{matching, select_query};
 use super::screen::confirm;
-use super::{AdminClient, ClientError, list};
+use super::{AdminClient, ClientError};
 use baton_model::text::without_byte_order_mark;
 use clap_complete::engine::ArgValueCompleter;
 use serde_json::{Value, json};
@@ -79,7 +79,7 @@ fn read_keys(path: &Path) -> Result<String, ClientError> {
 /// Returns the confirmation prompt for the machines of a preview.
 fn question(preview: &Value, overwrite: bool) -> String {
     let count = |key: &str| preview[key].as_u64().unwrap_or(0);
-    let selected = list(&preview["names"]).len();
+    let selected = matching(preview);
     let mut text = format!("Selected machines: {selected}.");
     if count("powered_on") > 0 {
         text += &format!(" Running: {}.", count("powered_on"));
@@ -87,7 +87,7 @@ fn question(preview: &Value, overwrite: bool) -> String {
     match (count("active"), overwrite) {
         (0, _) => text + " Erase all their disks and deploy?",
         (active, true) => format!("{text} Erase all their disks, DESTROYING {active} instances?"),
-        (active, false) if active == selected as u64 => {
+        (active, false) if active == selected => {
             text + " All have an instance, which is not overwritten. Continue?"
         }
         (active, false) => format!(
@@ -116,12 +116,12 @@ impl AdminClient {
             let text = "the selector is empty; `*` selects all nodes";
             return Err(ClientError::new(text));
         }
-        let preview = format!("{PATH}?{}", select_query(&select));
+        let preview = format!("{PATH}?{}&limit=0", select_query(&select));
         let preview = self.get(&preview).await?;
         if let Some(warning) = preview["warning"].as_str() {
             warn(warning);
         }
-        if list(&preview["names"]).is_empty() {
+        if matching(&preview) == 0 {
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
         if !args.yes && !args.dry_run && !confirm(&question(&preview, args.overwrite)) {

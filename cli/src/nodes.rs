@@ -80,6 +80,12 @@ pub(super) fn select_query(select: &str) -> String {
         .finish()
 }
 
+/// Returns the number of machines in the preview of a bulk action. An older conductor lists all.
+pub(super) fn matching(preview: &Value) -> u64 {
+    let listed = list(&preview["names"]).len() as u64;
+    preview["matching"].as_u64().unwrap_or(listed)
+}
+
 impl AdminClient {
     /// Returns the nodes that match the selector, or all nodes if it is empty.
     pub(super) async fn selected(

@@ -9,7 +9,7 @@ mod legacy;
 
 use super::args::names;
 use super::batch::Outcome;
-use super::nodes::{Node, select_query};
+use super::nodes::{Node, matching, select_query};
 use super::screen::confirm;
 use super::status::display_text;
 use super::{AdminClient, ClientError, is_unknown_path, list};
@@ -105,19 +105,20 @@ impl PowerArgs {
                 preview["skipped"]
             ));
         }
-        let names: Vec<String> = list(&preview["names"]).iter().map(display_text).collect();
-        if names.is_empty() {
+        let count = matching(preview);
+        if count == 0 {
             let select = self.selector();
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
         if self.dry_run {
+            let names: Vec<String> = list(&preview["names"]).iter().map(display_text).collect();
             print(&names.join("\n"));
-            print(&format!("{} machines; nothing was changed", names.len()));
+            print(&format!("{count} machines; nothing was changed"));
             return Ok(false);
         }
         let emergency = if self.emergency { "emergency " } else { "" };
         let what = format!("{emergency}{}", self.action.request());
-        if names.len() > 1 && !self.yes && !confirm(&question_of(&what, preview)) {
+        if count > 1 && !self.yes && !confirm(&question_of(&what, preview)) {
             return Err(ClientError::new("nothing was changed"));
         }
         Ok(true)
@@ -151,7 +152,7 @@ fn question_of(what: &str, preview: &Value) -> String {
     } else {
         format!(" ({})", special.join(", "))
     };
-    let count = list(&preview["names"]).len();
+    let count = matching(preview);
     format!("{what}: {count} machines{special}?")
 }
 
@@ -172,7 +173,9 @@ impl AdminClient {
             return Err(ClientError::new(text));
         }
         let path = args.path();
-        let query = format!("{path}?{}", select_query(&args.selector()));
+        // Only a dry run prints the names, which can be too many for one response.
+        let limit = if args.dry_run { "" } else { "&limit=0" };
+        let query = format!("{path}?{}{limit}", select_query(&args.selector()));
         let (status, preview) = self.send(Method::GET, &query, None).await?;
         if is_unknown_path(status, &preview) {
             return self.power_by_node(&args, print, warn).await;

@@ -93,15 +93,8 @@ impl Backup {
         };
         // Leave out the stored replies to proposals. They only serve to detect that a proposal is a
         // retry, and the proposals of this cluster are never retried in a restored cluster.
-        let image = snapshot.snapshot.0;
-        let places: Vec<_> = image
-            .all_stored()
-            .filter(|record| !matches!(record, Stored::Reply(_)))
-            .map(|record| record.key())
-            .collect();
-        let records = places
-            .into_iter()
-            .filter_map(move |place| image.stored(place));
+        let records = snapshot.snapshot.0.all_stored();
+        let records = records.filter(|record| !matches!(record, Stored::Reply(_)));
         Self {
             head: Some(head),
             records: Box::new(records),
@@ -305,7 +298,7 @@ impl Cluster {
             conductor,
             of: found.of,
             index: LogIndex(found.last_applied.index),
-            nodes: found.state.nodes().count() as u64,
+            nodes: found.state.node_count() as u64,
             by: found.host,
         };
         let members: BTreeMap<RaftId, Member> = [(conductor.0, member)].into();

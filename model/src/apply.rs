@@ -294,7 +294,7 @@ impl Entry<'_> {
         let holder = intent.holder_session();
         let error = command.error(&self.state.host_of(intent.holder), &intent.kind);
         record.epoch = record.epoch.next();
-        record.unfenced = intent.write.or(record.unfenced);
+        record.unfenced = intent.write.map(Box::new).or(record.unfenced);
         record.last_error = Some(clip(&error));
         end_power_request(&mut record, intent.holder, self.at);
         let changes = match command.outcome {
@@ -442,7 +442,7 @@ impl Entry<'_> {
                 intent.incarnation = session.incarnation;
                 intent.epoch = record.epoch;
                 record.next_intent = IntentId(record.next_intent.0.saturating_add(1));
-                record.intent = Some(*intent);
+                record.intent = Some(intent);
             }
             NodeChange::CloseIntent(id) => match &record.intent {
                 Some(intent) if intent.id == id => record.intent = None,
@@ -578,7 +578,7 @@ impl Entry<'_> {
                     intent.incarnation = session.incarnation;
                     intent.epoch = record.epoch;
                     if let Some(write) = &intent.write {
-                        record.unfenced = Some(write.clone());
+                        record.unfenced = Some(Box::new(write.clone()));
                     }
                 }
                 Some(_) | None => {
@@ -768,7 +768,7 @@ fn may_be_repaired(old: &NodeRecord, new: &NodeRecord) -> bool {
 
 /// Returns the record's intent if it has this `id` and `session` holds it.
 fn held_by(record: &mut NodeRecord, session: Session, id: IntentId) -> Option<&mut Intent> {
-    record.intent.as_mut().filter(|intent| {
+    record.intent.as_deref_mut().filter(|intent| {
         intent.id == id
             && intent.holder == session.conductor
             && intent.incarnation == session.incarnation
@@ -828,7 +828,7 @@ pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
         node.target_provision_state = None;
     }
     let write = node.intent.take().and_then(|intent| intent.write);
-    node.unfenced = write.or_else(|| node.unfenced.take());
+    node.unfenced = write.map(Box::new).or_else(|| node.unfenced.take());
     (node.power_state, node.target_power_state) = (None, None);
     node.power_source = None;
     node.driver_internal_info = cleanup::marked(&node.driver_internal_info, false);

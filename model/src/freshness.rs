@@ -14,7 +14,7 @@ use crate::level::Since;
 use crate::machine::Coverage;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Duration;
 
 /// Ages up to this many seconds have a resolution of one second. It is five times the usual
@@ -59,18 +59,17 @@ impl Freshness {
 
     /// Updates the entry of an owned node.
     pub fn update(&mut self, now: Mono, node: NodeId, watch: Watch, confirmed: Option<Mono>) {
-        let goes_on = |old: &&Entry| {
-            let is_withdrawn = old.confirmed.is_some() && confirmed.is_none();
-            old.watch == Watch::Sync && !is_withdrawn
-        };
-        let old = self.0.get(&node);
-        let entry = Entry {
-            watch,
-            confirmed,
-            coverage: old.map(|old| old.coverage).unwrap_or_default(),
-            since: old.filter(goes_on).map_or(now, |old| old.since),
-        };
-        self.0.insert(node, entry);
+        let entry = self.0.entry(node).or_insert(Entry {
+            watch: Watch::Nobody,
+            confirmed: None,
+            coverage: Coverage::default(),
+            since: now,
+        });
+        let is_withdrawn = entry.confirmed.is_some() && confirmed.is_none();
+        if entry.watch != Watch::Sync || is_withdrawn {
+            entry.since = now;
+        }
+        (entry.watch, entry.confirmed) = (watch, confirmed);
     }
 
     /// Notes how this conductor learns of a power change of a node that has an entry.
@@ -90,6 +89,9 @@ impl Freshness {
     #[must_use]
     pub fn report(&self, now: Mono, worst: usize, stale_after: Duration) -> FreshnessReport {
         let mut report = FreshnessReport::default();
+        // The node actors wait for this function, so it sorts few rows and counts in an array.
+        let mut by_second = vec![0; usize::try_from(BY_SECOND).unwrap_or(0)];
+        let mut stalest = BinaryHeap::new();
         for (node, entry) in &self.0 {
             report.streams += u64::from(entry.coverage == Coverage::Stream);
             report.subscriptions += u64::from(entry.coverage == Coverage::Subscription);
@@ -105,22 +107,34 @@ impl Freshness {
                     let late = age.min(now.since(entry.since));
                     report.stale += u64::from(late > stale_after);
                     if entry.confirmed.is_some() {
-                        report.ages.add(age.as_secs(), 1);
+                        let second = usize::try_from(age.as_secs()).ok();
+                        match second.and_then(|second| by_second.get_mut(second)) {
+                            Some(count) => *count += 1,
+                            None => report.ages.add(age.as_secs(), 1),
+                        }
                         report.oldest_ms = report.oldest_ms.max(Some(age_ms));
                     } else {
                         report.unconfirmed += 1;
                     }
-                    report.worst.push(StaleNode {
-                        node: *node,
-                        age_ms,
-                        confirmed: entry.confirmed.is_some(),
-                    });
+                    let rank = (entry.confirmed.is_some(), Reverse(age_ms), *node);
+                    if stalest.len() < worst {
+                        stalest.push(rank);
+                    } else if let Some(mut last) = stalest.peek_mut().filter(|last| rank < **last) {
+                        *last = rank;
+                    }
                 }
             }
         }
-        let by_age = |row: &StaleNode| (row.confirmed, Reverse(row.age_ms));
-        report.worst.sort_by_key(by_age);
-        report.worst.truncate(worst);
+        for (age_s, count) in (0..).zip(by_second).filter(|(_, count)| *count > 0) {
+            report.ages.add(age_s, count);
+        }
+        let rows = stalest.into_sorted_vec().into_iter();
+        let rows = rows.map(|(confirmed, Reverse(age_ms), node)| StaleNode {
+            node,
+            age_ms,
+            confirmed,
+        });
+        report.worst = rows.collect();
         report
     }
 }

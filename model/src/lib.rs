@@ -38,6 +38,7 @@ pub mod rollout;
 pub mod secret;
 pub mod session;
 pub mod settings;
+mod shared_map;
 pub mod state;
 pub mod text;
 pub mod throttle;

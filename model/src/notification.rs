@@ -197,7 +197,7 @@ impl Collector {
             }
             Command::NodeAct(act) => self.act(&act.changes, old, new),
             Command::LockBreak(_) => {
-                if let Some(action) = old.intent.as_ref().and_then(power_set) {
+                if let Some(action) = old.intent.as_deref().and_then(power_set) {
                     self.about(new, action, Status::Error);
                 }
                 if old.provision_state != new.provision_state {
@@ -211,7 +211,7 @@ impl Collector {
     fn act(&mut self, changes: &[NodeChange], old: &Arc<NodeRecord>, new: &Arc<NodeRecord>) {
         // `switching` is the running power request. It becomes `None` when a new power state is
         // recorded. A request that releases the node's lock before that has failed.
-        let mut switching = old.intent.as_ref().and_then(power_set);
+        let mut switching = old.intent.as_deref().and_then(power_set);
         // One proposal can change the provision state several times, and each notification must
         // show the node as it was right after the change that it reports. `last` is the node after
         // the previous change.

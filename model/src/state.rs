@@ -6,7 +6,10 @@
 //! *correction* switches a machine back to its recorded power state. The *feature level* is the
 //! version of the cluster's data format. A *session* is a conductor's right to manage nodes.
 
+mod attribute;
 mod power_index;
+
+pub use attribute::{Attribute, AttributeKey};
 
 use crate::command::{ProposalId, Reply, Session};
 use crate::corrections::Corrections;
@@ -24,10 +27,12 @@ pub use crate::outbox::OutboxEvent;
 use crate::ownership::owner_of;
 pub use crate::ownership::{ConductorRecord, ConductorStatus, Conductors};
 use crate::rollout::{self, Rollout, Rollouts};
+use crate::shared_map::{SharedMap, SharedSet};
+use attribute::AttributeIndex;
 use power_index::PowerIndex;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::collections::BTreeMap;
+use std::ops::RangeBounds;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use uuid::Uuid;
 
@@ -134,13 +139,14 @@ impl Stored {
     }
 }
 
-/// Everything replicated. Cloning it clones pointers, not records: that is how snapshots are taken.
+/// Everything replicated. A clone takes microseconds at any size, because it shares the records and
+/// indexes with the original. That is how snapshots are taken, and how the fleet is scanned.
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub struct ClusterState {
-    nodes: BTreeMap<NodeId, Arc<NodeRecord>>,
+    nodes: SharedMap<NodeId, Arc<NodeRecord>>,
     conductors: Conductors,
-    outbox: BTreeMap<Uuid, OutboxEvent>,
-    replies: BTreeMap<(ConductorId, u64), Replied>,
+    outbox: SharedMap<Uuid, OutboxEvent>,
+    replies: SharedMap<(ConductorId, u64), Replied>,
     objects: Objects,
     drained: Drained,
     level: Option<u32>,
@@ -148,20 +154,23 @@ pub struct ClusterState {
     rollouts: Rollouts,
     #[cfg(feature = "next-version")]
     next_version: Option<Box<str>>,
-    // Derived from `nodes`; rebuilt on restore.
-    by_name: BTreeMap<Box<str>, NodeId>,
-    by_instance: BTreeMap<Uuid, NodeId>,
-    by_serial: BTreeMap<u64, NodeId>,
-    // Derived from `outbox`: the instances whose event has not been delivered yet.
-    undelivered: BTreeSet<Uuid>,
+    // Derived from `outbox`; rebuilt on restore.
+    undelivered: SharedSet<Uuid>,
+    dead_letters: SharedSet<Uuid>,
+    events_by_node: SharedSet<(NodeId, Uuid)>,
+    // Derived from `nodes`.
+    by_name: SharedMap<Box<str>, NodeId>,
+    by_instance: SharedMap<Uuid, NodeId>,
+    by_serial: SharedMap<u64, Arc<NodeRecord>>,
     by_state: BTreeMap<ProvisionState, u64>,
     /// The nodes in a provision state in which a deploy agent can run.
-    expecting_agents: BTreeSet<NodeId>,
-    by_machine: BTreeSet<(MachineKey, NodeId)>,
+    expecting_agents: SharedSet<NodeId>,
+    by_machine: SharedSet<(MachineKey, NodeId)>,
     /// The nodes that record refused BMC logins or a previous BMC password, by BMC.
-    by_logins: BTreeSet<(BmcKey, NodeId)>,
+    by_logins: SharedSet<(BmcKey, NodeId)>,
     /// Parent and child.
-    by_parent: BTreeSet<(NodeId, NodeId)>,
+    by_parent: SharedSet<(NodeId, NodeId)>,
+    attributes: AttributeIndex,
     power: PowerIndex,
 }
 
@@ -194,7 +203,7 @@ impl ClusterState {
     pub fn rival(&self, machine: MachineKey, node: NodeId) -> Option<&Arc<NodeRecord>> {
         let first = (machine, NodeId(Uuid::nil()));
         let last = (machine, NodeId(Uuid::max()));
-        let mut naming = self.by_machine.range(first..=last).map(|(_, id)| *id);
+        let mut naming = self.by_machine.range(first..=last).map(|((_, id), ())| *id);
         let claimants = naming.clone();
         // A fast path without record lookups: this function runs for every read of a BMC, and
         // usually no other node names the machine.
@@ -226,7 +235,7 @@ impl ClusterState {
         let (first, last) = ((bmc, NodeId(Uuid::nil())), (bmc, NodeId(Uuid::max())));
         self.by_logins
             .range(first..=last)
-            .filter_map(|(_, id)| self.nodes.get(id))
+            .filter_map(|((_, id), ())| self.nodes.get(id))
     }
 
     /// Returns the nodes whose `parent_node` is `parent`.
@@ -235,28 +244,43 @@ impl ClusterState {
         let last = (parent, NodeId(Uuid::max()));
         self.by_parent
             .range(first..=last)
-            .filter_map(|(_, id)| self.nodes.get(id))
+            .filter_map(|((_, id), ())| self.nodes.get(id))
     }
 
-    /// All nodes in creation order, after the one with serial `after`.
-    pub fn nodes_after(&self, after: Option<u64>) -> impl Iterator<Item = &Arc<NodeRecord>> {
-        let start = after.map_or(0, |serial| serial.saturating_add(1));
-        self.by_serial
-            .range(start..)
-            .filter_map(|(_, id)| self.nodes.get(id))
+    /// Returns the nodes whose serials are in a range, in creation order.
+    pub fn nodes_by_serial<R: RangeBounds<u64>>(
+        &self,
+        serials: R,
+    ) -> impl DoubleEndedIterator<Item = &Arc<NodeRecord>> + use<'_, R> {
+        self.by_serial.range(serials).map(|(_, node)| node)
     }
 
-    /// Returns the nodes whose UUID is greater than `after`, by UUID. A full scan takes half as
-    /// long as with `nodes_after`, which has to look each node up.
-    pub fn nodes_beyond(&self, after: Option<NodeId>) -> impl Iterator<Item = &Arc<NodeRecord>> {
-        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let beyond = self.nodes.range((start, Bound::Unbounded));
-        beyond.map(|(_, node)| node)
+    /// Returns the nodes whose names are in a range, by the bytes of their names.
+    pub fn nodes_by_name<R: RangeBounds<str>>(
+        &self,
+        names: R,
+    ) -> impl DoubleEndedIterator<Item = &Arc<NodeRecord>> + use<'_, R> {
+        let ids = self.by_name.range(names);
+        ids.filter_map(|(_, id)| self.nodes.get(id))
     }
 
-    /// All nodes, by uuid.
-    pub fn nodes(&self) -> impl ExactSizeIterator<Item = &Arc<NodeRecord>> {
+    /// Returns the nodes whose UUIDs are in a range, by UUID.
+    pub fn nodes_by_id<R: RangeBounds<NodeId>>(
+        &self,
+        ids: R,
+    ) -> impl DoubleEndedIterator<Item = &Arc<NodeRecord>> + use<'_, R> {
+        self.nodes.range(ids).map(|(_, node)| node)
+    }
+
+    /// All nodes, by uuid. See [`StateView::copy`] before you visit all of them.
+    pub fn nodes(&self) -> impl Iterator<Item = &Arc<NodeRecord>> {
         self.nodes.values()
+    }
+
+    /// The number of nodes.
+    #[must_use]
+    pub const fn node_count(&self) -> usize {
+        self.nodes.len()
     }
 
     /// The feature level that every member has; see [`crate::level`].
@@ -299,7 +323,7 @@ impl ClusterState {
 
     /// The nodes in a provision state in which a deploy agent can run.
     pub fn expecting_agents(&self) -> impl Iterator<Item = &Arc<NodeRecord>> {
-        self.expecting_agents.iter().filter_map(|id| self.node(*id))
+        self.expecting_agents.keys().filter_map(|id| self.node(*id))
     }
 
     /// All conductors.
@@ -377,13 +401,13 @@ impl ClusterState {
     /// Returns the events that are waiting for delivery to Nova, by instance.
     pub fn outbox(&self) -> impl Iterator<Item = &OutboxEvent> {
         self.undelivered
-            .iter()
+            .keys()
             .filter_map(|key| self.outbox.get(key))
     }
 
     /// Returns the number of waiting events.
     #[must_use]
-    pub fn outbox_len(&self) -> usize {
+    pub const fn outbox_len(&self) -> usize {
         self.undelivered.len()
     }
 
@@ -402,8 +426,21 @@ impl ClusterState {
     }
 
     /// Returns the newest event of every instance, regardless of its delivery status.
-    pub fn events(&self) -> impl ExactSizeIterator<Item = &OutboxEvent> {
+    pub fn events(&self) -> impl Iterator<Item = &OutboxEvent> {
         self.outbox.values()
+    }
+
+    /// Returns the events that baton has given up on, by instance.
+    pub fn dead_letters(&self) -> impl Iterator<Item = &OutboxEvent> {
+        let instances = self.dead_letters.keys();
+        instances.filter_map(|instance| self.outbox.get(instance))
+    }
+
+    /// Returns the instances that have an event about this node.
+    pub(crate) fn instances_with_events(&self, node: NodeId) -> Vec<Uuid> {
+        let range = (node, Uuid::nil())..=(node, Uuid::max());
+        let found = self.events_by_node.range(range);
+        found.map(|((_, instance), ())| *instance).collect()
     }
 
     /// The remembered reply to this very proposal.
@@ -445,19 +482,15 @@ impl ClusterState {
         }
     }
 
-    /// Every stored record, in key order.
-    pub fn all_stored(&self) -> impl Iterator<Item = Stored> {
-        let conductors = self
-            .conductors
-            .iter()
-            .map(|(id, record)| Stored::Conductor(*id, record.clone()));
-        let nodes = self.nodes.values().cloned().map(Stored::Node);
-        let outbox = self.outbox.values().cloned().map(Stored::Outbox);
-        let replies = self.replies.values().cloned().map(Stored::Reply);
-        let objects = self.objects.iter().cloned().map(Stored::Object);
-        let rollouts = self.rollouts.iter().cloned().map(Stored::Rollout);
-        let machines = self.rollouts.iter();
-        let machines = machines.flat_map(|rollout| self.rollouts.machines(rollout.id));
+    /// Every stored record as it is now, in key order.
+    pub fn all_stored(&self) -> impl Iterator<Item = Stored> + use<> {
+        let conductors = self.conductors.clone().into_iter();
+        let conductors = conductors.map(|(id, record)| Stored::Conductor(id, record));
+        let nodes = self.nodes.cloned_values().map(Stored::Node);
+        let outbox = self.outbox.cloned_values().map(Stored::Outbox);
+        let replies = self.replies.cloned_values().map(Stored::Reply);
+        let objects = self.objects.cloned().map(Stored::Object);
+        let rollouts: Vec<_> = self.rollouts.iter().cloned().map(Stored::Rollout).collect();
         nodes
             .chain(conductors)
             .chain(outbox)
@@ -467,7 +500,7 @@ impl ClusterState {
             .chain(self.stored(Change::Level))
             .chain(self.stored(Change::Corrections))
             .chain(rollouts)
-            .chain(machines.cloned().map(Stored::RolloutMachine))
+            .chain(self.rollouts.cloned_machines().map(Stored::RolloutMachine))
             .chain({
                 #[cfg(feature = "next-version")]
                 let next = self.stored(Change::NextVersion);
@@ -481,98 +514,84 @@ impl ClusterState {
     #[must_use]
     pub fn restore(records: impl IntoIterator<Item = Stored>) -> Self {
         let mut state = Self::default();
-        for record in records {
-            match record {
-                Stored::Node(node) => state.put_node(node),
-                Stored::Conductor(id, record) => state.put_conductor(id, record),
-                Stored::Outbox(event) => state.put_event(event),
-                Stored::Reply(replied) => state.put_reply(replied),
-                Stored::Object(object) => state.put_object(object),
-                Stored::Drained(drained) => state.drained = drained,
-                Stored::Level(level) => state.level = Some(level),
-                Stored::Corrections(corrections) => state.corrections = corrections,
-                Stored::Rollout(rollout) => state.rollouts.put(rollout),
-                Stored::RolloutMachine(machine) => state.rollouts.put_machine(machine),
-                #[cfg(feature = "next-version")]
-                Stored::NextVersion(text) => state.next_version = Some(text),
-            }
-        }
+        records.into_iter().for_each(|record| state.load(record));
         state
     }
 
+    /// Adds a stored record to a state that is being rebuilt.
+    pub fn load(&mut self, record: Stored) {
+        match record {
+            Stored::Node(node) => self.put_node(node),
+            Stored::Conductor(id, record) => self.put_conductor(id, record),
+            Stored::Outbox(event) => self.put_event(event),
+            Stored::Reply(replied) => self.put_reply(replied),
+            Stored::Object(object) => self.put_object(object),
+            Stored::Drained(drained) => self.drained = drained,
+            Stored::Level(level) => self.level = Some(level),
+            Stored::Corrections(corrections) => self.corrections = corrections,
+            Stored::Rollout(rollout) => self.rollouts.put(rollout),
+            Stored::RolloutMachine(machine) => self.rollouts.put_machine(machine),
+            #[cfg(feature = "next-version")]
+            Stored::NextVersion(text) => self.next_version = Some(text),
+        }
+    }
+
     pub(crate) fn put_node(&mut self, node: Arc<NodeRecord>) {
-        // Most changes affect no index.
-        if let Some(old) = self.nodes.get_mut(&node.id)
-            && has_same_index_keys(old, &node)
-        {
-            *old = node;
-            return;
-        }
-        let same = self
-            .nodes
-            .get(&node.id)
-            .is_some_and(|old| is_same_machine(old, &node));
-        if !same {
-            self.leave_machine(node.id);
-            if let Some(machine) = machine_of(&node) {
-                self.by_machine.insert((machine, node.id));
-            }
-        }
-        self.take_out(node.id);
-        if let Some(name) = &node.name {
-            self.by_name.insert(name.clone(), node.id);
-        }
-        if let Some(instance) = node.instance_uuid {
-            self.by_instance.insert(instance, node.id);
-        }
-        if let Some(parent) = node.parent_node {
-            self.by_parent.insert((parent, node.id));
-        }
-        self.by_logins.extend(logins_key(&node));
-        self.by_serial.insert(node.serial, node.id);
-        self.power.insert(&node);
-        if allows_lookup(node.provision_state) {
-            self.expecting_agents.insert(node.id);
-        }
-        *self.by_state.entry(node.provision_state).or_default() += 1;
-        self.nodes.insert(node.id, node);
+        let old = self.nodes.insert(node.id, Arc::clone(&node));
+        self.update_indexes(node.id, old.as_deref(), Some(&node));
     }
 
     pub(crate) fn remove_node(&mut self, id: NodeId) {
-        self.leave_machine(id);
-        self.take_out(id);
+        let old = self.nodes.remove(&id);
+        self.update_indexes(id, old.as_deref(), None);
     }
 
-    fn leave_machine(&mut self, id: NodeId) {
-        if let Some(machine) = self.nodes.get(&id).and_then(|old| machine_of(old)) {
-            self.by_machine.remove(&(machine, id));
-        }
-    }
-
-    fn take_out(&mut self, id: NodeId) {
-        if let Some(old) = self.nodes.remove(&id) {
-            if let Some(name) = &old.name {
-                self.by_name.remove(name);
-            }
-            if let Some(instance) = old.instance_uuid {
-                self.by_instance.remove(&instance);
-            }
-            if let Some(parent) = old.parent_node {
-                self.by_parent.remove(&(parent, id));
-            }
-            if let Some(key) = logins_key(&old) {
-                self.by_logins.remove(&key);
-            }
+    /// Notes that a node was created, changed or deleted.
+    fn update_indexes(
+        &mut self,
+        id: NodeId,
+        old: Option<&NodeRecord>,
+        record: Option<&Arc<NodeRecord>>,
+    ) {
+        let new = record.map(|record| &**record);
+        if let Some(old) = old.filter(|old| new.is_none_or(|new| new.serial != old.serial)) {
             self.by_serial.remove(&old.serial);
-            self.power.remove(&old);
-            self.expecting_agents.remove(&id);
-            if let Some(count) = self.by_state.get_mut(&old.provision_state) {
-                *count -= 1;
-                if *count == 0 {
-                    self.by_state.remove(&old.provision_state);
-                }
+        }
+        if let Some(record) = record {
+            self.by_serial.insert(record.serial, Arc::clone(record));
+        }
+        let both = [old, new];
+        let [from, to] = both.map(|node| node?.name.clone());
+        self.by_name.rekey(from, to, id);
+        let [from, to] = both.map(|node| node?.instance_uuid);
+        self.by_instance.rekey(from, to, id);
+        let [from, to] = both.map(|node| Some((node?.parent_node?, id)));
+        self.by_parent.rekey(from, to, ());
+        let [from, to] = both.map(|node| logins_key(node?));
+        self.by_logins.rekey(from, to, ());
+        let [from, to] = both.map(|node| allows_lookup(node?.provision_state).then_some(id));
+        self.expecting_agents.rekey(from, to, ());
+        // Finding the machine means parsing `driver_info`, which most changes do not need.
+        if !old
+            .zip(new)
+            .is_some_and(|(old, new)| is_same_machine(old, new))
+        {
+            let [from, to] = both.map(|node| Some((machine_of(node?)?, id)));
+            self.by_machine.rekey(from, to, ());
+        }
+        if let Some(new) = new {
+            *self.by_state.entry(new.provision_state).or_default() += 1;
+        }
+        if let Some(old) = old
+            && let Some(count) = self.by_state.get_mut(&old.provision_state)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.by_state.remove(&old.provision_state);
             }
         }
+        self.attributes.replace(old, new);
+        self.power.replace(old, new);
     }
 
     pub(crate) fn put_conductor(&mut self, id: ConductorId, record: ConductorRecord) {
@@ -600,17 +619,20 @@ impl ClusterState {
     }
 
     pub(crate) fn put_event(&mut self, event: OutboxEvent) {
-        if event.is_waiting() {
-            self.undelivered.insert(event.instance);
-        } else {
-            self.undelivered.remove(&event.instance);
-        }
-        self.outbox.insert(event.instance, event);
+        let (node, instance) = (event.node, event.instance);
+        self.undelivered.set(instance, event.is_waiting());
+        self.dead_letters.set(instance, event.is_dead());
+        let old = self.outbox.insert(instance, event);
+        let old = old.map(|old| (old.node, instance));
+        self.events_by_node.rekey(old, Some((node, instance)), ());
     }
 
     pub(crate) fn remove_event(&mut self, instance: Uuid) {
         self.undelivered.remove(&instance);
-        self.outbox.remove(&instance);
+        self.dead_letters.remove(&instance);
+        if let Some(old) = self.outbox.remove(&instance) {
+            self.events_by_node.remove(&(old.node, instance));
+        }
     }
 
     pub(crate) fn put_object(&mut self, object: Arc<Object>) {
@@ -627,20 +649,6 @@ impl ClusterState {
             replied,
         );
     }
-}
-
-/// Whether every index finds both records by the same keys.
-fn has_same_index_keys(old: &NodeRecord, new: &NodeRecord) -> bool {
-    old.serial == new.serial
-        && old.provision_state == new.provision_state
-        && old.name == new.name
-        && old.instance_uuid == new.instance_uuid
-        && old.parent_node == new.parent_node
-        && old.logins.is_some() == new.logins.is_some()
-        && [old, new]
-            .iter()
-            .all(|node| node.held.is_none() && node.queued.is_none())
-        && is_same_machine(old, new)
 }
 
 /// Whether both records are equal in the fields that [`machine_of`] reads.
@@ -677,6 +685,13 @@ impl StateView {
     /// aborts on a panic.
     pub fn read(&self) -> RwLockReadGuard<'_, ClusterState> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the state as it is now. Whatever takes longer with a larger fleet must work on such
+    /// a copy: while the lock is held, no log entry is applied and no session is renewed.
+    #[must_use]
+    pub fn copy(&self) -> ClusterState {
+        self.read().clone()
     }
 
     /// Writes; for the state machine only.

@@ -15,7 +15,7 @@ use actix::{Handler, Message, ResponseFuture};
 use baton_engine::work::can_be_handed_over;
 use baton_model::command::{Command, Session};
 use baton_model::duration::millis;
-use baton_model::state::StateView;
+use baton_model::state::{Attribute, StateView};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -103,7 +103,7 @@ impl HeldLocks {
             count: 0,
             can_be_handed_over: true,
         };
-        for node in state.nodes() {
+        for node in state.nodes_with(Attribute::Locked) {
             let ours = node
                 .intent
                 .as_ref()

@@ -129,8 +129,7 @@ impl NotifierActor {
         let mut touched = self.feed.take();
         let session = self.shared.lease.session();
         let is_new_session = std::mem::replace(&mut self.session, session) != session;
-        let shared = self.shared.clone();
-        let state = shared.state.read();
+        let state = self.shared.state.copy();
         if touched.everything || is_new_session || now >= self.rescan_at {
             self.rescan_at = now + RESCAN_EVERY;
             touched.instances.extend(self.core.known());

@@ -4,7 +4,8 @@
 //! Forty machines behind a dead switch are one problem: nodes are reported together if they share a
 //! rack and their errors differ only in names and numbers.
 
-use super::fleet::{each_node, error_cause, name};
+use super::fleet::{error_cause, name};
+use super::staleness::reports;
 use super::trouble::NodeProblem;
 use super::{Admin, AdminState};
 use crate::http::out::time;
@@ -16,7 +17,7 @@ use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::ownership::without_route;
 use baton_model::port::node::LAST_ACTIVITY;
 use baton_model::port::power::LiveProblem;
-use baton_model::state::ConductorStatus;
+use baton_model::state::{ClusterState, ConductorStatus};
 use baton_model::text::one_line;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -36,7 +37,7 @@ const EXCLUDED_MAX: usize = 10;
 const GIST_CHARS_MAX: usize = 500;
 
 /// An entry of the response.
-#[derive(Default, Serialize)]
+#[derive(Clone, Default, Serialize)]
 struct Problem {
     /// Description of the problem, without the count.
     what: String,
@@ -232,7 +233,7 @@ fn of_conductors(admin: &Admin) -> Vec<Problem> {
 
 /// Reports nodes whose power state has not been read for too long.
 async fn stale(admin: &Admin) -> Option<Problem> {
-    let reports = admin.power.get(admin).await;
+    let reports = reports(admin).await;
     let known = reports.iter().filter_map(|(_, one)| one.as_ref().ok());
     let count = known.clone().map(|report| report.freshness.stale).sum();
     let limit = admin.ports.power.stale_after();
@@ -259,7 +260,7 @@ const SILENT_MIN: u64 = 5;
 
 /// Reports unresponsive BMCs. This happens long before baton sets the `fault` field of their nodes.
 async fn silent(admin: &Admin) -> Option<Problem> {
-    let reports = admin.power.get(admin).await;
+    let reports = reports(admin).await;
     let pools = reports
         .iter()
         .filter_map(|(_, report)| Some(&report.as_ref().ok()?.pool));
@@ -277,7 +278,7 @@ async fn silent(admin: &Admin) -> Option<Problem> {
 /// Reports the problems that only the conductors of the nodes know. `has_outage` says whether
 /// [`silent`] has reported the unresponsive BMCs already.
 async fn live(admin: &Admin, has_outage: bool) -> Vec<Problem> {
-    let reports = admin.power.get(admin).await;
+    let reports = reports(admin).await;
     let known = reports.iter().filter_map(|(_, one)| one.as_ref().ok());
     let state = admin.ports.state.read();
     let mut groups = BTreeMap::<_, Group>::new();
@@ -307,15 +308,26 @@ async fn live(admin: &Admin, has_outage: bool) -> Vec<Problem> {
         .collect()
 }
 
-/// Handles `GET /admin/v1/attention`.
-pub(super) async fn list(State(admin): AdminState) -> Reply {
-    let now = admin.ports.env.clock.wall();
-    let mut problems = of_conductors(&admin);
-    problems.extend(hold(&admin, now));
+/// The problems that the records show.
+#[derive(Default)]
+pub(super) struct Recorded {
+    /// Problems of conductors, logins and locks, which are listed before the others.
+    general: Vec<Problem>,
+    by_cause: Vec<Problem>,
+    dead_letters: u64,
+}
+
+/// Keeps the most important problems. Those that need a decision come first.
+fn rank(problems: &mut Vec<Problem>) {
+    problems.sort_by_key(|problem| (problem.decisions.is_empty(), Reverse(problem.count)));
+    problems.truncate(PROBLEMS_MAX);
+}
+
+fn recorded(state: &ClusterState, now: WallMs) -> Recorded {
     let mut found: BTreeMap<_, Group> = BTreeMap::new();
     let (mut unowned, mut overdue) = (Group::default(), Group::default());
     let (mut unreachable, mut previous) = (BTreeMap::<String, Group>::new(), Group::default());
-    each_node(&admin.ports.state, |state, node| {
+    for node in state.nodes() {
         if state.owner(node).is_none() {
             unowned.add(node, None);
         }
@@ -341,37 +353,54 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
             };
             found.entry(key).or_default().add(node, kind.since(node));
         }
-    });
+    }
+    let mut general = Vec::new();
     let help = "Start a conductor in their conductor group.";
-    problems.extend(unowned.problem("node without a conductor", "conductor=none", help));
+    general.extend(unowned.problem("node without a conductor", "conductor=none", help));
     for (host, group) in unreachable {
         let what = format!("BMC not reachable from conductor {host}, but from another one");
         let help = "Check the routes and the firewall of this conductor. Others manage these nodes, unless they are pinned. They return some minutes after the repair.";
-        problems.extend(group.problem(&what, "route=broken", help));
+        general.extend(group.problem(&what, "route=broken", help));
     }
     let what = "managed with the previous password of the BMC";
     let help = "The BMC refuses the password in driver_info. Change it on the BMC, or correct driver_info.";
-    problems.extend(previous.problem(what, "login=previous", help));
+    general.extend(previous.problem(what, "login=previous", help));
     let help = "`baton lock list` shows the operation; `baton lock break` ends it.";
-    problems.extend(overdue.problem("lock beyond its time limit", "locked=yes", help));
+    general.extend(overdue.problem("lock beyond its time limit", "locked=yes", help));
+    let mut by_cause = by_cause(found);
+    rank(&mut by_cause);
+    Recorded {
+        general,
+        by_cause,
+        dead_letters: state.dead_letters().count() as u64,
+    }
+}
+
+/// Handles `GET /admin/v1/attention`.
+pub(super) async fn list(State(admin): AdminState) -> Reply {
+    let (state, now) = (&admin.ports.state, admin.ports.env.clock.wall());
+    let recorded = admin
+        .problems
+        .scan(state, |state| recorded(state, now))
+        .await;
+    let mut problems = of_conductors(&admin);
+    problems.extend(hold(&admin, now));
+    problems.extend_from_slice(&recorded.general);
     let outage = silent(&admin).await;
     let live = live(&admin, outage.is_some()).await;
     problems.extend(outage);
     problems.extend(stale(&admin).await);
-    let dead = admin.ports.state.read();
-    let dead = dead.events().filter(|event| event.is_dead()).count() as u64;
-    if dead > 0 {
+    if recorded.dead_letters > 0 {
         problems.push(Problem {
             what: "power event refused by Nova".to_owned(),
-            count: dead,
+            count: recorded.dead_letters,
             help: "`/admin/v1/compute/dead` shows the reasons.",
             ..Problem::default()
         });
     }
-    let mut nodes = by_cause(found);
+    let mut nodes = recorded.by_cause.clone();
     nodes.extend(live);
-    // Problems that need a decision come first.
-    nodes.sort_by_key(|problem| (problem.decisions.is_empty(), Reverse(problem.count)));
+    rank(&mut nodes);
     problems.extend(nodes);
     problems.truncate(PROBLEMS_MAX);
     Reply::of(&problems)

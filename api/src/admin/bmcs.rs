@@ -32,7 +32,7 @@ const TRY_LIMIT: Duration = Duration::from_secs(30);
 
 /// `GET /admin/v1/bmcs`.
 pub(super) async fn report(State(admin): AdminState) -> Reply {
-    let reports = admin.power.get(&admin).await;
+    let reports = super::staleness::reports(&admin).await;
     let pool_reports: Vec<(ConductorId, &PoolReport)> = reports
         .iter()
         .filter_map(|(id, result)| Some((*id, &result.as_ref().ok()?.pool)))

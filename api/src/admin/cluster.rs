@@ -1,14 +1,15 @@
 //! Admin reports on the cluster, its members and the node counts.
 
-use super::AdminState;
-use super::fleet::each_node;
 use super::trouble::{bad_health, held_for};
+use super::{Admin, AdminState};
+use crate::cluster::scan;
 use crate::http::reply::Reply;
 use axum::extract::State;
 use baton_model::ids::ConductorId;
-use baton_model::state::{ConductorStatus, StateView};
+use baton_model::state::{ClusterState, ConductorStatus};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// `GET /admin/v1/cluster`.
 pub(super) async fn report(State(admin): AdminState) -> Reply {
@@ -27,8 +28,8 @@ pub(super) const fn status(status: ConductorStatus) -> &'static str {
 /// `GET /admin/v1/members`: one row per conductor, which combines its Raft membership with its
 /// conductor record.
 pub(super) async fn members(State(admin): AdminState) -> Reply {
+    let owned = &Counts::get(&admin).await.owned;
     let report = admin.ports.cluster.report();
-    let owned = Counts::of(&admin.ports.state).owned;
     let state = admin.ports.state.read();
     let mut ids: Vec<ConductorId> = report.members.iter().map(|member| member.id).collect();
     ids.extend(state.conductors().keys().copied());
@@ -100,9 +101,13 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    pub(super) fn of(state: &StateView) -> Self {
+    pub(super) async fn get(admin: &Admin) -> Arc<Self> {
+        admin.counts.scan(&admin.ports.state, Self::of).await
+    }
+
+    fn of(state: &ClusterState) -> Self {
         let mut counts = Self::default();
-        each_node(state, |state, node| {
+        for node in state.nodes() {
             counts.nodes += 1;
             *counts.owned.entry(state.owner(node)).or_default() += 1;
             let power = node.power_state.map_or("unknown", |power| power.as_str());
@@ -122,20 +127,20 @@ impl Counts {
             counts.maintenance += u64::from(node.maintenance);
             counts.locked += u64::from(node.is_locked());
             counts.busy_power += u64::from(node.target_power_state.is_some());
-        });
+        }
         counts
     }
 }
 
 /// `GET /admin/v1/summary`.
 pub(super) async fn summary(State(admin): AdminState) -> Reply {
-    let counts = Counts::of(&admin.ports.state);
+    let counts = Counts::get(&admin).await;
     let now = admin.ports.env.clock.wall();
-    let state = admin.ports.state.read();
-    let outbox = state.outbox_len();
-    let oldest = state.outbox().map(|event| event.at).min();
-    let oldest = oldest.map(|at| now.0.saturating_sub(at.0));
-    drop(state);
+    let (state, mut oldest) = (admin.ports.state.copy(), None);
+    scan::each(state.outbox(), |event| {
+        oldest = oldest.max(Some(now.0.saturating_sub(event.at.0)));
+        true
+    });
     let without_conductor = counts.owned.get(&None).copied().unwrap_or(0);
     Reply::of(&json!({
         "nodes": counts.nodes,
@@ -147,6 +152,6 @@ pub(super) async fn summary(State(admin): AdminState) -> Reply {
         "changing_power": counts.busy_power,
         "without_conductor": without_conductor,
         "unowned": without_conductor,
-        "outbox": {"depth": outbox, "oldest_age_ms": oldest},
+        "outbox": {"depth": state.outbox_len(), "oldest_age_ms": oldest},
     }))
 }

@@ -4,6 +4,7 @@
 
 use super::error::{AdminError, AdminResult};
 use super::{Admin, AdminState};
+use crate::cluster::scan::blocking;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
@@ -51,11 +52,12 @@ pub(super) fn last_event(state: &ClusterState, instance: Uuid) -> Value {
 pub(super) async fn report(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     let here = admin.ports.notifier.stats();
-    let state = admin.ports.state.read();
+    let state = admin.ports.state.copy();
     let waiting = state.outbox_len();
-    let oldest = state.outbox().map(|event| event.at).min();
-    let dead = state.events().filter(|event| event.is_dead()).count();
-    drop(state);
+    let (oldest, dead) = blocking(|| {
+        let oldest = state.outbox().map(|event| event.at).min();
+        (oldest, state.dead_letters().count())
+    });
     Reply::of(&json!({
         "sending": admin.ports.notifier.is_sending(),
         "waiting": waiting,
@@ -90,14 +92,13 @@ fn list<'a>(events: impl Iterator<Item = &'a OutboxEvent>, now: WallMs) -> Reply
 /// `GET /admin/v1/compute/waiting`, the oldest first.
 pub(super) async fn waiting(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
-    list(admin.ports.state.read().outbox(), now)
+    blocking(|| list(admin.ports.state.copy().outbox(), now))
 }
 
 /// `GET /admin/v1/compute/dead`, the oldest first.
 pub(super) async fn dead(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
-    let state = admin.ports.state.read();
-    list(state.events().filter(|event| event.is_dead()), now)
+    blocking(|| list(admin.ports.state.copy().dead_letters(), now))
 }
 
 /// The body of a request to resend or drop dead letters.
@@ -134,18 +135,15 @@ pub(super) async fn drop_dead(State(admin): AdminState, body: Bytes) -> AdminRes
 async fn decide(admin: &Admin, body: &Bytes, decision: Decision) -> AdminResult {
     let example = r#"{"instances": [<instance>, …]} or {"instances": "all"}"#;
     let request: DeadLetterRequest = AdminError::parse(body, example)?;
-    let dead: Vec<Uuid> = {
-        let state = admin.ports.state.read();
-        let is_meant = |event: &&OutboxEvent| {
-            event.is_dead()
-                && match &request.instances {
-                    Instances::All(All::All) => true,
-                    Instances::These(these) => these.contains(&event.instance),
-                }
+    let dead: Vec<Uuid> = blocking(|| {
+        let state = admin.ports.state.copy();
+        let is_meant = |instance: &Uuid| match &request.instances {
+            Instances::All(All::All) => true,
+            Instances::These(these) => these.contains(instance),
         };
-        let meant = state.events().filter(is_meant);
-        meant.map(|event| event.instance).collect()
-    };
+        let all = state.dead_letters().map(|event| event.instance);
+        all.filter(is_meant).collect()
+    });
     for instances in dead.chunks(NAMED_MAX) {
         let command = Command::DeadLetters(DecideDeadLetters {
             instances: instances.to_vec(),

@@ -4,15 +4,27 @@
 use super::cluster::status;
 use super::error::{AdminError, AdminResult};
 use super::{Admin, AdminState};
+use crate::cluster::scan;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use baton_model::command::{Command, DrainOrder, Refusal, Reply as Applied, Session};
 use baton_model::ids::ConductorId;
-
+use baton_model::state::{Attribute, ClusterState};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+
+/// Counts the node locks of each session.
+fn count_locks(state: &ClusterState) -> BTreeMap<Session, u64> {
+    let mut locks = BTreeMap::new();
+    let locked = state.nodes_with(Attribute::Locked);
+    scan::each(locked.filter_map(|node| node.intent.as_ref()), |intent| {
+        *locks.entry(intent.holder_session()).or_default() += 1;
+        true
+    });
+    locks
+}
 
 /// `GET /admin/v1/leases`: for every conductor, its session (the period during which it keeps
 /// renewing its lease) and the number of node locks that it holds. Only the holder of a lease and
@@ -21,11 +33,8 @@ use std::collections::BTreeMap;
 pub(super) async fn leases(State(admin): AdminState) -> Reply {
     let me = admin.ports.cluster.report().me;
     let remaining = admin.ports.lease.remaining();
-    let state = admin.ports.state.read();
-    let mut locks = BTreeMap::<Session, u64>::new();
-    for intent in state.nodes().filter_map(|node| node.intent.as_ref()) {
-        *locks.entry(intent.holder_session()).or_default() += 1;
-    }
+    let state = admin.ports.state.copy();
+    let locks = count_locks(&state);
     let leases: Vec<Value> = state
         .conductors()
         .iter()
@@ -106,20 +115,16 @@ async fn order(admin: &Admin, host: String, drained: bool) -> AdminResult {
     });
     match admin.ports.proposer.propose(command).await? {
         Applied::Done { .. } => {
-            let state = admin.ports.state.read();
+            let state = admin.ports.state.copy();
             let named = state.conductor_named(&host);
-            let running = state
-                .nodes()
-                .filter_map(|node| node.intent.as_ref())
-                .filter(|intent| named.is_some_and(|(id, _)| intent.holder == id))
-                .count();
+            let mut locks = count_locks(&state);
+            locks.retain(|session, _| named.is_some_and(|(id, _)| session.conductor == id));
             let document = json!({
                 "host": host,
                 "status": named.map(|(_, conductor)| status(conductor.status)),
                 "drained_since": state.drained().get(&*host).copied().map(time),
-                "running_work": running,
+                "running_work": locks.values().sum::<u64>(),
             });
-            drop(state);
             Ok(Reply::of(&document))
         }
         Applied::Refused(Refusal::Rule(refused)) => Err(AdminError::new(

@@ -7,9 +7,10 @@
 //! nodes; that order is called a *hold*.
 
 use super::error::{AdminError, AdminResult};
-use super::fleet::{each_node, name, selected};
+use super::fleet::{name, selected};
 use super::trouble::held_for;
 use super::{Admin, AdminState};
+use crate::cluster::scan;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
@@ -18,6 +19,7 @@ use baton_model::corrections::{CorrectionsCommand, NODES_MAX};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::record::NodeRecord;
+use baton_model::state::{Attribute, ClusterState};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -47,33 +49,50 @@ fn hold_in_force(admin: &Admin) -> Value {
     }))
 }
 
-/// `GET /admin/v1/corrections`
-pub(super) async fn report(State(admin): AdminState) -> Reply {
-    let (mut waiting, mut queued, mut unreachable) = (Vec::new(), 0_u64, 0_u64);
-    each_node(&admin.ports.state, |_, node| {
-        queued += u64::from(node.queued.is_some());
-        if node.awaiting_decision().is_some() {
-            waiting.push(Arc::clone(node));
-        } else if node.held.is_some() && node.power_state.is_none() {
-            unreachable += 1;
-        }
-    });
+/// The nodes whose power state is not corrected at present. After an outage, that is all of them.
+struct HeldNodes {
+    queued: usize,
+    unreachable: usize,
+    /// The number of nodes that wait for a decision; `listed` has the first of them.
+    waiting: usize,
+    listed: Vec<Value>,
+}
+
+fn held_nodes(state: &ClusterState) -> HeldNodes {
+    let (mut waiting, others): (Vec<&Arc<NodeRecord>>, Vec<_>) = state
+        .nodes_with(Attribute::Held)
+        .partition(|node| node.awaiting_decision().is_some());
     waiting.sort_by_cached_key(|node| name(node));
-    let nodes = waiting.iter().take(LISTED_MAX).map(|node| {
+    let listed = waiting.iter().take(LISTED_MAX).map(|node| {
         json!({
             "name": name(node), "rack": node.rack(), "power_state": node.power_state,
             "held": node.awaiting_decision().map(held),
         })
     });
+    HeldNodes {
+        queued: state.nodes_with(Attribute::Queued).count(),
+        unreachable: others
+            .iter()
+            .filter(|node| node.power_state.is_none())
+            .count(),
+        waiting: waiting.len(),
+        listed: listed.collect(),
+    }
+}
+
+/// `GET /admin/v1/corrections`
+pub(super) async fn report(State(admin): AdminState) -> Reply {
+    // Never cached: a decision without a selector applies to the nodes that wait at that moment.
+    let nodes = scan::blocking(|| held_nodes(&admin.ports.state.copy()));
     let hold = hold_in_force(&admin);
     let braked = admin.ports.state.read().is_braked();
     Reply::of(&json!({
         "hold": hold,
         "braked": braked,
-        "queued": queued,
-        "unreachable": unreachable,
-        "total": waiting.len(),
-        "nodes": nodes.collect::<Vec<_>>(),
+        "queued": nodes.queued,
+        "unreachable": nodes.unreachable,
+        "total": nodes.waiting,
+        "nodes": nodes.listed,
     }))
 }
 
@@ -150,7 +169,7 @@ impl Decision {
         let is_selected = request.select.is_some();
         let (nodes, _) = selected(admin, request.select.as_deref().unwrap_or("*"))?;
         let (mut taken, mut skipped) = (Vec::new(), Vec::new());
-        for node in &nodes {
+        scan::each(&nodes, |node| {
             let held = match self {
                 // If a machine's power state cannot be read, `Accept` includes its node only when
                 // the request has a selector.
@@ -164,7 +183,8 @@ impl Decision {
                 Some(Some(why)) => skipped.push(json!({"name": name(node), "why": why})),
                 None => {}
             }
-        }
+            true
+        });
         let ends_hold = self == Self::Resume && !is_selected && !hold_in_force(admin).is_null();
         if !request.dry_run {
             if ends_hold {
@@ -178,13 +198,16 @@ impl Decision {
                 };
                 propose(admin, command).await?;
             }
+            admin.problems.clear().await;
         }
-        Ok(Reply::of(&json!({
-            "names": taken.iter().map(|node| name(node)).collect::<Vec<_>>(),
-            "skipped": skipped,
-            "ends_hold": ends_hold,
-            "hold": hold_in_force(admin),
-        })))
+        Ok(scan::blocking(|| {
+            Reply::of(&json!({
+                "names": taken.iter().map(|node| name(node)).collect::<Vec<_>>(),
+                "skipped": skipped,
+                "ends_hold": ends_hold,
+                "hold": hold_in_force(admin),
+            }))
+        }))
     }
 }
 

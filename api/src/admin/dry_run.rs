@@ -11,7 +11,6 @@ use crate::options::ApiOptions;
 use crate::v1::nodes::provision::{check_allowed, check_step_list};
 use axum::Extension;
 use axum::extract::{Path, State};
-use axum::http::StatusCode;
 use baton_model::hardware::check_enabled;
 use baton_model::json::Json;
 use baton_model::node::provision::Verb;
@@ -162,10 +161,7 @@ pub(super) async fn run(
         AdminError::parse(&body, r#""clean_steps", "service_steps" or "runbook""#)?
     };
     let node = admin.node(&ident)?;
-    let Some(Extension(options)) = options else {
-        let text = "This endpoint has no Bare Metal API.";
-        return Err(AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text));
-    };
+    let Extension(options) = options.ok_or_else(AdminError::no_api)?;
     // Older conductors refuse to read RAID controllers for a user.
     admin.needs_level_3("A dry run")?;
     let provision = match (request.clean_steps, request.service_steps, request.runbook) {

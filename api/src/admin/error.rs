@@ -39,6 +39,12 @@ impl AdminError {
         Self::new(StatusCode::CONFLICT, text)
     }
 
+    /// Returns the error for a request that lacks what the listener adds for the Bare Metal API.
+    pub(super) fn no_api() -> Self {
+        let text = "This endpoint has no Bare Metal API.";
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, text)
+    }
+
     /// Parses a JSON body. The error message shows `example` as the expected form.
     pub(super) fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Self> {
         serde_json::from_slice(body).map_err(|error| Self::bad(format!("Send {example}: {error}")))

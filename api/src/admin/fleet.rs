@@ -1,28 +1,27 @@
 //! `GET /admin/v1/fleet`: all or selected nodes, in a columnar format that is compact enough for
-//! 100,000 nodes.
+//! 100,000 nodes. A client of a larger fleet sets a limit.
 
 use super::error::{AdminError, AdminResult};
 use super::select::Selector;
 use super::trouble::NodeProblem;
 use super::{Admin, AdminState};
+use crate::cluster::scan::blocking;
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
-use baton_model::state::{ClusterState, StateView};
+use baton_model::state::ClusterState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Number of nodes visited each time the read lock on the replicated state is taken. The node list
-/// of the Bare Metal API uses the same number.
-const SCAN_CHUNK: usize = 2048;
 
 /// Query parameters.
 #[derive(Deserialize)]
 pub(super) struct SelectQuery {
     #[serde(default)]
     pub(super) select: String,
+    /// Maximum number of nodes to list.
+    pub(super) limit: Option<usize>,
 }
 
 /// Interns strings that many nodes share, so that each is sent only once.
@@ -53,6 +52,8 @@ impl StringTable {
 struct Fleet {
     /// Number of all nodes, selected or not.
     total: usize,
+    /// Number of selected nodes, listed or not.
+    matching: usize,
     states: Vec<Box<str>>,
     conductors: Vec<Box<str>>,
     groups: Vec<Box<str>>,
@@ -106,26 +107,8 @@ pub(super) fn attention_level(node: &NodeRecord) -> u8 {
     }
 }
 
-/// Visits all nodes in UUID order, one chunk at a time, so that the state lock is never held for
-/// long.
-pub(super) fn each_node(state: &StateView, mut visit: impl FnMut(&ClusterState, &Arc<NodeRecord>)) {
-    let mut after = None;
-    loop {
-        let state = state.read();
-        let mut seen = 0;
-        for node in state.nodes_beyond(after).take(SCAN_CHUNK) {
-            seen += 1;
-            after = Some(node.id);
-            visit(&state, node);
-        }
-        if seen < SCAN_CHUNK {
-            return;
-        }
-    }
-}
-
 /// Visits the nodes that match the selector `select` (a filter expression). Returns the total
-/// number of nodes, matching or not, and a warning about the selector.
+/// number of nodes, matching or not, and a warning about the selector. Call it in [`blocking`].
 fn each_selected(
     admin: &Admin,
     select: &str,
@@ -133,21 +116,20 @@ fn each_selected(
 ) -> Result<(usize, Option<String>), AdminError> {
     let selector = Selector::parse(select).map_err(AdminError::of_select)?;
     let now = admin.ports.env.clock.wall();
-    let (mut expected, mut total) = (selector.expected(), 0);
-    each_node(&admin.ports.state, |state, node| {
-        total += 1;
-        expected.observe(state, node);
-        if selector.matches(state, node, now) {
-            visit(state, node);
+    let (state, mut expected) = (admin.ports.state.copy(), selector.expected());
+    for node in selector.candidates(&state) {
+        expected.observe(&state, node);
+        if selector.matches(&state, node, now) {
+            visit(&state, node);
         }
-    });
+    }
     if let Some(text) = expected.ambiguity() {
         return Err(AdminError::of_select(text));
     }
     if let Some(text) = expected.missing() {
         return Err(AdminError::not_found(format!("select: {text}")));
     }
-    Ok((total, selector.warning()))
+    Ok((state.node_count(), selector.warning()))
 }
 
 /// Returns the nodes that match `select`, sorted by name, and a warning about the selector. This is
@@ -161,10 +143,12 @@ pub(super) fn selected(
         let text = "the selector is empty; `*` selects all nodes";
         return Err(AdminError::of_select(text));
     }
-    let mut nodes = Vec::new();
-    let (_, warning) = each_selected(admin, select, |_, node| nodes.push(Arc::clone(node)))?;
-    nodes.sort_by_cached_key(|node| name(node));
-    Ok((nodes, warning))
+    blocking(|| {
+        let mut nodes = Vec::new();
+        let (_, warning) = each_selected(admin, select, |_, node| nodes.push(Arc::clone(node)))?;
+        nodes.sort_by_cached_key(|node| name(node));
+        Ok((nodes, warning))
+    })
 }
 
 /// `GET /admin/v1/fleet?select=state=active`.
@@ -172,9 +156,17 @@ pub(super) async fn list(
     State(admin): AdminState,
     Query(query): Query<SelectQuery>,
 ) -> AdminResult {
+    blocking(|| Ok(Reply::of(&columns(&admin, &query)?)))
+}
+
+fn columns(admin: &Admin, query: &SelectQuery) -> Result<Fleet, AdminError> {
     let mut fleet = Fleet::default();
     let [mut states, mut conductors, mut groups, mut racks] = <[StringTable; 4]>::default();
-    let (total, warning) = each_selected(&admin, &query.select, |state, node| {
+    let (total, warning) = each_selected(admin, &query.select, |state, node| {
+        fleet.matching += 1;
+        if query.limit.is_some_and(|limit| fleet.matching > limit) {
+            return;
+        }
         if node.maintenance {
             fleet.in_maintenance.push(fleet.name.len());
         }
@@ -204,5 +196,5 @@ pub(super) async fn list(
     fleet.owner.clone_from(&fleet.conductor);
     fleet.groups = groups.list();
     fleet.racks = racks.list();
-    Ok(Reply::of(&fleet))
+    Ok(fleet)
 }

@@ -3,6 +3,7 @@
 
 use super::error::{AdminError, AdminResult};
 use super::{Admin, AdminState};
+use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
 use crate::http::out::time;
 use crate::http::reply::Reply;
@@ -14,7 +15,7 @@ use baton_model::node::intent::{Intent, IntentKind, PasswordWork};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::Progress;
 use baton_model::node::{jobs, unfinished};
-use baton_model::state::ClusterState;
+use baton_model::state::{Attribute, ClusterState};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -114,9 +115,12 @@ pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now
 /// `GET /admin/v1/locks`, the oldest first.
 pub(super) async fn list(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
-    let state = admin.ports.state.read();
+    blocking(|| oldest(&admin.ports.state.copy(), now))
+}
+
+fn oldest(state: &ClusterState, now: WallMs) -> Reply {
     let mut held: Vec<_> = state
-        .nodes()
+        .nodes_with(Attribute::Locked)
         .filter_map(|node| Some((node, node.intent.as_ref()?)))
         .collect();
     let total = held.len();
@@ -124,9 +128,8 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
     let locks: Vec<Value> = held
         .into_iter()
         .take(LOCKS_MAX)
-        .map(|(node, intent)| lock(&state, node, intent, now))
+        .map(|(node, intent)| lock(state, node, intent, now))
         .collect();
-    drop(state);
     Reply::of(&json!({"total": total, "locks": locks}))
 }
 

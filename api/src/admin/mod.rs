@@ -9,6 +9,7 @@ mod auth;
 mod baselines;
 mod bmcs;
 mod bulk;
+mod cache;
 mod cluster;
 mod cluster_metrics;
 mod compute;
@@ -45,10 +46,11 @@ pub use auth::AdminToken;
 pub(crate) use bulk::Forwarder;
 pub(crate) use enroll::is_enrollment;
 
-use self::fleet::each_node;
+use self::cache::Cache;
 use self::select::Selector;
 use crate::audit::{AuditLog, AuditedCall};
 use crate::cluster::changes::Changes;
+use crate::cluster::scan::blocking;
 use crate::http::ident::parse_uuid;
 use crate::http::identity::Identity;
 use crate::http::policy::{Action, Policy};
@@ -76,6 +78,7 @@ use baton_model::state::StateView;
 use bytes::Bytes;
 use error::AdminError;
 use http_body_util::{BodyExt, Limited};
+use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::registry::Registry;
 use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -128,7 +131,10 @@ struct Admin {
     ports: ApiPorts,
     /// All metrics of the process.
     registry: Arc<Mutex<Registry>>,
-    power: staleness::Cache,
+    power: Cache<staleness::Reports>,
+    counts: Cache<cluster::Counts>,
+    problems: Cache<attention::Recorded>,
+    racks: Cache<Vec<racks::Rack>>,
     watchers: Arc<Semaphore>,
     bulk_actions: Arc<Semaphore>,
     login_tests: Semaphore,
@@ -161,14 +167,12 @@ impl Admin {
         let selector = Selector::parse(word).ok();
         let selector = selector.filter(|selector| is_one && !selector.has_groups())?;
         let now = self.ports.env.clock.wall();
-        let mut found = Vec::new();
-        each_node(&self.ports.state, |state, node| {
-            if found.len() < 2 && selector.matches(state, node, now) {
-                found.push(Arc::clone(node));
-            }
-        });
-        let only = found.pop();
-        only.filter(|_| found.is_empty())
+        blocking(|| {
+            let state = self.ports.state.copy();
+            let candidates = selector.candidates(&state);
+            let mut found = candidates.filter(|node| selector.matches(&state, node, now));
+            found.next().filter(|_| found.next().is_none()).cloned()
+        })
     }
 
     /// Refuses an operation unless the cluster has feature level 3, which it reaches after all
@@ -177,7 +181,9 @@ impl Admin {
         if self.ports.state.read().level() >= baton_model::corrections::LEVEL {
             return Ok(());
         }
-        let text = format!("{what} needs feature level 3: upgrade all conductors first.");
+        let text = format!(
+            "{what} needs feature level 3: upgrade all conductors first. A new cluster has it a few seconds after its start."
+        );
         Err(AdminError::conflict(text))
     }
 
@@ -203,14 +209,13 @@ impl AdminApi {
     #[must_use]
     pub fn new(ports: ApiPorts, token: AdminToken, registry: Arc<Mutex<Registry>>) -> Self {
         let gate = Arc::new(token);
-        cluster_metrics::register(
-            &mut registry.lock().unwrap_or_else(PoisonError::into_inner),
-            &ports,
-        );
         let admin = Arc::new(Admin {
             ports,
             registry,
-            power: staleness::Cache::default(),
+            power: Cache::default(),
+            counts: Cache::default(),
+            problems: Cache::default(),
+            racks: Cache::default(),
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
             bulk_actions: Arc::new(Semaphore::new(bulk::RUNNING_MAX)),
             login_tests: Semaphore::new(bmcs::TRIES_MAX),
@@ -307,12 +312,15 @@ impl AdminApi {
 
 /// `GET /metrics`, for Prometheus.
 async fn metrics(State(admin): AdminState) -> Response {
-    let mut text = String::new();
-    let registry = admin
-        .registry
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
-    if prometheus_client::encoding::text::encode(&mut text, &registry).is_err() {
+    let (mut text, mut of_cluster) = (String::new(), Registry::default());
+    cluster_metrics::register(&mut of_cluster, &admin).await;
+    // The sensor metrics grow with the fleet.
+    let written = blocking(|| {
+        let registry = admin.registry.lock();
+        encode_registry(&mut text, &registry.unwrap_or_else(PoisonError::into_inner))?;
+        encode(&mut text, &of_cluster)
+    });
+    if written.is_err() {
         let text = "The metrics could not be written.";
         return AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, text).into_response();
     }

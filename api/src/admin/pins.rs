@@ -6,15 +6,18 @@ use super::conductors;
 use super::error::{AdminError, AdminResult};
 use super::nodes::manager;
 use super::{Admin, AdminState};
+use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use baton_model::command::{Command, EditNode, Reply as Applied};
 use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
+use baton_model::state::Attribute;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// Maximum number of pins in a list. Pins are meant for a few exceptional nodes; to place many
 /// nodes, operators use conductor groups.
@@ -29,26 +32,24 @@ struct PinRequest {
 
 /// `GET /admin/v1/pins`.
 pub(super) async fn list(State(admin): AdminState) -> Reply {
-    let state = admin.ports.state.read();
-    let mut total = 0;
-    let mut pins: Vec<Value> = Vec::new();
-    for node in state.nodes().filter(|node| node.pin.is_some()) {
-        total += 1;
-        if pins.len() < PINS_MAX {
-            let (current, why) = manager(&state, node);
-            pins.push(json!({
-                "node": node.id,
-                "name": node.name,
-                "conductor": node.pin,
-                "current_conductor": current,
-                "current_conductor_why": why,
-                "owner": current,
-                "owned_by": why,
-            }));
-        }
-    }
-    drop(state);
-    Reply::of(&json!({"total": total, "pins": pins}))
+    let state = admin.ports.state.copy();
+    let by_id = state
+        .nodes_with(Attribute::Pinned)
+        .map(|node| (node.id, node));
+    let pinned: BTreeMap<_, _> = blocking(|| by_id.collect());
+    let pins = pinned.values().take(PINS_MAX).map(|node| {
+        let (current, why) = manager(&state, node);
+        json!({
+            "node": node.id,
+            "name": node.name,
+            "conductor": node.pin,
+            "current_conductor": current,
+            "current_conductor_why": why,
+            "owner": current,
+            "owned_by": why,
+        })
+    });
+    Reply::of(&json!({"total": pinned.len(), "pins": pins.collect::<Value>()}))
 }
 
 /// `PUT /admin/v1/nodes/{node}/pin`.

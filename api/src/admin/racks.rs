@@ -1,9 +1,10 @@
 //! `/admin/v1/racks`: node counts per rack, and the assignment of nodes to racks.
 
 use super::error::{AdminError, AdminResult};
-use super::fleet::{each_node, selected};
+use super::fleet::selected;
 use super::trouble::NodeProblem;
 use super::{Admin, AdminState};
+use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::extract::State;
@@ -11,6 +12,7 @@ use baton_model::command::{Command, EditNode, Refusal, Reply as Applied};
 use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
+use baton_model::state::ClusterState;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
@@ -25,7 +27,7 @@ const NAME_BYTES_MAX: usize = 63;
 const EDITS_AT_ONCE: usize = 64;
 
 #[derive(Default, Serialize)]
-struct Rack {
+pub(super) struct Rack {
     name: Box<str>,
     nodes: u64,
     on: u64,
@@ -36,17 +38,22 @@ struct Rack {
 
 /// `GET /admin/v1/racks`
 pub(super) async fn list(State(admin): AdminState) -> Reply {
+    let racks = admin.racks.scan(&admin.ports.state, count).await;
+    blocking(|| Reply::of(&json!({"racks": *racks})))
+}
+
+fn count(state: &ClusterState) -> Vec<Rack> {
     let mut racks: BTreeMap<Box<str>, Rack> = BTreeMap::new();
-    each_node(&admin.ports.state, |_, node| {
+    for node in state.nodes() {
         let rack = racks.entry(node.rack()).or_default();
         rack.nodes += 1;
         rack.on += u64::from(node.power_state == Some(PowerState::On));
         rack.off += u64::from(node.power_state == Some(PowerState::Off));
         rack.queued += u64::from(node.queued.is_some());
         rack.attention += u64::from(NodeProblem::of(node).next().is_some());
-    });
+    }
     let racks = racks.into_iter().map(|(name, rack)| Rack { name, ..rack });
-    Reply::of(&json!({"racks": racks.collect::<Vec<_>>()}))
+    racks.collect()
 }
 
 #[derive(Deserialize)]
@@ -111,7 +118,7 @@ pub(super) async fn assign(State(admin): AdminState, body: Bytes) -> AdminResult
     admin.ports.proposer.barrier().await?;
     let (nodes, _) = selected(&admin, &request.select)?;
     let differing = nodes.iter().filter(|node| node.rack_name != rack);
-    let differing: Vec<_> = differing.map(|node| node.id).collect();
+    let differing: Vec<_> = blocking(|| differing.map(|node| node.id).collect());
     for part in differing.chunks(EDITS_AT_ONCE) {
         let edits = part.iter().map(|&node| set(&admin, node, rack.clone()));
         try_join_all(edits.collect::<Vec<_>>()).await?;

@@ -4,7 +4,7 @@
 use super::AdminState;
 use super::conductors;
 use super::error::{AdminError, AdminResult};
-use super::fleet::each_node;
+use crate::cluster::scan;
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
 use baton_model::ids::ConductorId;
@@ -49,7 +49,8 @@ pub(super) async fn preview(
     let (mut nodes, mut busy) = (0_u64, 0_u64);
     let mut moves = BTreeMap::<(Option<ConductorId>, Option<ConductorId>), u64>::new();
     let mut shares = BTreeMap::<Option<ConductorId>, (u64, u64)>::new();
-    each_node(&admin.ports.state, |state, node| {
+    let state = admin.ports.state.copy();
+    scan::each(state.nodes(), |node| {
         let from = state.owner(node);
         let to = owner_of(&supposed, node).map(|(owner, _)| owner);
         nodes += 1;
@@ -59,8 +60,8 @@ pub(super) async fn preview(
             *moves.entry((from, to)).or_default() += 1;
             busy += u64::from(node.is_locked());
         }
+        true
     });
-    let state = admin.ports.state.read();
     let host = |id: &Option<ConductorId>| id.map(|id| state.host_of(id));
     let shares: Vec<Value> = shares
         .iter()
@@ -78,6 +79,5 @@ pub(super) async fn preview(
         "moves": moves,
         "shares": shares,
     });
-    drop(state);
     Ok(Reply::of(&document))
 }

@@ -135,9 +135,9 @@ fn of_nodes(routes: Routes) -> Routes {
             json!([{"what": "text", "count": "int", "since": "text?", "names": ["text"], "select": "text?", "help": "text",
                 "decisions": ["text"]}]),
             attention::list)
-        .get("/admin/v1/fleet?select", "Nodes with state, power and conductor, in columns. Numbers are indexes into the lists of names.",
+        .get("/admin/v1/fleet?select&limit", "Nodes with state, power and conductor, in columns. Numbers are indexes into the lists of names.",
             json!({
-                "total": "int", "states": ["text"], "conductors": ["text"], "groups": ["text"], "name": ["text"], "state": ["int"],
+                "total": "int", "matching": "int", "states": ["text"], "conductors": ["text"], "groups": ["text"], "name": ["text"], "state": ["int"],
                 "conductor": ["int"], "group": ["int"], "power": ["int"], "care": ["int"], "in_maintenance": ["int"],
                 "protected": ["int"], "racks": ["text"], "rack": ["int"], "warning?": "text",
                 "(owners)": ["text"], "(owner)": ["int"],
@@ -149,10 +149,10 @@ fn of_nodes(routes: Routes) -> Routes {
                 "image": "text?", "problems": ["text"], "error": "text?",
             }]}),
             details::list)
-        .get("/admin/v1/bulk/{action}?select", "The nodes that a bulk action would take. Changes nothing.",
+        .get("/admin/v1/bulk/{action}?select&limit", "The nodes that a bulk action would take. Changes nothing.",
             json!({
                 "names": ["text"], "active": "int", "powered_on": "int", "protected": "int", "in_maintenance": "int", "locked": "int", "skipped": "int",
-                "digest": "text", "warning": "text?",
+                "matching": "int", "digest": "text", "warning": "text?",
             }),
             bulk::preview)
         .post("/admin/v1/bulk/{action}", "Runs a bulk action, and reports each node in a line of JSON.",

@@ -4,6 +4,7 @@
 //! first eight characters of a UUID, a host range (`node[01-40]`) and an address block (a subnet of
 //! BMCs in CIDR notation). The dashboard, its URL and the command line use the same syntax.
 
+mod index;
 mod pattern;
 
 use self::pattern::{Block, HostRange, split_list};
@@ -344,8 +345,9 @@ impl Selector {
             let name = node.name.as_deref().unwrap_or_default().to_lowercase();
             let is_one =
                 |words: &[String], text: &str| words.iter().any(|word| glob_matches(word, text));
+            let of_uuids = self.of_uuids(state);
             is_one(&self.names, &name)
-                || is_one(self.of_uuids(state), &node.id.to_string())
+                || !of_uuids.is_empty() && is_one(of_uuids, &node.id.to_string())
                 || self.marks.iter().any(|mark| mark.is_of(state, node))
                 || self.ranges.iter().any(|range| range.matches(&name))
                 || self.has_block_of(node)

@@ -18,8 +18,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// Maximum number of nodes listed.
 const WORST_MAX: usize = 200;
@@ -29,33 +28,18 @@ const WORST: usize = 20;
 const IN_FLIGHT_MAX: usize = 32;
 /// Timeout of one request for details.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the reports are cached, so that many open dashboards cause no more load than one.
+/// How long the reports are cached.
 const CACHE_FOR: Duration = Duration::from_secs(2);
 /// Upper bounds of the histogram buckets, in seconds.
 const EDGES_S: [u64; 10] = [5, 15, 30, 60, 120, 240, 600, 1800, 3600, 86_400];
 
-/// The last reports of all conductors.
-#[derive(Default)]
-pub(super) struct Cache(Mutex<Option<(Instant, Reports)>>);
-
 /// The report of each conductor, or the error in fetching it.
-pub(super) type Reports = Arc<Vec<(ConductorId, PowerReportResult)>>;
+pub(super) type Reports = Vec<(ConductorId, PowerReportResult)>;
 
-impl Cache {
-    /// The reports, at most [`CACHE_FOR`] old.
-    pub(super) async fn get(&self, admin: &Admin) -> Reports {
-        // The lock is held during the fetch, so concurrent requests wait for its result instead of
-        // fetching again.
-        let mut cached = self.0.lock().await;
-        if let Some((made, reports)) = &*cached
-            && made.elapsed() < CACHE_FOR
-        {
-            return Arc::clone(reports);
-        }
-        let reports = Arc::new(admin.ports.power.everywhere(WORST_MAX).await);
-        *cached = Some((Instant::now(), Arc::clone(&reports)));
-        reports
-    }
+/// Returns the reports, at most [`CACHE_FOR`] old.
+pub(super) async fn reports(admin: &Admin) -> Arc<Reports> {
+    let fetch = async { (admin.ports.power.everywhere(WORST_MAX).await, CACHE_FOR) };
+    admin.power.get(fetch).await
 }
 
 /// Query parameters.
@@ -66,7 +50,7 @@ pub(super) struct StalenessQuery {
 
 /// `GET /admin/v1/staleness?worst=20`.
 pub(super) async fn report(State(admin): AdminState, Query(query): Query<StalenessQuery>) -> Reply {
-    let reports = admin.power.get(&admin).await;
+    let reports = reports(&admin).await;
     let freshness: Vec<(ConductorId, &FreshnessReport)> = reports
         .iter()
         .filter_map(|(id, result)| Some((*id, &result.as_ref().ok()?.freshness)))
@@ -113,7 +97,7 @@ pub(super) async fn report(State(admin): AdminState, Query(query): Query<Stalene
         .map(|edge| json!({"within_s": edge, "nodes": ages.within(*edge)}))
         .collect();
     Reply::of(&json!({
-        "nodes": state.nodes().len(),
+        "nodes": state.node_count(),
         "synced": ages.count() + sum(|report| report.unconfirmed),
         "never_confirmed": sum(|report| report.unconfirmed),
         "recovering": sum(|report| report.recovering),

@@ -1,14 +1,19 @@
-//! `Changes` notifies two kinds of listeners. Waiting requests learn that the replicated state has
+//! `Changes` notifies two kinds of listeners. Waiting requests learn that their node has
 //! changed. Watchers (clients of `GET /admin/v1/watch`) learn which nodes have changed.
 
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::port::cluster::ChangeSink;
 use baton_model::state::Change;
 use tokio::sync::{broadcast, watch};
+use uuid::Uuid;
 
 /// How many changes a watcher can lag behind before it gets a `reset` event and must read
 /// everything again. At a thousand changes a second, that is four seconds.
 const BEHIND_MAX: usize = 4096;
+
+/// Requests that wait for one node share this many channels. A bulk action works on at most as many
+/// nodes at once, so a change wakes about one request.
+const NODE_CHANNELS: usize = 1024;
 
 /// An update for watchers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -21,27 +26,46 @@ pub(crate) enum WatchUpdate {
     End,
 }
 
-/// Signals every applied Raft log entry. Register this object with the state machine and pass it to
+/// Signals the changes of nodes. Register this object with the state machine and pass it to
 /// the API; a request that waits for a node's lock checks the lock again after each signal.
 #[derive(Debug)]
 pub struct Changes {
-    applied_index: watch::Sender<LogIndex>,
     updates: broadcast::Sender<WatchUpdate>,
+    nodes: Vec<watch::Sender<()>>,
 }
 
 impl Default for Changes {
     fn default() -> Self {
         Self {
-            applied_index: watch::channel(LogIndex(0)).0,
             updates: broadcast::channel(BEHIND_MAX).0,
+            nodes: (0..NODE_CHANNELS).map(|_| watch::channel(()).0).collect(),
         }
     }
 }
 
 impl Changes {
-    /// Returns a receiver that is notified of Raft log entries applied from now on.
-    pub(crate) fn listen(&self) -> watch::Receiver<LogIndex> {
-        self.applied_index.subscribe()
+    /// Waits until `check` returns a value. It is called again after each change of the node, or of
+    /// an object with the node's UUID, such as its BIOS settings.
+    pub(crate) async fn until<T>(&self, node: NodeId, check: impl Fn() -> Option<T>) -> T {
+        let mut changes = self.channel_of(node.0).subscribe();
+        loop {
+            if let Some(found) = check() {
+                return found;
+            }
+            // This cannot fail, because `self` has the sender.
+            drop(changes.changed().await);
+        }
+    }
+
+    fn wake_all(&self) {
+        for channel in &self.nodes {
+            channel.send_replace(());
+        }
+    }
+
+    fn channel_of(&self, id: Uuid) -> &watch::Sender<()> {
+        let [.., high, low] = id.into_bytes();
+        &self.nodes[usize::from(u16::from_be_bytes([high, low])) % NODE_CHANNELS]
     }
 
     /// Ends the streams of watchers, which would otherwise delay the shutdown.
@@ -56,10 +80,17 @@ impl Changes {
 }
 
 impl ChangeSink for Changes {
-    fn applied(&self, index: LogIndex, changes: &[Change]) {
-        // Usually neither channel has a receiver, and this method then costs only two atomic loads.
-        if self.applied_index.receiver_count() > 0 {
-            self.applied_index.send_replace(index);
+    fn applied(&self, _: LogIndex, changes: &[Change]) {
+        // Usually no channel has a receiver, and this method then costs only a few atomic loads.
+        for change in changes {
+            match change {
+                Change::Node(NodeId(id)) | Change::Object(_, id) => {
+                    self.channel_of(*id).send(()).unwrap_or_default();
+                }
+                // The level decides which locks block a request.
+                Change::Level => self.wake_all(),
+                _ => {}
+            }
         }
         if self.updates.receiver_count() > 0 {
             for change in changes {
@@ -71,8 +102,42 @@ impl ChangeSink for Changes {
         }
     }
 
-    fn reset(&self, index: LogIndex) {
-        self.applied_index.send_replace(index);
+    fn reset(&self, _: LogIndex) {
         drop(self.updates.send(WatchUpdate::Reset));
+        self.wake_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::object::Kind;
+    use futures_util::FutureExt as _;
+    use std::cell::Cell;
+    use std::pin::pin;
+
+    #[test]
+    fn a_request_that_waits_for_a_node_is_not_woken_by_other_nodes() {
+        let [node, other] = [1, 2].map(|id| NodeId(Uuid::from_u128(id)));
+        let (changes, checks) = (Changes::default(), Cell::new(0));
+        let mut waiting = pin!(changes.until(node, || {
+            checks.set(checks.get() + 1);
+            None::<()>
+        }));
+        for (change, wanted) in [
+            (Some(Change::Drained), 1),
+            (Some(Change::Node(other)), 1),
+            (Some(Change::Node(node)), 2),
+            (Some(Change::Object(Kind::Bios, node.0)), 3),
+            (Some(Change::Level), 4),
+            (None, 5),
+        ] {
+            match change {
+                Some(change) => changes.applied(LogIndex(1), &[change]),
+                None => changes.reset(LogIndex(1)),
+            }
+            assert_eq!(waiting.as_mut().now_or_never(), None);
+            assert_eq!(checks.get(), wanted, "{change:?}");
+        }
     }
 }

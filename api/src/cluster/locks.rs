@@ -75,12 +75,11 @@ impl Locks {
         held: impl Fn() -> Option<Held> + Send + Sync,
     ) -> Result<(), ApiError> {
         let permit = self.waiters.try_acquire();
-        let mut applied = self.changes.listen();
-        while let Some(held) = held() {
-            let has_changed = permit.is_ok()
-                && matches!(timeout_at(deadline, applied.changed()).await, Ok(Ok(())));
-            if !has_changed {
-                return Err(held.refuse());
+        while let Some(Held { node, .. }) = held() {
+            let is_free = || held().is_none_or(|now| now.node != node).then_some(());
+            let freed = self.changes.until(node, is_free);
+            if permit.is_err() || timeout_at(deadline, freed).await.is_err() {
+                return held().map_or(Ok(()), |held| Err(held.refuse()));
             }
         }
         Ok(())

@@ -10,6 +10,7 @@ pub(crate) mod barrier;
 pub(crate) mod changes;
 mod locks;
 mod resolver;
+pub(crate) mod scan;
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -163,6 +164,11 @@ impl Cluster {
     /// hold the guard only for microseconds.
     pub(crate) fn state(&self) -> RwLockReadGuard<'_, ClusterState> {
         self.state.read()
+    }
+
+    /// Returns a copy of the local state, for the functions in [`scan`].
+    pub(crate) fn copy(&self) -> ClusterState {
+        self.state.copy()
     }
 
     /// The node that the first segment of the path names.

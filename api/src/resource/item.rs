@@ -8,6 +8,30 @@ use crate::http::patch::Patch;
 use crate::http::policy::{Access, Action, ResourceOwnership};
 use baton_model::state::ClusterState;
 use serde_json::Value;
+use std::ops::Bound;
+
+/// Records, each with its serial (its position in creation order).
+pub(crate) type Records<'a, R> = Box<dyn Iterator<Item = (u64, &'a R)> + 'a>;
+
+/// The order of a list.
+#[derive(Clone, Copy)]
+pub(crate) struct Order {
+    /// The field to sort by; `None` means creation order.
+    pub(crate) field: Option<&'static str>,
+    pub(crate) descending: bool,
+}
+
+impl Order {
+    /// Returns the range of the keys that follow `marker` in this order.
+    pub(crate) fn beyond<K>(self, marker: Option<K>) -> (Bound<K>, Bound<K>) {
+        let marker = marker.map_or(Bound::Unbounded, Bound::Excluded);
+        if self.descending {
+            (Bound::Unbounded, marker)
+        } else {
+            (marker, Bound::Unbounded)
+        }
+    }
+}
 
 /// An item of an API resource: a replicated record, plus data derived from the rest of the state.
 pub(crate) trait Item: Sized + Send + Sync + 'static {
@@ -28,6 +52,17 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
         source: &'a Self::Source,
         after: Option<u64>,
     ) -> impl Iterator<Item = (u64, &'a Self::Record)>;
+
+    /// Returns the records after `marker` in `order`, if an index has that order.
+    fn records_in_order<'a>(
+        state: &'a ClusterState,
+        source: &'a Self::Source,
+        order: Order,
+        marker: Option<&'a Self>,
+    ) -> Option<Records<'a, Self::Record>> {
+        let is_default = order.field.is_none() && !order.descending;
+        is_default.then(|| Box::new(Self::records(state, source, marker.map(Self::serial))) as _)
+    }
 
     /// The item of a record.
     fn of(state: &ClusterState, serial: u64, record: &Self::Record) -> Self;

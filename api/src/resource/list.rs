@@ -1,15 +1,14 @@
 //! Lists: filters, sorting, pages.
 //!
-//! The state is read in chunks, so that a scan of a large fleet never blocks the state machine. As
-//! in Ironic, a page is therefore not a consistent snapshot.
+//! Each page is read from one copy of the state.
 
 use super::field::Field;
 use super::filter::FilterSet;
-use super::item::Item;
+use super::item::{Item, Order, Records};
 use super::page::{PARAMETERS, Page};
 use super::select::Selection;
 use super::table::{Detail, Resource};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, scan};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
@@ -17,33 +16,6 @@ use crate::http::policy::ResourceOwnership;
 use crate::http::reply::Reply;
 use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
-
-/// Records visited per acquisition of the state lock. A record takes about 50 ns, so a chunk delays
-/// the state machine by 0.1 ms, which is less than one fsync takes.
-const CHUNK: usize = 2048;
-
-/// Visits records in creation order, one chunk at a time, until `visit` returns `false`.
-pub(crate) fn scan<T: Item>(
-    cluster: &Cluster,
-    source: &T::Source,
-    mut after: Option<u64>,
-    mut visit: impl FnMut(&ClusterState, u64, &T::Record) -> bool,
-) {
-    loop {
-        let state = cluster.state();
-        let mut seen = 0;
-        for (serial, record) in T::records(&state, source, after).take(CHUNK) {
-            if !visit(&state, serial, record) {
-                return;
-            }
-            seen += 1;
-            after = Some(serial);
-        }
-        if seen < CHUNK {
-            return;
-        }
-    }
-}
 
 /// Handles a list request. `filters` has the filters that the path implies. A path that ends in
 /// `/detail` returns all fields.
@@ -71,27 +43,29 @@ pub(crate) async fn list<T: Item>(
     let page = Page::read(call, cluster.options().max_limit)?;
     let sort = sort_field(call, resource)?;
     cluster.fresh().await?;
-    let marker = {
-        let state = cluster.state();
-        filters.read(&state, call, resource.filters)?;
-        call.query
-            .get("marker")
-            .map(|marker| marked(&state, call, resource, marker))
-            .transpose()?
-    };
+    let state = &cluster.copy();
+    filters.read(state, call, resource.filters)?;
+    let marker = call.query.get("marker");
+    let marker = marker
+        .map(|marker| marked(state, call, resource, marker))
+        .transpose()?;
     if let Some(mut items) = filters.only.take() {
-        let state = cluster.state();
-        items.retain(|item| call.access.sees(|| T::ownership(&state, item.record())));
-        drop(state);
+        items.retain(|item| call.access.sees(|| T::ownership(state, item.record())));
         return Ok(Reply::json(selection.list(call, &items, None)));
     }
-    let items = if sort.is_none() && !page.descending {
-        let after = marker.as_ref().map(Item::serial);
-        matching(cluster, call, &filters, after, page.limit)
-    } else {
-        let all = matching(cluster, call, &filters, None, usize::MAX);
-        sorted(call, all, sort, &page, marker.as_ref())
+    let order = Order {
+        field: sort.map(|field| field.name),
+        descending: page.descending,
     };
+    let mut items = Vec::new();
+    if let Some(records) = T::records_in_order(state, &filters.source, order, marker.as_ref()) {
+        each_matching(state, call, &filters, records, |item| {
+            items.push(item);
+            items.len() < page.limit
+        });
+    } else {
+        items = sorted(state, call, &filters, sort, &page, marker.as_ref());
+    }
     Ok(Reply::json(selection.list(call, &items, Some(&page))))
 }
 
@@ -125,15 +99,15 @@ fn marked<T: Item>(
     T::find(state, &resource.source, call, marker)
 }
 
-/// Returns the first items in creation order that match the filters and are visible to the caller.
-fn matching<T: Item>(
-    cluster: &Cluster,
+/// Visits the items that match the filters and are visible to the caller, until `visit` returns
+/// `false`.
+fn each_matching<T: Item>(
+    state: &ClusterState,
     call: &Call,
     filters: &FilterSet<T>,
-    after: Option<u64>,
-    limit: usize,
-) -> Vec<T> {
-    let mut items = Vec::new();
+    records: Records<'_, T::Record>,
+    mut visit: impl FnMut(T) -> bool,
+) {
     // Caches, for each combination of owner and lessee, whether the caller can see such an item. A
     // fleet belongs to few projects, and a cache lookup is faster than evaluating the policy rule.
     let mut known = BTreeMap::new();
@@ -142,20 +116,19 @@ fn matching<T: Item>(
         *known.entry(of).or_insert_with_key(judge)
     };
     let sees_all = !call.access.is_limited();
-    scan::<T>(cluster, &filters.source, after, |state, serial, record| {
-        if filters.passes(state, record) && (sees_all || sees(T::ownership(state, record))) {
-            items.push(T::of(state, serial, record));
-        }
-        items.len() < limit
+    scan::each(records, |(serial, record)| {
+        let matches =
+            filters.passes(state, record) && (sees_all || sees(T::ownership(state, record)));
+        !matches || visit(T::of(state, serial, record))
     });
-    items
 }
 
-/// Sorts `items` as the request asks, and returns the requested page. Items with equal values are
-/// ordered by creation.
+/// Returns the requested page in an order that no index has. Items with equal values are ordered
+/// by creation. It visits all records, but keeps at most two pages of them.
 fn sorted<T: Item>(
+    state: &ClusterState,
     call: &Call,
-    items: Vec<T>,
+    filters: &FilterSet<T>,
     sort: Option<&Field<T>>,
     page: &Page,
     marker: Option<&T>,
@@ -169,17 +142,27 @@ fn sorted<T: Item>(
         let value = sort.map(|field| field.sort_key(item));
         (value.unwrap_or_default(), item.serial())
     };
-    let mut items: Vec<_> = items.into_iter().map(|item| (key(&item), item)).collect();
-    items.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-    if page.descending {
-        items.reverse();
-    }
-    let marker = marker.map(key);
-    let is_beyond = |key: &(Vec<u8>, u64)| match &marker {
-        None => true,
-        Some(marker) if page.descending => key < marker,
-        Some(marker) => key > marker,
+    let compare = |a: &(Vec<u8>, u64), b: &(Vec<u8>, u64)| {
+        if page.descending { b.cmp(a) } else { a.cmp(b) }
     };
-    let page_of = items.into_iter().filter(|(key, _)| is_beyond(key));
-    page_of.take(page.limit).map(|(_, item)| item).collect()
+    let marker = marker.map(key);
+    let mut first = Vec::new();
+    let records = Box::new(T::records(state, &filters.source, None));
+    each_matching(state, call, filters, records, |item| {
+        let key = key(&item);
+        if marker
+            .as_ref()
+            .is_none_or(|marker| compare(&key, marker).is_gt())
+        {
+            first.push((key, item));
+        }
+        if first.len() / 2 >= page.limit {
+            first.select_nth_unstable_by(page.limit, |a, b| compare(&a.0, &b.0));
+            first.truncate(page.limit);
+        }
+        true
+    });
+    first.sort_unstable_by(|a, b| compare(&a.0, &b.0));
+    let page_of = first.into_iter().take(page.limit);
+    page_of.map(|(_, item)| item).collect()
 }

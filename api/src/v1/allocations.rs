@@ -1,11 +1,10 @@
 //! `/v1/allocations`. An allocation claims a node that fits its criteria. This module also has the
 //! search for such nodes, and the routes below `/v1/nodes/{node}/allocation`.
 
-use super::nodes::node::Node;
 use super::object::{
     CREATED, Draft, LINKS, ObjectItem, Row, Source, UPDATED, UUID, by, input, name, object, shown,
 };
-use crate::cluster::{Change, Cluster, Handle, find_node, visible_node};
+use crate::cluster::{Change, Cluster, Handle, find_node, scan, visible_node};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
@@ -13,15 +12,15 @@ use crate::resource::edit::{created, draft};
 use crate::resource::filter::Filter;
 use crate::resource::form::Form;
 use crate::resource::item::{Editable, Item as _};
-use crate::resource::list::scan;
 use crate::resource::select::Selection;
 use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
+use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::allocation::{self, Allocate, CHOICES_MAX};
 use baton_model::object::{Kind, Object, ObjectCommand};
-use baton_model::state::ClusterState;
+use baton_model::state::{Attribute, ClusterState};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -208,10 +207,14 @@ fn search(
         }
     };
     if criteria.candidates.is_empty() {
-        scan::<Node>(cluster, &(), None, |_, _, node| {
-            consider(node);
-            true
-        });
+        let state = cluster.copy();
+        scan::each(
+            state.nodes_with(Attribute::ProvisionState(ProvisionState::Available)),
+            |node| {
+                consider(node);
+                true
+            },
+        );
     } else {
         let state = cluster.state();
         for node in criteria.candidates.iter().filter_map(|id| state.node(*id)) {

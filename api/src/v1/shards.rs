@@ -1,11 +1,9 @@
 //! `/v1/shards`: how many nodes each shard has.
 
-use super::nodes::node::Node;
-use crate::cluster::Handle;
+use crate::cluster::{Handle, scan};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use crate::resource::list::scan;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -15,7 +13,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     cluster.fresh().await?;
     // Keyed by the JSON text of the shard.
     let mut counts = BTreeMap::<Box<str>, u64>::new();
-    scan::<Node>(&cluster, &(), None, |_, _, node| {
+    scan::each(cluster.copy().nodes(), |node| {
         let shard = node.kept.get("shard").unwrap_or("\"None\"");
         match counts.get_mut(shard) {
             Some(count) => *count += 1,

@@ -178,7 +178,7 @@ async fn a_machine_without_ports_is_found_by_the_address_or_name_of_its_bmc() {
     world.post(path, inventory("192.0.2.99")).await.expect(404);
     let lookup = format!("/v1/lookup?addresses={MAC}");
     world.get(&lookup).await.expect(404);
-    assert_eq!(world.cluster.state.read().nodes().len(), 2);
+    assert_eq!(world.cluster.state.read().node_count(), 2);
     assert_reported(&world, by_address, "the BMC address 192.0.2.99").await;
 
     for (bmc, node) in [("192.0.2.1", by_address), ("127.0.0.1", by_name)] {

@@ -205,6 +205,22 @@ async fn an_emergency_reaches_all_machines_but_those_that_it_would_damage() {
 }
 
 #[tokio::test]
+async fn a_limit_shortens_the_list_but_not_the_counts_or_the_digest() {
+    let (world, _) = fleet(LEVEL).await;
+    let api = admin(&world);
+    let listed = get(&api, "/admin/v1/fleet?select=n[1-5]&limit=2").await;
+    assert_eq!([&listed["total"], &listed["matching"]], [9, 5]);
+    assert_eq!(listed["name"].as_array().map(Vec::len), Some(2));
+    let mut whole = get(&api, "/admin/v1/bulk/on?select=n[1-5]").await;
+    assert_eq!(whole["matching"], 5);
+    whole["names"] = json!(["n1", "n2"]);
+    assert_eq!(
+        get(&api, "/admin/v1/bulk/on?select=n[1-5]&limit=2").await,
+        whole
+    );
+}
+
+#[tokio::test]
 async fn an_action_takes_no_other_nodes_than_were_confirmed() {
     let (world, _) = fleet(LEVEL).await;
     let preview = get(&admin(&world), "/admin/v1/bulk/on?select=n*").await;

@@ -240,3 +240,44 @@ async fn next_links_keep_their_filters_and_reach_every_node_once() {
         .json();
     assert_eq!(names(&sorted), ["n010", "n009"]);
 }
+
+/// The index that a list is read from depends on its order and on how rare its filter's value is.
+#[tokio::test]
+async fn every_order_and_filter_gives_the_pages_of_the_sorted_fleet() {
+    let world = World::new();
+    let mut fleet = Vec::new();
+    for n in 0..80 {
+        let body = json!({
+            "driver": "fake-hardware",
+            "name": (n % 7 != 0).then(|| format!("n{}", n * 37 % 80)),
+            "resource_class": if n % 28 == 0 || n == 5 { "rare" } else { "common" },
+            "owner": format!("p{}", n % 3),
+        });
+        fleet.push(world.post("/v1/nodes", body).await.expect(201).json());
+    }
+    let filters = [None, Some("rare"), Some("common"), Some("none")];
+    for (key, class) in ["id", "name", "uuid", "owner"]
+        .into_iter()
+        .flat_map(|key| filters.map(|class| (key, class)))
+    {
+        let matches = |node: &&Value| class.is_none_or(|class| node["resource_class"] == class);
+        let mut wanted: Vec<&Value> = fleet.iter().filter(matches).collect();
+        wanted.sort_by_key(|node| node[key].as_str());
+        for direction in ["asc", "desc"] {
+            let filter = class.map_or_else(String::new, |class| format!("&resource_class={class}"));
+            let query = format!("/v1/nodes?sort_key={key}&sort_dir={direction}&limit=3{filter}");
+            let (mut seen, mut next) = (Vec::new(), Some(query.clone()));
+            while let Some(path) = next.filter(|_| seen.len() <= fleet.len()) {
+                let page = world.get(&path).await.expect(200).json();
+                let nodes = page["nodes"].as_array().expect("a list");
+                seen.extend(nodes.iter().map(|node| node["uuid"].clone()));
+                next = page["next"]
+                    .as_str()
+                    .map(|link| link.replace("http://bm.example:6385", ""));
+            }
+            let uuids: Vec<Value> = wanted.iter().map(|node| node["uuid"].clone()).collect();
+            assert_eq!(seen, uuids, "{query}");
+            wanted.reverse();
+        }
+    }
+}

@@ -52,7 +52,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
 }
 
 fn intent_of(version: &Version) -> Option<&Intent> {
-    version.record.as_ref()?.intent.as_ref()
+    version.record.as_ref()?.intent.as_deref()
 }
 
 /// Reports intents that neither match a client's request nor restore the recorded power state.

@@ -39,9 +39,12 @@ const STORE_LIMIT: Duration = Duration::from_secs(1);
 /// Timeout for one part of a snapshot; the receiver has to decode 1 MiB.
 pub(crate) const PART_LIMIT: Duration = Duration::from_secs(10);
 
-/// Timeout for installing a snapshot. A state of 100,000 records takes about 5 s, at 20,000 records
-/// a second; the rest is a margin for a slow disk.
+/// Timeout for installing a snapshot, without the time for its records.
 pub const INSTALL_LIMIT: Duration = Duration::from_secs(120);
+
+/// The additional time for each record of a snapshot. One takes about 50 µs; the rest is a margin
+/// for a slow disk.
+const INSTALL_LIMIT_PER_RECORD: Duration = Duration::from_micros(200);
 
 /// All links (connections to peers) of this process, opened on demand.
 #[derive(Clone)]
@@ -231,7 +234,8 @@ impl Peer {
             parts: number,
             records: total,
         };
-        let response = self.send_request(end, INSTALL_LIMIT).await?;
+        let for_records = INSTALL_LIMIT_PER_RECORD * u32::try_from(total).unwrap_or(u32::MAX);
+        let response = self.send_request(end, INSTALL_LIMIT + for_records).await?;
         let Response::SnapshotInstalled(vote) = response else {
             return Err(unexpected(&response));
         };

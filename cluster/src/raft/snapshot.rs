@@ -5,14 +5,13 @@ use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
 use crate::codec::state::decode_stored;
 use crate::raft::types::{SnapshotMeta, StoredMembership, TypeConfig};
-use baton_model::state::{ClusterState, Stored};
+use baton_model::state::ClusterState;
 use openraft::alias::SnapshotOf;
-use std::sync::Arc;
 
 /// A frozen copy of the replicated state at one log index. The records are shared with the live
-/// state, so making an `Image` copies only pointers.
+/// state, so making an `Image` takes microseconds.
 #[derive(Clone, Debug)]
-pub struct Image(pub Arc<ClusterState>);
+pub struct Image(pub ClusterState);
 
 /// An `Image` with its last log id and Raft membership.
 pub type Snapshot = SnapshotOf<TypeConfig, Image>;
@@ -21,17 +20,20 @@ pub type Snapshot = SnapshotOf<TypeConfig, Image>;
 pub struct IncomingSnapshot {
     head: SnapshotHead,
     parts: u64,
-    records: Vec<Stored>,
+    records: u64,
+    /// Grows with each part, so that the end of the transfer does not block its thread.
+    state: ClusterState,
 }
 
 impl IncomingSnapshot {
     /// Starts receiving the snapshot that `head` announces.
     #[must_use]
-    pub const fn new(head: SnapshotHead) -> Self {
+    pub fn new(head: SnapshotHead) -> Self {
         Self {
             head,
             parts: 0,
-            records: Vec::new(),
+            records: 0,
+            state: ClusterState::default(),
         }
     }
 
@@ -53,8 +55,9 @@ impl IncomingSnapshot {
             ));
         }
         for record in records {
-            self.records
-                .push(decode_stored(&record.0).map_err(|error| error.to_string())?);
+            self.state
+                .load(decode_stored(&record.0).map_err(|error| error.to_string())?);
+            self.records += 1;
         }
         self.parts += 1;
         Ok(())
@@ -66,11 +69,10 @@ impl IncomingSnapshot {
     /// A message for the sender's log, if parts or records are missing or the membership is
     /// invalid.
     pub fn finish(self, parts: u64, records: u64) -> Result<(SnapshotHead, Snapshot), String> {
-        if (parts, records) != (self.parts, self.records.len() as u64) {
+        if (parts, records) != (self.parts, self.records) {
             return Err(format!(
                 "the snapshot has {parts} parts and {records} records, {} and {} arrived",
-                self.parts,
-                self.records.len()
+                self.parts, self.records
             ));
         }
         let membership: StoredMembership = self
@@ -84,7 +86,7 @@ impl IncomingSnapshot {
                 last_log_id: self.head.last_applied.map(Into::into),
                 last_membership: membership,
             },
-            snapshot: Image(Arc::new(ClusterState::restore(self.records))),
+            snapshot: Image(self.state),
         };
         Ok((self.head, snapshot))
     }

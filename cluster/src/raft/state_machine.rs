@@ -122,7 +122,7 @@ impl LoadedState {
 /// [`KvError::Damaged`] if a record is unreadable.
 pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
     let mut meta: Option<StateMeta> = None;
-    let mut records = Vec::new();
+    let mut state = ClusterState::default();
     let mut left_over = Vec::new();
     // The metadata has the smallest key, so it is visited first.
     opening.load(Tree::State, &mut |key, value| {
@@ -136,9 +136,11 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
                 {
                     if *kind == REPLIES_KIND {
                         let group = decode_replies(value).map_err(unreadable)?;
-                        records.extend(group.into_iter().map(Stored::Reply));
+                        group
+                            .into_iter()
+                            .for_each(|one| state.load(Stored::Reply(one)));
                     } else {
-                        records.push(decode_stored(value).map_err(unreadable)?);
+                        state.load(decode_stored(value).map_err(unreadable)?);
                     }
                 } else {
                     left_over.push(Op::Remove {
@@ -155,7 +157,6 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
         }
         Ok(())
     })?;
-    let state = ClusterState::restore(records);
     check_level(&state)?;
     opening.clean(left_over)?;
     Ok(LoadedState {
@@ -373,7 +374,7 @@ impl StateMachine {
                 last_log_id: self.meta.last_applied,
                 last_membership: self.meta.membership.clone(),
             },
-            snapshot: Image(Arc::new(self.view.read().clone())),
+            snapshot: Image(self.view.copy()),
         }
     }
 
@@ -384,7 +385,7 @@ impl StateMachine {
         for record in image.0.all_stored() {
             ops.extend(writing.op(record.key())?);
             if ops.len() >= INSTALL_CHUNK {
-                self.store.write(std::mem::take(&mut ops)).await?;
+                self.write_chunk(&mut ops).await?;
             }
         }
         self.store.write(std::mem::take(&mut ops)).await?;
@@ -401,8 +402,7 @@ impl StateMachine {
         self.store
             .write_durably(vec![put(META_KEY.to_vec(), encode_meta(&self.meta)?)])
             .await?;
-        let new = ClusterState::clone(&image.0);
-        let old = std::mem::replace(&mut *self.view.write(), new);
+        let old = std::mem::replace(&mut *self.view.write(), image.0.clone());
         let mut last = Vec::new();
         for record in old.all_stored() {
             let key = stored_key(old_generation, record.key());
@@ -412,7 +412,7 @@ impl StateMachine {
                 last = key;
             }
             if ops.len() >= INSTALL_CHUNK {
-                self.store.write(std::mem::take(&mut ops)).await?;
+                self.write_chunk(&mut ops).await?;
             }
         }
         let gone = std::mem::take(&mut self.dirty);
@@ -422,6 +422,13 @@ impl StateMachine {
         );
         self.behind = false;
         self.store.write(ops).await
+    }
+
+    /// Queues a part of a long series of writes, and lets the other tasks of this thread run.
+    async fn write_chunk(&self, ops: &mut Vec<Op>) -> io::Result<()> {
+        self.store.write(std::mem::take(ops)).await?;
+        tokio::task::yield_now().await;
+        Ok(())
     }
 
     fn current(&self) -> std::sync::MutexGuard<'_, Option<Snapshot>> {

@@ -101,7 +101,7 @@ enum Phase {
     /// Reading the power state before the lock is taken for `request`. The core waits for the
     /// reading until `deadline` at most.
     InitialRead {
-        waiting: QueuedRequest,
+        waiting: Box<QueuedRequest>,
         deadline: Mono,
     },
     /// A read has returned `seen`, which differs from the record. The confirming read is due at
@@ -349,6 +349,10 @@ impl NodeCore {
         self.watch_boot(context, &mut out);
         self.timeline.add_effects(context.wall, &out);
         self.advance_side_reads(context, &mut out);
+        if self.queue.is_empty() {
+            // Most nodes are idle, and each would keep 700 bytes after its first request.
+            self.queue = VecDeque::new();
+        }
         out.push(Effect::WakeAt(self.next_wake(context)));
         out
     }

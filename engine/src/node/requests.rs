@@ -215,6 +215,7 @@ impl NodeCore {
                 let ticket = self.contact.call(Call::ReadPower, Priority::User, out);
                 self.contact.detach_read(ticket);
                 let deadline = context.now + INITIAL_READ_TIMEOUT;
+                let waiting = Box::new(waiting);
                 self.phase = Phase::InitialRead { waiting, deadline };
                 return true;
             }
@@ -233,11 +234,11 @@ impl NodeCore {
         };
         if self.record.intent.is_some() {
             // Other work has taken the lock meanwhile, so the request returns to the queue.
-            self.queue.push_front(waiting);
+            self.queue.push_front(*waiting);
             return;
         }
         match self.check(context, &waiting.request) {
-            Ok(()) => self.start_request(context, waiting, out),
+            Ok(()) => self.start_request(context, *waiting, out),
             Err(refused) => out.push(Effect::refuse(waiting.caller, refused)),
         }
     }

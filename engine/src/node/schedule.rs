@@ -139,7 +139,9 @@ impl NodeCore {
             }
             Phase::Confirming { at, .. } | Phase::InitialRead { deadline: at, .. } => *at,
             // The response wakes the core; the timer only guards against a lost response.
-            Phase::Reading { .. } | Phase::Proposing { .. } => context.now + IDLE,
+            Phase::Proposing { .. } => context.now + IDLE,
+            // The same, but with the time that the timer usually keeps after the response.
+            Phase::Reading { .. } => self.next_due(context).min(context.now + IDLE),
             Phase::Working(work) => {
                 let repair = self.repair_due().filter(|at| *at > context.now);
                 repair

@@ -314,7 +314,7 @@ impl NodeCore {
 
 #[cfg(test)]
 mod tests {
-    /// A conductor has one `SideReads` for each of up to 100,000 nodes.
+    /// A conductor has one `SideReads` for each of up to a million nodes.
     #[test]
     fn the_state_of_an_idle_node_is_small() {
         assert!(size_of::<super::SideReads>() <= 80);

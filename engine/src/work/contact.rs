@@ -45,7 +45,7 @@ pub(crate) struct Contact {
     /// The last command of the previous lock holder, if it has been fenced. Either this conductor
     /// has ended the BMC session of that command, or it has waited until the command's time limit
     /// had passed.
-    fenced: Option<BmcWrite>,
+    fenced: Option<Box<BmcWrite>>,
     /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
     pub(crate) last_heartbeat: Option<Mono>,
     /// Set while the machine boots the deploy agent, and after an agent was refused.

@@ -369,7 +369,7 @@ mod tests {
     fn resumed(write: BmcWrite, power: PowerReading) -> Next {
         let mut node = NodeRecord::new(NodeId(Uuid::nil()), "redfish".into(), WallMs(0));
         node.interfaces.power = "redfish".into();
-        node.intent = Some(Intent {
+        node.intent = Some(Box::new(Intent {
             id: IntentId(1),
             kind: IntentKind::Power {
                 request: PowerRequest::Reboot,
@@ -383,7 +383,7 @@ mod tests {
             limit_s: 60,
             request: None,
             write: Some(write),
-        });
+        }));
         let settings = NodeSettings::default();
         let view = NodeView {
             node: &node,

@@ -5,6 +5,7 @@ use super::Entry;
 use crate::machine::BiosRegistry;
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object};
+use crate::state::Attribute;
 
 impl Entry<'_> {
     pub(super) fn put_registry(&mut self, node: &mut NodeRecord, registry: BiosRegistry) {
@@ -29,8 +30,11 @@ impl Entry<'_> {
     /// Deletes the registry of this node, unless another node has it too.
     pub(super) fn release_registry(&mut self, node: &NodeRecord) {
         let Some(id) = node.bios_registry else { return };
-        let shares = |other: &NodeRecord| other.id != node.id && other.bios_registry == Some(id);
-        if !self.state.nodes().any(|other| shares(other)) {
+        let is_shared = self
+            .state
+            .nodes_with(Attribute::BiosRegistry(id))
+            .any(|other| other.id != node.id);
+        if !is_shared {
             self.remove_object(Kind::BiosRegistry, id);
         }
     }

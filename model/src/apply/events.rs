@@ -159,13 +159,7 @@ impl Entry<'_> {
     /// Removes the events of a deleted node, because the node no longer has an owner that could
     /// send them.
     pub(super) fn forget_events_of(&mut self, node: NodeId) {
-        let gone: Vec<Uuid> = self
-            .state
-            .events()
-            .filter(|event| event.node == node)
-            .map(|event| event.instance)
-            .collect();
-        for instance in gone {
+        for instance in self.state.instances_with_events(node) {
             self.remove_event(instance);
         }
     }

@@ -147,7 +147,7 @@ pub struct NodeRecord {
     /// that time.
     pub acted: Option<(ConductorId, Incarnation)>,
     /// The node's lock (`reservation` in the API), with the work that holds it.
-    pub intent: Option<Intent>,
+    pub intent: Option<Box<Intent>>,
     /// The id that the next intent gets.
     pub next_intent: IntentId,
     /// The API requests that were carried out last, the newest last; see [`REQUESTS_REMEMBERED`].
@@ -155,7 +155,7 @@ pub struct NodeRecord {
     /// The last BMC command of a previous lock holder, which could still be in flight. Before any
     /// other command is sent, baton ends the BMC session of this one, so that it can no longer take
     /// effect.
-    pub unfenced: Option<BmcWrite>,
+    pub unfenced: Option<Box<BmcWrite>>,
     /// The host name of the conductor to which an operator has assigned (pinned) the node. That
     /// conductor owns the node as long as the conductor is up.
     pub pin: Option<Box<str>>,
@@ -394,6 +394,6 @@ impl NodeRecord {
     #[must_use]
     pub fn lock_against_edits(&self, level: u32) -> Option<&Intent> {
         let gives_way = level >= 3 && self.waits_with_lock();
-        self.intent.as_ref().filter(|_| !gives_way)
+        self.intent.as_deref().filter(|_| !gives_way)
     }
 }

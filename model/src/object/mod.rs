@@ -8,7 +8,6 @@
 
 pub mod allocation;
 pub mod history;
-mod parts;
 pub mod request_checks;
 pub mod rules;
 pub mod runbook;

@@ -8,7 +8,7 @@ use crate::node::edit::Refused;
 use crate::node::power::{PowerState, show};
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
-use crate::state::ClusterState;
+use crate::state::{Attribute, ClusterState};
 use serde_json::{Map, Value};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -92,10 +92,8 @@ pub(crate) fn check_replace(
 /// Checks whether an object may be deleted.
 pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), Refusal> {
     if object.kind == Kind::Chassis {
-        let used = state
-            .nodes()
-            .any(|node| node.chassis_uuid == Some(object.id));
-        if used {
+        let mut nodes = state.nodes_with(Attribute::Chassis(object.id));
+        if nodes.next().is_some() {
             let text = format!(
                 "Cannot complete the requested action because chassis {} contains nodes.",
                 object.id

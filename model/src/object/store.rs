@@ -1,29 +1,28 @@
 //! The objects of the replicated state, with the indexes that make lists and uniqueness cheap.
 
-use super::parts::Parts;
 use super::{Kind, Object};
 use crate::ids::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::shared_map::{SharedMap, SharedSet};
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// All objects. The other fields are indexes derived from `all`.
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub struct Objects {
-    all: Parts<(Kind, Uuid), Arc<Object>>,
+    all: SharedMap<(Kind, Uuid), Arc<Object>>,
     /// Excludes history rows, which are only listed by node and would dominate this index.
-    by_serial: BTreeMap<(Kind, u64), Uuid>,
-    by_key: BTreeMap<(Kind, super::Key), Uuid>,
-    by_node: Parts<(NodeId, Kind, u64), Uuid>,
+    by_serial: SharedMap<(Kind, u64), Uuid>,
+    by_key: SharedMap<(Kind, super::Key), Uuid>,
+    by_node: SharedMap<(NodeId, Kind, u64), Uuid>,
     /// The ports, indexed by the switch port in their `local_link_connection`.
-    by_cable: BTreeSet<(Box<str>, Uuid)>,
+    by_cable: SharedSet<(Box<str>, Uuid)>,
 }
 
 impl Objects {
     /// The object of this kind and id.
     #[must_use]
     pub fn get(&self, kind: Kind, id: Uuid) -> Option<&Arc<Object>> {
-        self.all.part(id).get(&(kind, id))
+        self.all.get(&(kind, id))
     }
 
     /// The object of this kind and name.
@@ -46,7 +45,7 @@ impl Objects {
         let range = |cable: Box<str>| (cable.clone(), Uuid::nil())..=(cable, Uuid::max());
         let found = port.cable().map(|cable| self.by_cable.range(range(cable)));
         let found = found.into_iter().flatten();
-        let found = found.filter_map(|(_, id)| self.get(Kind::Port, *id));
+        let found = found.filter_map(|((_, id), ())| self.get(Kind::Port, *id));
         let name = port.switch_name();
         found.filter(move |other| {
             name.is_none()
@@ -73,7 +72,6 @@ impl Objects {
     ) -> impl DoubleEndedIterator<Item = &Arc<Object>> {
         let start = after.map_or(0, |serial| serial.saturating_add(1));
         self.by_node
-            .part(node.0)
             .range((node, kind, start)..=(node, kind, u64::MAX))
             .filter_map(move |(_, id)| self.get(kind, *id))
     }
@@ -83,7 +81,6 @@ impl Objects {
     #[must_use]
     pub fn count_of_node(&self, node: NodeId, kind: Kind) -> usize {
         self.by_node
-            .part(node.0)
             .range((node, kind, 0)..=(node, kind, u64::MAX))
             .count()
     }
@@ -91,6 +88,10 @@ impl Objects {
     /// Every object.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Object>> {
         self.all.values()
+    }
+
+    pub(crate) fn cloned(&self) -> impl Iterator<Item = Arc<Object>> + use<> {
+        self.all.cloned_values()
     }
 
     /// Ids of everything that belongs to a node.
@@ -112,18 +113,17 @@ impl Objects {
         let kind = object.kind;
         // Most objects are new, so a single insert both stores the object and finds a previous
         // version.
-        let part = self.all.part_mut(object.id);
-        if let Some(old) = part.insert((kind, object.id), Arc::clone(&object)) {
+        if let Some(old) = self.all.insert((kind, object.id), Arc::clone(&object)) {
             self.unlist(&old);
         }
         for key in object.keys() {
             self.by_key.insert((kind, key), object.id);
         }
-        self.by_cable
-            .extend(object.cable().map(|cable| (cable, object.id)));
+        if let Some(cable) = object.cable() {
+            self.by_cable.insert((cable, object.id), ());
+        }
         if let Some(node) = object.node {
-            let part = self.by_node.part_mut(node.0);
-            part.insert((node, kind, object.serial), object.id);
+            self.by_node.insert((node, kind, object.serial), object.id);
         }
         if kind != Kind::History {
             self.by_serial.insert((kind, object.serial), object.id);
@@ -131,7 +131,7 @@ impl Objects {
     }
 
     pub(crate) fn remove(&mut self, kind: Kind, id: Uuid) -> Option<Arc<Object>> {
-        let old = self.all.part_mut(id).remove(&(kind, id))?;
+        let old = self.all.remove(&(kind, id))?;
         self.unlist(&old);
         Some(old)
     }
@@ -145,8 +145,7 @@ impl Objects {
             self.by_cable.remove(&(cable, old.id));
         }
         if let Some(node) = old.node {
-            let part = self.by_node.part_mut(node.0);
-            part.remove(&(node, kind, old.serial));
+            self.by_node.remove(&(node, kind, old.serial));
         }
         self.by_serial.remove(&(kind, old.serial));
     }

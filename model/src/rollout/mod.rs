@@ -10,6 +10,7 @@ mod tests;
 
 use crate::ids::{NodeId, RequestId, Revision, WallMs};
 use crate::node::provision::ProvisionState;
+use crate::shared_map::SharedMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -293,7 +294,7 @@ pub enum RolloutCommand {
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub struct Rollouts {
     all: BTreeMap<u32, Rollout>,
-    machines: BTreeMap<MachineId, Machine>,
+    machines: SharedMap<MachineId, Machine>,
     /// Derived from `machines`.
     counts: BTreeMap<u32, Counts>,
 }
@@ -352,6 +353,10 @@ impl Rollouts {
         let machines = machines.into_iter().flatten();
         machines
             .filter(move |one| one.stage.is_in_progress() || goes_on && one.stage == Stage::Waiting)
+    }
+
+    pub(crate) fn cloned_machines(&self) -> impl Iterator<Item = Machine> + use<> {
+        self.machines.cloned_values()
     }
 
     pub(crate) fn put(&mut self, rollout: Rollout) {

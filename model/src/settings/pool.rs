@@ -20,7 +20,7 @@ use std::time::Duration;
 pub const FIRST_CONTACT: u32 = 3;
 
 /// The rate limits and timeouts of the pool. The defaults suit management networks from a few racks
-/// up to 100,000 BMCs.
+/// up to a million BMCs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolSettings {
     /// The concurrency limit after the conductor starts, and after a period in which no BMC
@@ -48,14 +48,14 @@ pub struct PoolSettings {
     pub block_max: usize,
     /// Calls to suspect BMCs in flight per address block, so that a dead rack is probed gently.
     pub block_suspects_max: usize,
-    /// The limit of waiting jobs in total. A conductor manages up to 100,000 nodes, each with one
-    /// read waiting. The queue must hold these reads plus a burst of 10,000 requests.
+    /// The limit of waiting jobs in total. A conductor manages up to a million nodes, each with
+    /// one read waiting. The queue must hold these reads plus a burst of 10,000 requests.
     pub queue_max: usize,
     /// Jobs waiting per BMC. A node submits one job at a time, so 8 allows for a chassis with eight
     /// nodes behind one BMC.
     pub queue_per_bmc_max: usize,
-    /// The limit of BMCs about which the pool keeps state. The default is five times the 100,000
-    /// that one conductor is meant for, and takes 100 MiB at the very worst.
+    /// The limit of BMCs about which the pool keeps state. The default is twice the million that
+    /// one conductor is meant for at most, and takes 500 MiB at the very worst.
     pub bmcs_max: usize,
     /// The limit of packets per second, as estimated with `packets_warm` and `packets_cold`.
     /// 100,000 small packets per second are 100 Mbit/s, a tenth of a gigabit uplink. On slower
@@ -147,9 +147,9 @@ impl Default for PoolSettings {
             suspects_max: 512,
             block_max: 64,
             block_suspects_max: 16,
-            queue_max: 131_072,
+            queue_max: 1 << 20,
             queue_per_bmc_max: 8,
-            bmcs_max: 524_288,
+            bmcs_max: 1 << 21,
             packets_per_second: 100_000,
             packets_burst: 100_000,
             packets_warm: 2,

@@ -8,7 +8,7 @@ use crate::ids::NodeId;
 use crate::node::held::HoldReason;
 use crate::node::queued::{AHEAD_MAX, QueueStatus};
 use crate::node::record::NodeRecord;
-use std::collections::BTreeSet;
+use crate::shared_map::SharedSet;
 use uuid::Uuid;
 
 /// A position in the power-on queue of a rack: the rack, the Raft log position at which the node
@@ -17,8 +17,8 @@ type QueuePosition = (Box<str>, u64, NodeId);
 
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub(super) struct PowerIndex {
-    starts: BTreeSet<QueuePosition>,
-    braked: BTreeSet<NodeId>,
+    starts: SharedSet<QueuePosition>,
+    braked: SharedSet<NodeId>,
 }
 
 /// Returns the node's position in its rack's queue. While a node is locked for another operation,
@@ -30,18 +30,18 @@ fn queue_position(node: &NodeRecord) -> Option<QueuePosition> {
 }
 
 impl PowerIndex {
-    pub(super) fn insert(&mut self, node: &NodeRecord) {
-        self.starts.extend(queue_position(node));
-        if node.is_held_for(HoldReason::Brake) && node.can_resume() {
-            self.braked.insert(node.id);
-        }
-    }
-
-    pub(super) fn remove(&mut self, node: &NodeRecord) {
-        if let Some(place) = queue_position(node) {
-            self.starts.remove(&place);
-        }
-        self.braked.remove(&node.id);
+    /// Notes that a node was created, changed or deleted.
+    pub(super) fn replace(&mut self, old: Option<&NodeRecord>, new: Option<&NodeRecord>) {
+        let braked = |node: &NodeRecord| {
+            (node.is_held_for(HoldReason::Brake) && node.can_resume()).then_some(node.id)
+        };
+        self.starts.rekey(
+            old.and_then(queue_position),
+            new.and_then(queue_position),
+            (),
+        );
+        self.braked
+            .rekey(old.and_then(braked), new.and_then(braked), ());
     }
 }
 
@@ -50,7 +50,7 @@ impl ClusterState {
     /// still awaits an operator's decision.
     #[must_use]
     pub fn is_braked(&self) -> bool {
-        !self.power.braked.is_empty()
+        self.power.braked.len() > 0
     }
 
     /// Returns the status of the node's queued power change; `None` if it has none, or is locked.
@@ -67,7 +67,7 @@ impl ClusterState {
         let first = (place.0.clone(), 0, NodeId(Uuid::nil()));
         let ahead = self.power.starts.range(first..place);
         // A node without a conductor cannot take its turn.
-        let ahead = ahead.filter_map(|(_, _, id)| self.owner(self.node(*id)?));
+        let ahead = ahead.filter_map(|((_, _, id), ())| self.owner(self.node(*id)?));
         let ahead = ahead.take(AHEAD_MAX).count();
         Some(QueueStatus::Behind(
             u32::try_from(ahead).unwrap_or(u32::MAX),

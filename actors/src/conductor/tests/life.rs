@@ -79,7 +79,7 @@ async fn a_node_whose_lock_was_released_in_a_snapshot_is_read_again() {
             for stored in &mut all {
                 if let Stored::Node(record) = stored {
                     let record = Arc::make_mut(record);
-                    record.intent = intent.clone();
+                    record.intent = intent.clone().map(Box::new);
                     record.revision.0 += 1;
                 }
             }

@@ -7,9 +7,10 @@ mod wanted;
 
 use self::wanted::BaselineValue;
 use super::error::{AdminError, AdminResult};
-use super::fleet::{each_node, name};
+use super::fleet::name;
 use super::select::Selector;
 use super::{Admin, AdminState};
+use crate::cluster::scan::blocking;
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
 use baton_model::node::record::NodeRecord;
@@ -96,7 +97,7 @@ pub(super) fn named(admin: &Admin, name: &str) -> Result<Arc<Object>, AdminError
 }
 
 /// Compares the recorded values of one node with the baseline `name`.
-pub(super) async fn compare_node(
+pub(super) fn compare_node(
     admin: &Admin,
     name: &str,
     node: Arc<NodeRecord>,
@@ -104,7 +105,7 @@ pub(super) async fn compare_node(
     let runbook = named(admin, name)?;
     let machine = machine(&admin.ports.state.read(), node);
     let body = Value::Object(runbook.body.to_map());
-    let report = compare(&runbook, &body, &[machine], 0).await;
+    let report = compare(&runbook, &body, &[machine], 0);
     Ok(if report["matching"]["count"] == 1 {
         Comparison::Matching
     } else if report["differing"]["count"] == 1 {
@@ -115,7 +116,7 @@ pub(super) async fn compare_node(
 }
 
 /// Builds the report for one baseline. `body` is the parsed body of `runbook`.
-async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usize) -> Value {
+fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usize) -> Value {
     let steps = runbook::steps(runbook);
     let read = BaselineValue::all(&body["extra"]["baseline"], &steps);
     let problem = read.as_ref().err().copied();
@@ -126,7 +127,6 @@ async fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max
         wanted.iter().map(|_| BTreeMap::new()).collect();
     let mut truncated = false;
     for (node, [bios, firmware]) in machines {
-        tokio::task::coop::consume_budget().await;
         if problem.is_some() || !node.traits.iter().any(|one| traits.contains(one)) {
             continue;
         }
@@ -184,12 +184,15 @@ pub(super) async fn list(
     State(admin): AdminState,
     Query(query): Query<BaselineQuery>,
 ) -> AdminResult {
+    blocking(|| report(&admin, query))
+}
+
+fn report(admin: &Admin, query: BaselineQuery) -> AdminResult {
     let selector = Selector::parse(&query.select).map_err(AdminError::of_select)?;
-    let state = &admin.ports.state;
+    let state = &admin.ports.state.copy();
     let runbooks: Vec<_> = match &query.runbook {
-        Some(name) => vec![named(&admin, name)?],
+        Some(name) => vec![named(admin, name)?],
         None => {
-            let state = state.read();
             let all = state.objects().after(Kind::Runbook, None);
             all.cloned().collect()
         }
@@ -199,17 +202,17 @@ pub(super) async fn list(
         .filter_map(|runbook| Some((runbook, body_of_baseline(runbook)?)))
         .collect();
     let now = admin.ports.env.clock.wall();
-    let mut machines: Vec<Machine> = Vec::new();
-    each_node(state, |state, node| {
-        if !node.traits.is_empty() && selector.matches(state, node, now) {
-            machines.push(machine(state, Arc::clone(node)));
-        }
-    });
+    let machines = selector
+        .candidates(state)
+        .take_while(|_| !marked.is_empty())
+        .filter(|node| !node.traits.is_empty() && selector.matches(state, node, now))
+        .map(|node| machine(state, Arc::clone(node)));
+    let mut machines: Vec<Machine> = machines.collect();
     machines.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
     let names_max = query.runbook.map_or(NAMES_MAX, |_| machines.len());
     let mut baselines = Vec::new();
     for (runbook, body) in marked.iter().take(BASELINES_MAX) {
-        baselines.push(compare(runbook, body, &machines, names_max).await);
+        baselines.push(compare(runbook, body, &machines, names_max));
     }
     Ok(Reply::of(
         &json!({"total": marked.len(), "baselines": baselines}),

@@ -14,12 +14,11 @@ use baton_model::object::{Kind, Object};
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::timeout;
 
-/// The handler polls this many times, every `POLL_INTERVAL`, so it waits up to 10 s for the values
-/// to be recorded. Recording takes milliseconds, but a power state read or a Raft election can
-/// delay it.
-const POLLS_MAX: u32 = 200;
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long the handler waits for the values to be recorded. Recording takes milliseconds, but a
+/// power state read or a Raft election can delay it.
+const LIMIT: Duration = Duration::from_secs(10);
 
 fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
     let has_bios = node.interfaces.bios == BiosInterface::Redfish;
@@ -76,11 +75,12 @@ pub(in crate::admin) async fn record(admin: &Admin, node: &NodeRecord) -> Result
             let text = "The BMC shows no BIOS settings now, so the recorded ones may be stale.";
             return Err(AdminError::new(StatusCode::BAD_GATEWAY, text));
         }
-        for _ in 0..POLLS_MAX {
-            if is_recorded(admin, node, &found) {
-                return Ok(());
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+        let check = || is_recorded(admin, node, &found).then_some(());
+        if timeout(LIMIT, admin.ports.changes.until(node.id, check))
+            .await
+            .is_ok()
+        {
+            return Ok(());
         }
     }
     let text = "The response of the BMC is not recorded yet; try again.";

@@ -26,6 +26,14 @@ pub(in crate::admin) struct Refusal {
     pub(in crate::admin) text: String,
 }
 
+/// Any other error is one that a retry does not mend.
+impl From<String> for Refusal {
+    fn from(text: String) -> Self {
+        let status = StatusCode::INTERNAL_SERVER_ERROR;
+        Self { status, text }
+    }
+}
+
 /// Sends requests to the in-process Bare Metal API on behalf of the caller.
 #[derive(Clone)]
 pub(crate) struct Forwarder {

@@ -116,6 +116,11 @@ impl Progress {
     pub(in crate::admin) fn is_cancelled(&self) -> bool {
         self.lines.is_closed()
     }
+
+    /// Waits until the client has disconnected.
+    pub(super) async fn cancelled(&self) {
+        self.lines.closed().await;
+    }
 }
 
 /// The results so far.

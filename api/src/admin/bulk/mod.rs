@@ -19,11 +19,12 @@ pub(crate) use forward::Forwarder;
 use super::error::{AdminError, AdminResult};
 use super::fleet::{SelectQuery, name, selected};
 use super::{Admin, AdminState};
+use crate::cluster::scan::blocking;
 use crate::http::reply::Reply;
 use crate::options::ApiOptions;
 use axum::Extension;
 use axum::extract::{Path, Query, State};
-use axum::http::{Method, StatusCode};
+use axum::http::Method;
 use axum::response::Response;
 use baton_model::ids::NodeId;
 use baton_model::node::power::{PowerRequest, PowerState};
@@ -127,14 +128,20 @@ pub(super) async fn preview(
     Query(query): Query<SelectQuery>,
 ) -> AdminResult {
     let action = Action::parse(&action)?;
-    let plan = Plan::new(&admin, action, &query.select)?;
+    blocking(|| describe(&admin, action, &query))
+}
+
+fn describe(admin: &Admin, action: Action, query: &SelectQuery) -> AdminResult {
+    let plan = Plan::new(admin, action, &query.select)?;
+    let listed = plan.nodes.iter().take(query.limit.unwrap_or(usize::MAX));
     let is_active: fn(&NodeRecord) -> bool = match action {
         Action::Deploy => deploy::has_instance,
         _ => |node| node.provision_state.as_str() == "active",
     };
     let count = |is: fn(&NodeRecord) -> bool| plan.nodes.iter().filter(|node| is(node)).count();
     Ok(Reply::of(&json!({
-        "names": plan.nodes.iter().map(|node| name(node)).collect::<Vec<_>>(),
+        "names": listed.map(|node| name(node)).collect::<Vec<_>>(),
+        "matching": plan.nodes.len(),
         "active": count(is_active),
         "powered_on": count(|node| node.power_state == Some(PowerState::On)),
         "protected": count(|node| node.protected),
@@ -212,11 +219,25 @@ impl Run {
     }
 }
 
-/// Returns the forwarder that the listener has added to a request.
-pub(super) fn forwarder(api: Option<Extension<Forwarder>>) -> Result<Forwarder, AdminError> {
-    let text = "This endpoint has no Bare Metal API.";
-    let api = api.ok_or_else(|| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text))?;
-    Ok(api.0)
+/// Returns the machines of a request, if they are still those of its preview.
+fn items(
+    admin: &Admin,
+    action: Action,
+    request: &BulkRequest,
+) -> Result<Vec<Item<Arc<NodeRecord>>>, AdminError> {
+    let plan = Plan::new(admin, action, &request.select)?;
+    if let Some(digest) = &request.digest
+        && *digest != plan.digest()
+    {
+        let text = "The selector matches other nodes than in the preview; nothing was changed.";
+        return Err(AdminError::conflict(text));
+    }
+    let items = plan.nodes.into_iter().map(|node| Item {
+        name: name(&node),
+        place: None,
+        value: node,
+    });
+    Ok(items.collect())
 }
 
 /// `POST /admin/v1/bulk/{action}`
@@ -228,14 +249,9 @@ pub(super) async fn run(
     body: Bytes,
 ) -> Result<Response, AdminError> {
     let request: BulkRequest = AdminError::parse(&body, r#"{"select": "<selector>"}"#)?;
-    let (action, api) = (Action::parse(&action)?, forwarder(api)?);
-    let plan = Plan::new(&admin, action, &request.select)?;
-    if let Some(digest) = &request.digest
-        && *digest != plan.digest()
-    {
-        let text = "The selector matches other nodes than in the preview; nothing was changed.";
-        return Err(AdminError::conflict(text));
-    }
+    let action = Action::parse(&action)?;
+    let Extension(api) = api.ok_or_else(AdminError::no_api)?;
+    let items = blocking(|| items(&admin, action, &request))?;
     let limits = match action {
         Action::EmergencyOff => Limits {
             is_emergency: true,
@@ -243,21 +259,9 @@ pub(super) async fn run(
         },
         _ => Limits::new(request.at_once, request.failures),
     };
-    let items = plan.nodes.into_iter().map(|node| Item {
-        name: name(&node),
-        place: None,
-        value: node,
-    });
     if action == Action::Deploy {
         let provided = options.map(|options| options.provided).unwrap_or_default();
-        return deploy::start(
-            &admin,
-            api,
-            provided,
-            limits,
-            items.collect(),
-            request.deploy,
-        );
+        return deploy::start(&admin, api, provided, limits, items, request.deploy);
     }
     let run = Arc::new(Run {
         admin: Arc::clone(&admin),
@@ -265,7 +269,7 @@ pub(super) async fn run(
         action,
         reason: request.reason,
     });
-    lines::stream(&admin, limits, items.collect(), move |node, _| {
+    lines::stream(&admin, limits, items, move |node, _| {
         let run = Arc::clone(&run);
         async move { Ok(run.one(&node).await?) }
     })

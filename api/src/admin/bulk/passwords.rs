@@ -6,7 +6,7 @@ mod plan;
 
 use super::forward::Forwarder;
 use super::lines::{self, Failure, Item, Limits, Progress};
-use super::{default_at_once, default_failures, forwarder};
+use super::{default_at_once, default_failures};
 use crate::admin::error::{AdminError, AdminResult};
 use crate::admin::fleet::name;
 use crate::admin::{Admin, AdminState};
@@ -137,7 +137,7 @@ pub(in crate::admin) async fn run(
     api: Option<Extension<Forwarder>>,
     body: Bytes,
 ) -> Result<Response, AdminError> {
-    let api = forwarder(api)?;
+    let Extension(api) = api.ok_or_else(AdminError::no_api)?;
     let (request, plan) = prepare(&admin, body, false).await?;
     let rejected = plan.rejected.into_iter().map(|one| Item {
         name: one.name,

@@ -3,7 +3,7 @@
 
 use super::Admin;
 use super::forward::{Forwarder, Refusal};
-use super::wait::POLL_INTERVAL;
+use super::wait::{RETRY_INTERVAL, until_applied};
 use axum::http::Method;
 use baton_model::ids::NodeId;
 use baton_model::node::power::{FAILED, PowerCause, PowerRequest, PowerState};
@@ -63,23 +63,17 @@ pub(super) async fn outcome(
     node: NodeId,
     request: PowerRequest,
 ) -> Result<(), String> {
-    let is_switching = || {
-        let state = admin.ports.state.read();
-        state
-            .node(node)
-            .is_some_and(|node| node.target_power_state.is_some())
-    };
     let ended = async {
         loop {
             match api.send(Method::GET, node, "states", Value::Null).await {
                 Ok(states) if states["target_power_state"].is_null() => return Ok(states),
                 Err(refusal) if refusal.status.is_client_error() => return Err(refusal.text),
+                Ok(_) => {}
                 // Server errors are retried: the power action continues during a Raft election.
-                Ok(_) | Err(_) => sleep(POLL_INTERVAL).await,
+                Err(_) => sleep(RETRY_INTERVAL).await,
             }
-            while is_switching() {
-                sleep(POLL_INTERVAL).await;
-            }
+            // If the node was deleted, the next response says so.
+            drop(until_applied(admin, node, |now| now.target_power_state.is_none()).await);
         }
     };
     let late = |_| format!("timed out after {} minutes", LIMIT.as_secs() / 60);

@@ -13,33 +13,40 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Interval for polling this conductor's copy of the node record. A poll costs only one lookup.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
 /// The pause before a request is sent again.
-pub(in crate::admin) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an unavailable cluster or conductor is tolerated: an election and a takeover take
 /// seconds, and a restart of all conductors less than this.
-pub(in crate::admin) const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
+const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
 
 /// How often a machine that stays in one state reports what it waits for. A boot takes minutes.
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 const DELETED: &str = "the node was deleted";
 
+/// Repeats an attempt while it fails with a temporary error, for at most [`OUTAGE_LIMIT`].
+pub(in crate::admin) async fn retrying<T, E, F: Future<Output = Result<T, E>>>(
+    is_temporary: fn(&E) -> bool,
+    mut attempt: impl FnMut() -> F,
+) -> Result<T, E> {
+    let deadline = Instant::now() + OUTAGE_LIMIT;
+    loop {
+        match attempt().await {
+            Err(error) if is_temporary(&error) && Instant::now() < deadline => {}
+            result => return result,
+        }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
 /// Returns the record with all changes that were committed before this call.
 pub(in crate::admin) async fn current(
     admin: &Admin,
     node: NodeId,
 ) -> Result<Arc<NodeRecord>, String> {
-    let deadline = Instant::now() + OUTAGE_LIMIT;
-    while let Err(error) = admin.ports.proposer.barrier().await {
-        if Instant::now() > deadline {
-            return Err(error.to_string());
-        }
-        sleep(RETRY_INTERVAL).await;
-    }
+    let barrier = retrying(|_| true, || admin.ports.proposer.barrier()).await;
+    barrier.map_err(|error| error.to_string())?;
     let found = admin.ports.state.read().node(node).cloned();
     found.ok_or_else(|| DELETED.to_owned())
 }
@@ -51,24 +58,27 @@ pub(in crate::admin) async fn until(
     limit: Duration,
     condition: impl Fn(&NodeRecord) -> bool + Send + Sync,
 ) -> Result<Arc<NodeRecord>, String> {
-    let record = current(admin, node).await?;
+    current(admin, node).await?;
     let late = |_| format!("timed out after {} s", limit.as_secs());
-    timeout(limit, poll(admin, record, &condition))
+    timeout(limit, until_applied(admin, node, condition))
         .await
         .map_err(late)?
 }
 
-async fn poll(
+/// Waits until this conductor's copy of the record meets the condition, and returns it.
+pub(super) async fn until_applied(
     admin: &Admin,
-    mut record: Arc<NodeRecord>,
-    condition: &(impl Fn(&NodeRecord) -> bool + Sync),
+    node: NodeId,
+    condition: impl Fn(&NodeRecord) -> bool + Send + Sync,
 ) -> Result<Arc<NodeRecord>, String> {
-    while !condition(&record) {
-        sleep(POLL_INTERVAL).await;
-        let found = admin.ports.state.read().node(record.id).cloned();
-        record = found.ok_or(DELETED)?;
-    }
-    Ok(record)
+    let check = || {
+        let found = admin.ports.state.read().node(node).cloned();
+        match found {
+            Some(record) => condition(&record).then_some(Ok(record)),
+            None => Some(Err(DELETED.to_owned())),
+        }
+    };
+    admin.ports.changes.until(node, check).await
 }
 
 /// Returns the name of the provision work that runs in this state, and that ends without a user.
@@ -98,15 +108,14 @@ pub(in crate::admin) async fn settled(
     while let Some(running) = activity(record.provision_state) {
         progress.report(running);
         let began = Instant::now();
-        let has_ended = |now: &NodeRecord| {
-            activity(now.provision_state) != Some(running)
-                || is_paused(now)
-                || progress.is_cancelled()
-        };
+        let has_ended =
+            |now: &NodeRecord| activity(now.provision_state) != Some(running) || is_paused(now);
         record = loop {
-            let ended = poll(admin, Arc::clone(&record), &has_ended);
-            if let Ok(ended) = timeout(REPORT_INTERVAL, ended).await {
-                break ended?;
+            tokio::select! {
+                biased;
+                () = progress.cancelled() => return Err("cancelled".to_owned()),
+                ended = until_applied(admin, node, has_ended) => break ended?,
+                () = sleep(REPORT_INTERVAL) => {}
             }
             let reason = match admin.request(node, NodeRequest::Inspect).await {
                 Ok(NodeResponse::Live(live)) => live.waiting_for.map(String::from),
@@ -117,9 +126,6 @@ pub(in crate::admin) async fn settled(
             let minutes = began.elapsed().as_secs() / 60;
             progress.report(&format!("{running} for {minutes} min{reason}"));
         };
-        if progress.is_cancelled() {
-            return Err("cancelled".to_owned());
-        }
         if is_paused(&record) {
             return Err(format!("it is in maintenance, which pauses the {running}"));
         }
@@ -144,17 +150,19 @@ pub(in crate::admin) async fn provision(
     body: Value,
     progress: &Progress,
 ) -> Result<Arc<NodeRecord>, String> {
-    let deadline = Instant::now() + OUTAGE_LIMIT;
     let before = current(admin, node).await?.provision_updated_at;
-    let send = || api.send(Method::PUT, node, "states/provision", body.clone());
-    while let Err(refusal) = send().await {
-        if !refusal.is_temporary() || Instant::now() > deadline {
-            return Err(refusal.text);
+    let mut has_tried = false;
+    let attempt = || {
+        let (is_retry, body) = (std::mem::replace(&mut has_tried, true), body.clone());
+        async move {
+            if !is_retry || current(admin, node).await?.provision_updated_at == before {
+                api.send(Method::PUT, node, "states/provision", body)
+                    .await?;
+            }
+            Ok(())
         }
-        sleep(RETRY_INTERVAL).await;
-        if current(admin, node).await?.provision_updated_at != before {
-            break;
-        }
-    }
+    };
+    let sent = retrying(Refusal::is_temporary, attempt).await;
+    sent.map_err(|refusal| refusal.text)?;
     settled(admin, node, progress).await
 }

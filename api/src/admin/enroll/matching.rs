@@ -5,7 +5,7 @@
 //! can correct the address.
 
 use super::row::{Defaults, Wanted, authority, default_name, protocol_of, target, word};
-use crate::admin::fleet::{each_node, name};
+use crate::admin::fleet::name;
 use crate::http::ident::parse_uuid;
 use baton_inventory::{Place, Row};
 use baton_model::driver::BmcTarget;
@@ -14,7 +14,7 @@ use baton_model::ids::NodeId;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
-use baton_model::state::{ClusterState, StateView};
+use baton_model::state::ClusterState;
 use baton_model::url::Url;
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -106,21 +106,21 @@ struct Matcher {
 
 /// Returns an entry for each row, and a warning. Takes seconds for a large file.
 pub(super) fn entries(
-    state: &StateView,
+    state: &ClusterState,
     rows: Vec<Row>,
     defaults: &Defaults,
 ) -> (Vec<Entry>, Option<String>) {
     let mut matcher = Matcher::default();
-    each_node(state, |_, node| {
+    for node in state.nodes() {
         if let Ok(target) = bmc_target(node)
             && let Some(address) = Address::of(&target)
         {
             let nodes = matcher.nodes.entry(address).or_default();
             nodes.push((system_of(&target), Arc::clone(node)));
         }
-    });
+    }
     let entries = rows.into_iter();
-    let entries = entries.map(|row| matcher.entry(&state.read(), row, defaults));
+    let entries = entries.map(|row| matcher.entry(state, row, defaults));
     let entries = entries.collect();
     let kept = &matcher.other_credentials;
     let warning = kept.first().map(|first| {

@@ -22,7 +22,7 @@ use crate::options::ApiOptions;
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -42,11 +42,6 @@ pub(crate) fn is_enrollment(path: &str) -> bool {
     matches!(path, "/admin/v1/enroll" | "/admin/v1/enroll/preview")
 }
 
-fn no_api() -> AdminError {
-    let text = "This endpoint has no Bare Metal API.";
-    AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text)
-}
-
 fn planner(admin: Arc<Admin>, options: Arc<ApiOptions>, request: &mut Request) -> Planner {
     Planner {
         admin,
@@ -64,7 +59,7 @@ pub(super) async fn preview(
     body: Bytes,
 ) -> Result<Response, AdminError> {
     let mut request = Request::read(&admin, body).await?;
-    let Extension(options) = options.ok_or_else(no_api)?;
+    let Extension(options) = options.ok_or_else(AdminError::no_api)?;
     let planner = Arc::new(planner(admin, options, &mut request));
     let (format, warnings) = (json!(request.format), json!(request.warnings));
     let head = format!(r#"{{"format":{format},"warnings":{warnings}"#);
@@ -117,7 +112,7 @@ pub(super) async fn run(
     body: Bytes,
 ) -> Result<Response, AdminError> {
     let mut request = Request::read(&admin, body).await?;
-    let (Extension(options), Extension(api)) = options.zip(api).ok_or_else(no_api)?;
+    let (Extension(options), Extension(api)) = options.zip(api).ok_or_else(AdminError::no_api)?;
     let planner = planner(Arc::clone(&admin), options, &mut request);
     let run = Arc::new(Run::new(planner, api));
     let items = request.entries.into_iter().map(|entry| Item {

@@ -98,7 +98,7 @@ impl Request {
         let file = file.map_err(|_| unusable("`file` is not in base64."))?;
         let inventory =
             baton_inventory::read(&file).map_err(|error| unusable(error.to_string()))?;
-        let (entries, warning) = entries(&admin.ports.state, inventory.rows, &defaults);
+        let (entries, warning) = entries(&admin.ports.state.copy(), inventory.rows, &defaults);
         Ok(Self {
             format: inventory.format,
             warnings: inventory.warnings.into_iter().chain(warning).collect(),

@@ -6,7 +6,7 @@ use super::matching::Entry;
 use super::plan::{Changes, IS_RUNNING, Inspection, Planner, is_enrolling, refusal};
 use crate::admin::bulk::forward::{Forwarder, Refusal};
 use crate::admin::bulk::lines::{Failure, Progress};
-use crate::admin::bulk::wait::{OUTAGE_LIMIT, RETRY_INTERVAL, current, provision, settled};
+use crate::admin::bulk::wait::{current, provision, retrying, settled};
 use crate::admin::error::AdminError;
 use crate::admin::racks;
 use crate::http::ident::parse_uuid;
@@ -20,7 +20,6 @@ use futures_util::TryFutureExt as _;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
 
 /// Maximum number of machines that one run has booted for an inspection: the default of the other
 /// bulk actions.
@@ -79,7 +78,7 @@ impl Run {
                 let set = racks::set(&self.planner.admin, id, Some(rack.clone()));
                 set.map_err(|AdminError { status, text }| Refusal { status, text })
             };
-            retrying(set).await?;
+            retrying(Refusal::is_temporary, set).await?;
         }
         for mut port in changes.ports {
             port.insert("node_uuid".to_owned(), json!(id));
@@ -93,8 +92,11 @@ impl Run {
         Ok(id)
     }
 
+    /// Repeats a request that the cluster cannot take now. Names and MAC addresses are unique, so a
+    /// request that had its effect after all creates nothing twice.
     async fn send(&self, method: Method, path: &str, body: Value) -> Result<Value, Refusal> {
-        retrying(|| self.api.request(method.clone(), path, body.clone())).await
+        let send = || self.api.request(method.clone(), path, body.clone());
+        retrying(Refusal::is_temporary, send).await
     }
 
     /// Sends a provision request that must leave the node `manageable`.
@@ -169,21 +171,5 @@ impl Run {
             }
             _ => false,
         })
-    }
-}
-
-/// Repeats a request that the cluster cannot take now. Names and MAC addresses are unique, so a
-/// request that had its effect after all creates nothing twice.
-async fn retrying<T, F>(send: impl Fn() -> F) -> Result<T, Refusal>
-where
-    F: Future<Output = Result<T, Refusal>>,
-{
-    let deadline = Instant::now() + OUTAGE_LIMIT;
-    loop {
-        match send().await {
-            Err(refusal) if refusal.is_temporary() && Instant::now() < deadline => {}
-            result => return result,
-        }
-        sleep(RETRY_INTERVAL).await;
     }
 }

@@ -1,6 +1,6 @@
 // Where machines differ from the BIOS settings and firmware versions that they shall have, and the rollouts that change them.
 
-import { ask, count, drawer, el, heading, node, section, table } from './draw.js';
+import { ask, count, drawer, el, heading, node, pauseAfter, section, table } from './draw.js';
 import { loadRollouts, rollouts } from './rollouts.js';
 
 /** A comparison looks at every node, and settings seldom change. */
@@ -36,13 +36,14 @@ export const baselines = ({ root, rest }) => {
       const loaded = await loadRollouts(rest);
       drawRollouts(loaded, () => parts[0].replaceChildren(...rollouts(loaded)));
       if (Date.now() < due) return;
-      const told = await ask('/admin/v1/baselines');
-      due = Date.now() + EVERY_MS;
-      draw(told, () => parts[1].replaceChildren(...told.baselines.map(baseline), told.total === 0
+      const began = performance.now();
+      const report = await ask('/admin/v1/baselines');
+      due = Date.now() + pauseAfter(began, EVERY_MS);
+      draw(report, () => parts[1].replaceChildren(...report.baselines.map(baseline), report.total === 0
         ? section('No baselines yet', null,
           note('A baseline is a runbook with the BIOS settings and firmware versions that machines should have. This view shows the machines that differ, and the rollouts that change them.'),
           note('To make a runbook a baseline: ', el('code', {}, 'baremetal runbook set RUNBOOK --extra baseline=true')))
-        : el('p', {}, told.total > told.baselines.length && `${count(told.baselines.length)} of ${count(told.total)} baselines. `,
+        : el('p', {}, report.total > report.baselines.length && `${count(report.baselines.length)} of ${count(report.total)} baselines. `,
           'These are recorded values. ', el('code', {}, 'baton baseline --read'), ' gets the current ones from the BMCs.')));
     },
   };

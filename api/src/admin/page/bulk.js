@@ -17,7 +17,7 @@ export const ACTIONS = [
 ];
 
 /** `3 machines: a, b, c.` */
-export const listed = (names) => `${machines(names.length)}: ${names.slice(0, NAMES).join(', ')}${names.length > NAMES ? ` and ${count(names.length - NAMES)} more` : ''}.`;
+export const listed = (names, total = names.length) => `${machines(total)}: ${names.slice(0, NAMES).join(', ')}${total > NAMES ? ` and ${count(total - NAMES)} more` : ''}.`;
 
 /** The selector for these nodes. The last comma keeps a single name from including a machine in maintenance. */
 export const selector = (names) => `${names.join(',')},`;
@@ -25,7 +25,7 @@ export const selector = (names) => `${names.join(',')},`;
 const question = (plan, note) => {
   const special = ['active', 'protected', 'in_maintenance', 'locked'].filter((key) => plan[key]).map((key) => `${count(plan[key])} ${key.replace('_', ' ')}`);
   return [
-    listed(plan.names),
+    listed(plan.names, plan.matching),
     special.length > 0 && el('b', {}, `Of these: ${special.join(', ')}.`),
     plan.skipped > 0 && `Skipped because they are in maintenance: ${count(plan.skipped)}.`,
     note,
@@ -38,11 +38,11 @@ export const run = async (action, select, onStart, chosen) => {
   const path = `/admin/v1/bulk/${name}`;
   let plan;
   try {
-    plan = await ask(`${path}?${new URLSearchParams({ select })}`);
+    plan = await ask(`${path}?${new URLSearchParams({ select, limit: NAMES + (chosen?.size ?? 0) })}`);
   } catch (error) {
     return trouble(error.message);
   }
-  if (plan.names.length === 0) {
+  if (plan.matching === 0) {
     return trouble(plan.skipped ? 'All selected machines are in maintenance. End it, or type the name of a machine to include it.' : 'No node matches.');
   }
   // A name can also be the BMC address of another node.
@@ -53,5 +53,5 @@ export const run = async (action, select, onStart, chosen) => {
   if (!agreed) return undefined;
   onStart?.();
   const body = { select, digest: isEmergency ? undefined : plan.digest, reason: needsReason ? agreed : undefined, ...form?.values() };
-  return follow(action, path, body, plan.names.length);
+  return follow(action, path, body, plan.matching);
 };

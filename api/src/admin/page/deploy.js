@@ -15,7 +15,7 @@ const firstBoot = el('select', {}, [['', 'Ignition for CoreOS and Flatcar, other
 
 const form = (plan) => {
   // Required if the action would refuse every machine without it.
-  const overwrite = el('input', { type: 'checkbox', required: plan.active === plan.names.length });
+  const overwrite = el('input', { type: 'checkbox', required: plan.active === plan.matching });
   return {
     fields: [
       field('Image', image),

@@ -134,12 +134,12 @@ const send = async (path, method, body, signal) => {
     signal,
   });
   if (reply.ok) return reply;
-  const told = parse(await reply.text());
+  const refusal = parse(await reply.text());
   const needsLogin = reply.status === 401 && login === sessionStorage.getItem(LOGIN);
   if (needsLogin) askForLogin(reply.headers.get('www-authenticate') ?? '', Boolean(login));
-  let fault = told?.error_message;
+  let fault = refusal?.error_message;
   try { if (typeof fault === 'string') fault = JSON.parse(fault); } catch { /* it is plain text */ }
-  const text = told?.error?.message ?? told?.error ?? fault?.faultstring ?? `${path}: HTTP ${reply.status}`;
+  const text = refusal?.error?.message ?? refusal?.error ?? fault?.faultstring ?? `${path}: HTTP ${reply.status}`;
   const error = new Error(reply.status === 401 ? 'This needs a login. Sign in at the top of the page, and try again.' : text);
   error.status = reply.status;
   throw error;
@@ -211,3 +211,6 @@ export const confirm = (title, text, yes, reason = false) => new Promise((resolv
   dialog.onclose = () => resolve(dialog.returnValue === 'yes' && (reason ? $('ask-input').value.trim() : true));
   dialog.showModal();
 });
+
+/** The pause in ms after a request that began at `began`. It is at least `least`, and up to five minutes if the request was slow, as in a large fleet. */
+export const pauseAfter = (began, least) => Math.max(least, Math.min(20 * (performance.now() - began), 300000));

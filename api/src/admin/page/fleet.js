@@ -1,7 +1,7 @@
 // All machines at once, a cell for each, and what can be done to those that are selected.
 
 import { welcome } from './add.js';
-import { $, ask, count, el, events, heading, prose, section } from './draw.js';
+import { $, ask, count, el, events, heading, pauseAfter, prose, section } from './draw.js';
 import { nodeTable } from './nodes.js';
 import { panels } from './progress.js';
 import { CARE, POWER, STAGES, legend, stage } from './status.js';
@@ -19,6 +19,8 @@ const COLOURS = {
 const GROUPS = { rack: ['rack', 'racks'], conductor: ['conductor', 'conductors'], group: ['group', 'groups'], state: ['state', 'states'] };
 /** With more machines, the table changes only every `READ_EVERY_MS`. */
 const FOLLOWED_MAX = 2000;
+/** More cells than this take a browser seconds to draw. */
+const SHOWN_MAX = 100000;
 /** More groups than this make a picture that no browser draws. */
 const GROUPS_MAX = 300;
 /** The whole fleet is asked for again after so long; changes come at once. */
@@ -51,6 +53,7 @@ export const fleet = ({ root, query }) => {
   let cells = [];
   let size = 0;
   let read = -Infinity;
+  let pause = READ_EVERY_MS;
   let places = new Map();
   const nodes = nodeTable(select, () => { read = -Infinity; });
   const content = [
@@ -157,10 +160,12 @@ export const fleet = ({ root, query }) => {
   resized.observe(root);
 
   async function refresh() {
-    if (performance.now() - read < READ_EVERY_MS) return;
-    read = performance.now();
+    if (performance.now() - read < pause) return;
+    const began = performance.now();
+    read = began;
     try {
-      all = await ask(`/admin/v1/fleet?${new URLSearchParams({ select })}`);
+      all = await ask(`/admin/v1/fleet?${new URLSearchParams({ select, limit: SHOWN_MAX })}`);
+      pause = pauseAfter(began, READ_EVERY_MS);
     } catch (error) {
       read = -Infinity;
       // What was typed is wrong, and the conductor is well.
@@ -171,7 +176,8 @@ export const fleet = ({ root, query }) => {
     }
     if (all.total === 0) replace(welcome()); else replace();
     places = new Map(all.name.map((name, at) => [name, at]));
-    note.textContent = select ? `${count(all.name.length)} of ${count(all.total)} nodes match ${select}${all.warning ? `; ${all.warning}` : ''}` : `${count(all.total)} nodes`;
+    note.textContent = select ? `${count(all.matching)} of ${count(all.total)} nodes match ${select}${all.warning ? `; ${all.warning}` : ''}` : `${count(all.total)} nodes`;
+    if (all.matching > all.name.length) note.append(`; this view has only ${count(all.name.length)} of them. Search to narrow it, such as rack=NAME`);
     arrange();
     nodes.show(all);
     draw();

@@ -50,8 +50,8 @@ export const nodeTable = (select, onChange) => {
 
   const target = () => (chosen.size > 0 ? selector([...chosen]) : !isLost && select);
   const setRack = async () => {
-    const names = chosen.size > 0 ? [...chosen] : all.name;
-    const rack = await confirm('Set the rack?', el('p', {}, listed(names)), 'Set rack', 'Rack');
+    const names = chosen.size > 0 ? listed([...chosen]) : listed(all.name, all.matching);
+    const rack = await confirm('Set the rack?', el('p', {}, names), 'Set rack', 'Rack');
     if (rack) await ask('/admin/v1/racks/assign', 'POST', { select: target(), rack }).catch((error) => trouble(error.message));
   };
   const button = (title, kind, act) => el('button', { type: 'button', class: kind, disabled: true, onclick: () => act().then(onChange) }, title);
@@ -85,10 +85,10 @@ export const nodeTable = (select, onChange) => {
     for (const one of buttons) one.disabled = !target() || all.name.length === 0;
     clear.hidden = chosen.size === 0 && !isLost;
     everything.hidden = Boolean(select) || all.name.length <= shown.length;
-    everything.textContent = `Select all ${count(all.name.length)}`;
+    everything.textContent = `Select all ${count(all.matching)}`;
     if (chosen.size > 0) scope.textContent = `${machines(chosen.size)} selected`;
     else if (isLost) scope.textContent = 'the selected machines have left this view';
-    else scope.textContent = select ? `actions apply to ${machines(all.name.length)} matching ${select}` : 'select machines for an action; shift-click selects a range';
+    else scope.textContent = select ? `actions apply to ${machines(all.matching)} matching ${select}` : 'select machines for an action; shift-click selects a range';
   }
 
   const head = (column) => {
@@ -112,7 +112,7 @@ export const nodeTable = (select, onChange) => {
       const known = details.get(all.name[at]);
       return [box(all.name[at]), ...columns.map(({ key, cell = key, detail }) => (detail ? (known && detail(known)) || '–' : cell(all, at, known)))];
     };
-    const more = all.name.length - first.length;
+    const more = all.matching - first.length;
     draw([by.title, down, more, [...details], first.map((at) => columns.map((one) => one.key?.(all, at)))], () => {
       // The table changes while machines are deployed, which must not move the focus or the columns.
       const [focused, left] = [rows.contains(document.activeElement) && document.activeElement.id, rows.firstChild?.scrollLeft];

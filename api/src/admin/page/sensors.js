@@ -53,21 +53,21 @@ export const sensors = () => {
     el('summary', {}, KINDS[kind], el('span', { class: 'sub' }, count(all.length))), el('ul', { class: 'readings' }, all.map(reading)));
   return {
     root,
-    show(told) {
-      note.textContent = [told.read_at && `read ${since(told.read_at)} ago`, told.reading && 'reading…'].filter(Boolean).join(', ');
-      problem.textContent = told.problem ?? '';
-      problem.hidden = !told.problem;
-      drawLog(told.log, () => {
-        const shown = told.log.entries.length;
-        extent.textContent = told.log.total > shown ? `the newest ${shown} of ${count(told.log.total)}` : '';
-        entries.replaceChildren(...events(told.log));
+    show(report) {
+      note.textContent = [report.read_at && `read ${since(report.read_at)} ago`, report.reading && 'reading…'].filter(Boolean).join(', ');
+      problem.textContent = report.problem ?? '';
+      problem.hidden = !report.problem;
+      drawLog(report.log, () => {
+        const shown = report.log.entries.length;
+        extent.textContent = report.log.total > shown ? `the newest ${shown} of ${count(report.log.total)}` : '';
+        entries.replaceChildren(...events(report.log));
         log.hidden = !entries.hasChildNodes();
       });
-      const bad = told.sensors.filter((one) => one.health in TONES);
-      draw([told.sensors, told.highest], () => content.replaceChildren(...(told.sensors.length === 0 ? [] : [
+      const bad = report.sensors.filter((one) => one.health in TONES);
+      draw([report.sensors, report.highest], () => content.replaceChildren(...(report.sensors.length === 0 ? [] : [
         el('div', { class: 'sensors', hidden: bad.length === 0 }, el('ul', { class: 'readings', 'aria-label': 'Not OK' }, bad.map(reading))),
-        el('div', { class: 'sensors' }, told.highest.map(trend)),
-        el('div', { class: 'sensors' }, Object.keys(KINDS).map((kind) => group(kind, told.sensors.filter((one) => one.kind === kind))))])));
+        el('div', { class: 'sensors' }, report.highest.map(trend)),
+        el('div', { class: 'sensors' }, Object.keys(KINDS).map((kind) => group(kind, report.sensors.filter((one) => one.kind === kind))))])));
     },
   };
 };

@@ -176,7 +176,7 @@ impl Driver {
                     baselines::read::record(&self.admin, &node).await?;
                 }
                 let comparison = baselines::compare_node(&self.admin, &settings.runbook, node);
-                Ok(Some(decide::compared(machine, comparison.await?)))
+                Ok(Some(decide::compared(machine, comparison?)))
             }
             Action::Request(request, body) => {
                 let audit = self.audit.clone();

@@ -154,7 +154,7 @@ proptest! {
         which in any::<Index>(),
         length in 10..=36_usize,
     ) {
-        let node = state.nodes().nth(which.index(state.nodes().len())).unwrap();
+        let node = state.nodes().nth(which.index(state.node_count())).unwrap();
         let id = node.id.to_string().to_uppercase();
         let address = format!("10.0.0.1{}", node.serial);
         for word in [id[..length].trim_end_matches('-'), &id[..8], &address] {
@@ -178,6 +178,24 @@ proptest! {
             let is_unknown = chosen(&state, word).is_empty();
             prop_assert_eq!(missing(&state, word).is_some(), is_unknown, "{}", word);
         }
+    }
+
+    #[test]
+    fn names_and_uuids_are_found_without_a_scan(
+        state in fleet("[xyX]{1,3}|0000000[aA]"),
+        names in vec("[xyY]{1,3}|0000000a", 1..3),
+        which in any::<Index>(),
+        length in select(vec![0, 8, 13, 36]),
+    ) {
+        // The generator can repeat a name, which `apply` refuses.
+        let unique = state.nodes().filter(|node| {
+            state.node_by_name(node.name.as_deref().unwrap()) == Some(*node)
+        });
+        let state = ClusterState::restore(unique.cloned().map(Stored::Node));
+        let id = state.nodes().nth(which.index(state.node_count())).unwrap().id.to_string();
+        let text = format!("{} {}", names.join(","), &id[..length]);
+        let candidates = Selector::parse(&text).unwrap().candidates(&state);
+        prop_assert_eq!(Vec::from_iter(candidates.map(|node| node.id)), chosen(&state, &text));
     }
 
     /// The parser must never silently drop a word, because the selector would then match more nodes

@@ -1,9 +1,7 @@
 //! Identifies a machine without ports by the address of its BMC, which the agent reads in-band.
 
 use super::refusal::{Reason, Refusal};
-use crate::cluster::Cluster;
-use crate::resource::list::scan;
-use crate::v1::nodes::node::Node;
+use crate::cluster::{Cluster, scan};
 use baton_model::boot_report::{has_port, is_found_by_bmc};
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
@@ -66,7 +64,8 @@ pub(super) fn first_with(
     wanted: impl Fn(&ClusterState, &NodeRecord) -> bool,
 ) -> Option<NodeId> {
     let mut first = None;
-    scan::<Node>(cluster, &(), None, |state, _, node| {
+    let state = &cluster.copy();
+    scan::each(state.nodes_by_serial(..), |node| {
         // The substring search is a fast pre-check before parsing `driver_info`.
         let info = node.driver_info.as_str();
         let is_it = hosts.iter().any(|host| info.contains(host.as_str()))

@@ -58,7 +58,7 @@ macro_rules! below {
 pub(crate) static NODES: Resource<Node> = Resource {
     path: "nodes",
     word: "node",
-    source: (),
+    source: Vec::new(),
     fields: &[
         Row::own("uuid", 1, |o, n, _| o.opt_uuid(Some(n.id.0)))
             .stored(Form::Uuid, |d, v| d.record.id = uuid_of(&v).map_or(d.record.id, NodeId)).create(),

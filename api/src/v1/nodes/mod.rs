@@ -12,6 +12,7 @@ pub(crate) mod inventory;
 pub(crate) mod maintenance;
 mod network_data;
 pub(crate) mod node;
+mod order;
 pub(crate) mod passthru;
 pub(crate) mod power;
 pub(crate) mod provision;

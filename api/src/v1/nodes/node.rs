@@ -2,13 +2,14 @@
 //! its record.
 
 use super::console::{check_interface, with_vnc_port};
+use super::order::{by_serial, nodes_in_order};
 use crate::cluster::{Change, Cluster, edited, find_node, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::random_uuid;
 use crate::http::policy::{Access, Action, ResourceOwnership};
 use crate::resource::authority::CHOOSE_UUID;
-use crate::resource::item::{Editable, Item};
+use crate::resource::item::{Editable, Item, Order, Records};
 use baton_model::command::{Command, DeleteNode};
 use baton_model::hardware::{Interfaces, Slot, compose};
 use baton_model::ids::NodeId;
@@ -18,9 +19,9 @@ use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::outbox::state_shown_to_nova;
-use baton_model::state::{ClusterState, ConductorStatus};
+use baton_model::state::{AttributeKey, ClusterState, ConductorStatus};
 use serde_json::{Map, Value};
-use std::ops::Deref;
+use std::ops::{Bound, Deref};
 use std::sync::Arc;
 
 /// A node as clients see it.
@@ -58,15 +59,29 @@ impl From<Arc<NodeRecord>> for Node {
 
 impl Item for Node {
     type Record = Arc<NodeRecord>;
-    type Source = ();
+    /// The attributes that the filters require.
+    type Source = Vec<AttributeKey>;
     type Draft = Draft;
 
     fn records<'a>(
         state: &'a ClusterState,
-        (): &'a (),
+        required: &'a Self::Source,
         after: Option<u64>,
     ) -> impl Iterator<Item = (u64, &'a Arc<NodeRecord>)> {
-        state.nodes_after(after).map(|node| (node.serial, node))
+        let serials = (
+            after.map_or(Bound::Unbounded, Bound::Excluded),
+            Bound::Unbounded,
+        );
+        by_serial(state, required, serials).map(|node| (node.serial, node))
+    }
+
+    fn records_in_order<'a>(
+        state: &'a ClusterState,
+        required: &'a Self::Source,
+        order: Order,
+        marker: Option<&'a Self>,
+    ) -> Option<Records<'a, Arc<NodeRecord>>> {
+        nodes_in_order(state, required, order, marker.map(|node| &*node.record))
     }
 
     fn of(state: &ClusterState, _: u64, record: &Arc<NodeRecord>) -> Self {
@@ -84,7 +99,12 @@ impl Item for Node {
         }
     }
 
-    fn find(state: &ClusterState, (): &(), call: &Call, ident: &str) -> Result<Self, ApiError> {
+    fn find(
+        state: &ClusterState,
+        _: &Self::Source,
+        call: &Call,
+        ident: &str,
+    ) -> Result<Self, ApiError> {
         let found = find_node(state, call, ident)?;
         Ok(Self::of(state, found.serial, found))
     }
@@ -216,7 +236,7 @@ fn display_name(instance_info: &Map<String, Value>) -> Option<&str> {
 impl Editable for Node {
     const PATCH_PARAMETERS: &'static [&'static str] = &["reset_interfaces"];
 
-    fn guard((): &(), field: &str) -> Option<Action> {
+    fn guard(_: &Self::Source, field: &str) -> Option<Action> {
         Some(match field {
             // Without cleaning, the next tenant finds the previous tenant's data.
             "automated_clean" => "baremetal:node:disable_cleaning",
@@ -245,7 +265,7 @@ impl Editable for Node {
         })
     }
 
-    fn blank(cluster: &Cluster, (): &()) -> Draft {
+    fn blank(cluster: &Cluster, _: &Self::Source) -> Draft {
         let id = NodeId(random_uuid(&*cluster.env.entropy));
         let mut record = NodeRecord::new(id, "".into(), cluster.env.clock.wall());
         let options = cluster.options();
@@ -405,7 +425,7 @@ fn new_record(cluster: &Cluster, draft: Draft) -> Result<NodeRecord, ApiError> {
 
 /// Builds the node record for a discovered machine.
 pub(crate) fn unknown_machine(cluster: &Cluster, driver: Box<str>) -> Result<NodeRecord, ApiError> {
-    let mut draft = Node::blank(cluster, &());
+    let mut draft = Node::blank(cluster, &Vec::new());
     draft.driver = Some(driver);
     new_record(cluster, draft)
 }

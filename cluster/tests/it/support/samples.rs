@@ -122,13 +122,13 @@ fn node() -> NodeRecord {
     node.serial = 17;
     node.revision = Revision(5);
     node.epoch = Epoch(2);
-    node.unfenced = Some(BmcWrite {
+    node.unfenced = Some(Box::new(BmcWrite {
         session: BmcSession::Unbound,
         ..write()
-    });
+    }));
     node.requests = vec![RequestId("req-6".into())];
     node.acted = Some((ConductorId(3), Incarnation(8)));
-    node.intent = intents().into_iter().next();
+    node.intent = intents().into_iter().next().map(Box::new);
     node.pin = Some("c1".into());
     node.power_source = Some(PowerSource {
         cause: PowerCause::Sync,

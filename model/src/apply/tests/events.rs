@@ -159,7 +159,7 @@ fn the_record_of_an_event_goes_with_its_instance_once_nothing_waits() {
         node,
         available_too: true,
     }));
-    assert_eq!(log.state.events().len(), 0);
+    assert_eq!(log.state.events().count(), 0);
     assert_eq!(log.state.outbox_len(), 0);
 }
 

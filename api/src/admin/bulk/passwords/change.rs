@@ -3,9 +3,9 @@
 
 use super::plan::{Credentials, Login, Member};
 use crate::admin::Admin;
-use crate::admin::bulk::forward::Forwarder;
+use crate::admin::bulk::forward::{Forwarder, Refusal};
 use crate::admin::bulk::lines::Progress;
-use crate::admin::bulk::wait::{OUTAGE_LIMIT, RETRY_INTERVAL, current, until};
+use crate::admin::bulk::wait::{current, retrying, until};
 use crate::admin::fleet::name;
 use axum::http::Method;
 use baton_model::driver::passwords::{LOGIN_KEYS, is_same_target};
@@ -16,7 +16,6 @@ use baton_model::port::node::{NodeError, NodeRequest};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
 /// How long a node's conductor may work on a password: the time limit of its lock, and as much
 /// again for a conductor that takes over.
@@ -73,9 +72,9 @@ impl Change {
     /// Stores the credentials in `driver_info`, and returns the record.
     async fn store(&self, member: &Member, wanted: &Credentials) -> Stored {
         let node = member.node.id;
-        let (path, deadline) = (format!("/v1/nodes/{node}"), Instant::now() + OUTAGE_LIMIT);
+        let path = &format!("/v1/nodes/{node}");
         let add = |(key, value)| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": value});
-        loop {
+        let attempt = || async move {
             let record = current(&self.admin, node).await?;
             let changes = wanted.changes(&record)?;
             if changes.is_empty() {
@@ -83,14 +82,11 @@ impl Change {
             }
             check_target(&member.node, &record)?;
             let patch: Value = changes.into_iter().map::<Value, _>(add).collect();
-            let Err(refusal) = self.api.request(Method::PATCH, &path, patch).await else {
-                return current(&self.admin, node).await;
-            };
-            if !refusal.is_temporary() || Instant::now() > deadline {
-                return Err(refusal.text);
-            }
-            sleep(RETRY_INTERVAL).await;
-        }
+            self.api.request(Method::PATCH, path, patch).await?;
+            Ok(current(&self.admin, node).await?)
+        };
+        let stored = retrying(Refusal::is_temporary, attempt).await;
+        stored.map_err(|refusal| refusal.text)
     }
 
     /// Like `store`, if the BMC's password is not known. Storing drops the new password of an
@@ -115,15 +111,15 @@ impl Change {
 
     /// Has the node's conductor do the work, and returns the record after it.
     async fn run(&self, node: NodeId, work: PasswordWork) -> Stored {
-        let (admin, deadline) = (&*self.admin, Instant::now() + OUTAGE_LIMIT);
+        let admin = &*self.admin;
         let before = current(admin, node).await?;
-        while let Err(error) = admin.request(node, NodeRequest::Password(work)).await {
-            let is_final = matches!(&error, NodeError::Refused(refused) if !refused.text.contains("is locked by"));
-            if is_final || Instant::now() > deadline {
-                return Err(error.to_string());
-            }
-            sleep(RETRY_INTERVAL).await;
-        }
+        let is_temporary = |error: &NodeError| match error {
+            NodeError::Refused(refused) => refused.text.contains("is locked by"),
+            NodeError::NotOwner(_) | NodeError::Unavailable { .. } => true,
+        };
+        let send = || admin.request(node, NodeRequest::Password(work));
+        let sent = retrying(is_temporary, send).await;
+        sent.map_err(|error| error.to_string())?;
         let after = until(admin, node, WORK_LIMIT, |now| !now.has_password_lock()).await?;
         match after.last_error.as_deref() {
             // A lock that an operator has broken leaves another message.

@@ -2,7 +2,7 @@
 
 use crate::admin::Admin;
 use crate::admin::error::AdminError;
-use crate::admin::fleet::{each_node, name, selected};
+use crate::admin::fleet::{name, selected};
 use baton_inventory::{Bmc, Machine, Row};
 use baton_model::driver::{BmcTarget, ipmi, redfish};
 use baton_model::hardware::bmc_target;
@@ -204,12 +204,12 @@ struct Bmcs(HashMap<Address, Vec<(Login, Arc<NodeRecord>)>>);
 impl Bmcs {
     fn new(admin: &Admin) -> Self {
         let mut all = HashMap::<_, Vec<_>>::new();
-        each_node(&admin.ports.state, |_, node| {
+        for node in admin.ports.state.copy().nodes() {
             if let Ok(login) = Login::of(node) {
                 let nodes = all.entry(login.account.address.clone()).or_default();
                 nodes.push((login, Arc::clone(node)));
             }
-        });
+        }
         Self(all)
     }
 
