@@ -44,7 +44,7 @@ impl Runtimes {
     }
 }
 
-/// Returns the number of threads for the actors that manage the nodes: a quarter of the cores. One
+/// Returns the number of threads for the node actors and the sync pool: a quarter of the cores. One
 /// thread is enough for polling, because a poll of 100,000 machines once a minute takes only a few
 /// percent of one core. The other threads are for bursts of user requests.
 pub(crate) fn node_threads() -> usize {

@@ -39,6 +39,8 @@ pub(crate) struct Touched {
 pub struct ChangeFeed {
     touched: Mutex<Touched>,
     notify: Notify,
+    /// Ends the pause of `PACE`.
+    urgent: Notify,
 }
 
 /// Signals that there are changes; [`ChangeFeed::take`] returns them.
@@ -48,10 +50,23 @@ impl ChangeFeed {
     /// Returns an endless stream that yields an item whenever there are new changes.
     pub(crate) fn changes(self: Arc<Self>) -> impl Stream<Item = Changed> {
         stream::unfold(self, |feed| async move {
-            tokio::time::sleep(PACE).await;
+            tokio::time::timeout(PACE, feed.urgent.notified())
+                .await
+                .ok();
             feed.notify.notified().await;
             Some((Changed, feed))
         })
+    }
+
+    /// Lets the reader have the next changes at once, because a request waits for them.
+    pub(crate) fn expedite(&self) {
+        self.urgent.notify_one();
+    }
+
+    /// Asks the reader to look at a node although it has not changed.
+    pub(crate) fn touch(&self, node: NodeId) {
+        self.touched().nodes.insert(node);
+        self.notify.notify_one();
     }
 
     /// Returns the collected changes and clears them.

@@ -5,7 +5,7 @@
 //! responds with `NotOwner`, and the request is sent to the new owner. While the node is moving to
 //! another conductor, the router keeps retrying, up to `OWNER_SEARCH_TIMEOUT`.
 
-use crate::conductor::Registry;
+use crate::conductor::{CHANGE_WAIT_MAX, Registry};
 use crate::node::effects::{READ_TIMEOUT, WALK_TIMEOUT};
 use baton_model::duration::millis;
 use baton_model::ids::{ConductorId, NodeId, RequestId, Revision};
@@ -23,9 +23,6 @@ use tokio::time::Instant;
 /// take the node over, and one second for the node's new actor to respond. Retries are safe,
 /// because the request keeps its id and the owner uses the id to detect duplicates.
 const OWNER_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Interval for looking up the owner again.
-const PAUSE: Duration = Duration::from_millis(50);
 
 /// The time that a conductor gets to respond, in addition to the wait for the node's lock. The
 /// margin includes a second for committing a Raft log entry.
@@ -145,7 +142,9 @@ impl Router {
     /// Waits until the request would no longer be routed to `owner`.
     async fn moved_from(&self, owner: ConductorId, request: &Forwarded) {
         loop {
-            tokio::time::sleep(PAUSE).await;
+            self.local
+                .reassigned(Instant::now() + CHANGE_WAIT_MAX)
+                .await;
             if !matches!(self.route(request), Ok((Some(still), _)) if still == owner) {
                 return;
             }
@@ -199,7 +198,7 @@ impl NodeGateway for Router {
                     Err(NodeError::NotOwner(_) | NodeError::Unavailable { .. })
                         if Instant::now() < deadline =>
                     {
-                        tokio::time::sleep(PAUSE).await;
+                        self.local.reassigned(started + CHANGE_WAIT_MAX).await;
                     }
                     Err(NodeError::NotOwner(_)) => {
                         return Err(NodeError::unavailable(format!(
@@ -306,13 +305,13 @@ mod tests {
             write: None,
         };
         let holder_session = intent.holder_session();
-        record.intent = Some(intent);
+        record.intent = Some(Box::new(intent));
         cluster.commit(Command::NodeCreate(Box::new(record)));
         let peers = Arc::new(ScriptedPeers {
             responses: Mutex::new(vec![Ok(Ok(NodeResponse::Accepted)); 3]),
             requests: Mutex::default(),
         });
-        let registry = Arc::new(Registry::new(state.clone()));
+        let registry = Arc::new(Registry::new(state.clone(), Arc::default()));
         let lock_wait = Duration::from_secs(3);
         let router = Router::new(ConductorId(1), state, peers.clone(), registry, lock_wait);
         let ask = |request| router.request(node, RequestId("req-1".into()), request);
@@ -346,7 +345,7 @@ mod tests {
             requests: Mutex::default(),
         });
         let state = cluster.state.clone();
-        let registry = Arc::new(Registry::new(state.clone()));
+        let registry = Arc::new(Registry::new(state.clone(), Arc::default()));
         let view = state.clone();
         let lock_wait = Duration::from_secs(3);
         let router = Router::new(ConductorId(1), state, peers.clone(), registry, lock_wait);
@@ -356,12 +355,11 @@ mod tests {
         assert_eq!(answer, Ok(NodeResponse::Accepted));
         let five_times = vec![(owner, id); 5];
         assert_eq!(*peers.requests.lock().unwrap(), five_times);
-        // `has_revision` is false for a revision of the node record that the owner has not applied
-        // yet. The owner does not handle a request whose caller has seen such a revision.
+        // `reaches_revision` is false for a revision of the node record that the owner has not
+        // applied yet. The owner does not handle a request whose caller has seen such a revision.
         let revision = view.read().node(node).unwrap().revision;
-        let registry = Registry::new(view);
-        assert!(
-            registry.has_revision(node, revision) && !registry.has_revision(node, revision.next())
-        );
+        let registry = Registry::new(view, Arc::default());
+        assert!(registry.reaches_revision(node, revision).await);
+        assert!(!registry.reaches_revision(node, revision.next()).await);
     }
 }

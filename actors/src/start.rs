@@ -159,8 +159,8 @@ pub struct Conductor {
 }
 
 impl Conductor {
-    /// Starts the conductor. Node actors run on the threads of `parts.placement`, all other actors
-    /// on the current thread.
+    /// Starts the conductor. Node actors and the sync pool run on the threads of
+    /// `parts.placement`, all other actors on the current thread.
     #[must_use]
     pub fn start(parts: Parts, settings: Settings) -> Self {
         let Parts {
@@ -200,7 +200,7 @@ impl Conductor {
             last_check,
             bmc_runtime.clone(),
         )
-        .open(&vitals);
+        .open(&vitals, &placement);
         let lock_wait = nodes.lock_wait;
         let shared = Arc::new(Shared::new(
             env.clone(),
@@ -213,7 +213,7 @@ impl Conductor {
             prefix,
             Arc::new(nodes),
         ));
-        let registry = Arc::new(Registry::new(state.clone()));
+        let registry = Arc::new(Registry::new(state.clone(), feeds.nodes.clone()));
         let router = Router::new(
             me,
             state.clone(),
@@ -401,30 +401,27 @@ impl PeerHandler for PeerRequestHandler {
             request,
             seen,
         } = forwarded;
-        if !self.nodes.has_revision(node, seen) {
-            // This conductor has not yet applied the revision of the node record that the caller
-            // has seen. `NotOwner` makes the caller retry shortly.
-            return Box::pin(std::future::ready(Err(NodeError::NotOwner(None))));
-        }
-        if let NodeRequest::Probe(is_urgent) = request {
-            return Box::pin(async move {
-                let shared = self.shared.upgrade().ok_or(NodeError::NotOwner(None))?;
-                let reach = probe::run(&shared, node, is_urgent).await;
-                Ok(NodeResponse::Probed(reach.unwrap_or_default()))
-            });
-        }
-        if let NodeRequest::Console(ConsoleRequest::Copy(request)) = request {
-            let response = self
-                .copies
-                .upgrade()
-                .and_then(|copies| copies.handle_request(node, request));
-            return Box::pin(std::future::ready(
-                response
-                    .map(NodeResponse::Console)
-                    .ok_or(NodeError::NotOwner(None)),
-            ));
-        }
-        self.nodes.request(node, id, request)
+        Box::pin(async move {
+            // The caller has seen this revision of the node record. `NotOwner` makes it retry.
+            if !self.nodes.reaches_revision(node, seen).await {
+                return Err(NodeError::NotOwner(None));
+            }
+            match request {
+                NodeRequest::Probe(is_urgent) => {
+                    let shared = self.shared.upgrade().ok_or(NodeError::NotOwner(None))?;
+                    let reach = probe::run(&shared, node, is_urgent).await;
+                    Ok(NodeResponse::Probed(reach.unwrap_or_default()))
+                }
+                NodeRequest::Console(ConsoleRequest::Copy(request)) => {
+                    let copies = self.copies.upgrade();
+                    let response = copies.and_then(|copies| copies.handle_request(node, request));
+                    response
+                        .map(NodeResponse::Console)
+                        .ok_or(NodeError::NotOwner(None))
+                }
+                request => self.nodes.request(node, id, request).await,
+            }
+        })
     }
 
     fn power_report(&self, worst: u32) -> BoxFuture<'_, PowerReportResult> {

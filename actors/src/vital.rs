@@ -13,10 +13,19 @@ pub(crate) fn start<A: Actor<Context = Context<A>>>(
     actor: A,
 ) -> Addr<A> {
     let (sender, receiver) = channel::channel(mailbox);
-    let address = Addr::new(sender);
-    let task = Context::with_receiver(receiver).into_future(actor);
+    run(vitals, name, receiver, actor);
+    Addr::new(sender)
+}
+
+/// Like `start`, for an actor whose mailbox exists already.
+pub(crate) fn run<A: Actor<Context = Context<A>>>(
+    vitals: &Vitals,
+    name: &'static str,
+    mailbox: channel::AddressReceiver<A>,
+    actor: A,
+) {
+    let task = Context::with_receiver(mailbox).into_future(actor);
     actix_rt::spawn(vitals.keep(name, task));
-    address
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod tests;
 
 pub use drain::Drain;
 pub use placement::Placement;
+pub(crate) use registry::CHANGE_WAIT_MAX;
 pub use registry::Registry;
 pub use session::Stop;
 
@@ -33,7 +34,7 @@ use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::vital::Vitals;
 use baton_model::session::SessionPeriods;
-use baton_model::state::ClusterState;
+use baton_model::state::{Attribute, ClusterState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -180,7 +181,7 @@ impl StreamHandler<Changed> for ConductorActor {
         if touched.replaced {
             touched.nodes.extend(self.registry.nodes());
             let state = self.shared.state.read();
-            let refused = state.nodes().filter(|node| node.login_refused.is_some());
+            let refused = state.nodes_with(Attribute::LoginRefused);
             touched.nodes.extend(refused.map(|node| node.id));
         }
         if touched.everything {
@@ -190,6 +191,7 @@ impl StreamHandler<Changed> for ConductorActor {
                 self.reconcile_node(node, ctx);
             }
         }
+        self.registry.reconciled(touched.everything);
     }
 }
 
@@ -215,29 +217,26 @@ impl ConductorActor {
             FirstRead::WithinInterval
         };
         let is_starting = !self.to_start.is_empty();
-        let live = {
-            let state = self.shared.state.read();
-            let live = state.is_live(session);
-            if live {
-                for node in state.nodes().filter(|node| is_ours(&state, node, session)) {
-                    if self.registry.get(node.id).is_none() {
-                        self.to_start.entry(node.id).or_insert(first);
-                    } else if node.intent.is_some() {
-                        // The node already has an actor, and is locked. The conductor that holds
-                        // the lock may have died, so the actor must check again.
-                        to_check.insert(node.id);
-                    }
-                }
-            } else if state.conductor(session.conductor).is_some() {
-                self.shared.lease.end();
+        let state = self.shared.state.copy();
+        let live = state.is_live(session);
+        if !live && state.conductor(session.conductor).is_some() {
+            self.shared.lease.end();
+        }
+        // Both are ordered by UUID, so one pass finds the nodes that lack an actor or have lost it.
+        let mut actors = self.registry.nodes().into_iter().peekable();
+        for node in state
+            .nodes()
+            .filter(|node| live && is_ours(&state, node, session))
+        {
+            to_check.extend(std::iter::from_fn(|| actors.next_if(|id| *id < node.id)));
+            if actors.next_if_eq(&node.id).is_none() {
+                self.to_start.entry(node.id).or_insert(first);
+            } else if node.intent.is_some() {
+                // The conductor that holds the lock may have died, so the actor must check again.
+                to_check.insert(node.id);
             }
-            let gone = self.registry.nodes().into_iter().filter(|node| {
-                let record = state.node(*node);
-                !live || !record.is_some_and(|record| is_ours(&state, record, session))
-            });
-            to_check.extend(gone);
-            live
-        };
+        }
+        to_check.extend(actors);
         self.settled |= live;
         // Start missing actors first, because their nodes are unmanaged until then.
         if !is_starting {

@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-/// The threads on which node actors run.
+/// The threads on which node actors run. The first also has the sync pool.
 #[derive(Clone)]
 pub enum Placement {
     /// The thread of the conductor actor. Used in tests and simulations.
@@ -65,11 +65,16 @@ impl Placement {
                 }
             });
         };
+        self.run(node.0.as_u64_pair().1, run);
+        address
+    }
+
+    /// Runs `run` on the thread that `number` selects.
+    pub(crate) fn run(&self, number: u64, run: impl FnOnce() + Send + 'static) {
         match self {
             Self::Arbiters(arbiters) if !arbiters.is_empty() => {
-                let (_, low) = node.0.as_u64_pair();
                 let count = u64::try_from(arbiters.len()).unwrap_or(1);
-                let index = usize::try_from(low % count).unwrap_or(0);
+                let index = usize::try_from(number % count).unwrap_or(0);
                 if let Some(arbiter) = arbiters.get(index) {
                     // If the thread has ended, its nodes would silently have no actors, so panic.
                     // The panic ends the process, unless the process is already stopping.
@@ -78,7 +83,6 @@ impl Placement {
             }
             Self::Here | Self::Arbiters(_) => run(),
         }
-        address
     }
 }
 

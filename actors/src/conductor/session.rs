@@ -22,7 +22,7 @@ use std::time::Duration;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The conductor actor counts as stuck if it has not run for this long. For comparison, its
-/// `reconcile` takes about a second for 100,000 nodes.
+/// `reconcile` takes less than a second for a million nodes.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
 impl ConductorActor {

@@ -90,7 +90,7 @@ impl World {
             lease.clone(),
             Handle::current(),
         )
-        .open(&self.cluster.vitals());
+        .open(&self.cluster.vitals(), &Placement::Here);
         let host: Box<str> = format!("host-{number}").into();
         let shared = Arc::new(Shared::new(
             self.env.clone(),
@@ -105,7 +105,7 @@ impl World {
         ));
         let feed = Arc::new(ChangeFeed::default());
         self.cluster.subscribe(feed.clone());
-        let registry = Arc::new(Registry::new(state));
+        let registry = Arc::new(Registry::new(state, feed.clone()));
         let profile = Profile {
             host,
             group: "".into(),
@@ -776,6 +776,20 @@ async fn freshness_is_counted_without_asking() {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let now = report();
         assert_eq!((now.recovering, now.stale, now.unconfirmed), (1, 0, 0));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_for_a_new_node_waits_for_no_timer() {
+    local(async {
+        let (world, _, only) = World::with_one_of_each().await;
+        // The clock is paused, so it advances only when a timer is needed.
+        let before = tokio::time::Instant::now();
+        for number in 2..5 {
+            only.live(world.node(number)).await;
+        }
+        assert_eq!(before.elapsed(), Duration::ZERO);
     })
     .await;
 }

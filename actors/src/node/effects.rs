@@ -22,6 +22,7 @@ use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::planted::planted;
 use baton_model::port::lease::LeaseCheck as _;
 use baton_model::port::node::EndedWork;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -110,6 +111,10 @@ impl NodeActor {
                 if let Some(sender) = self.callers.remove(&caller) {
                     // The caller may have stopped waiting; the response is then discarded.
                     drop(sender.send(response));
+                }
+                if self.callers.is_empty() {
+                    // An emptied map would keep 200 bytes in each idle actor.
+                    self.callers = BTreeMap::new();
                 }
             }
             Effect::WakeAt(at) => self.arm(at, ctx),

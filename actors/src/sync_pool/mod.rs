@@ -19,7 +19,9 @@ pub use messages::{
     BlockLogin, BmcReport, Configure, CredentialsChanged, Forget, GetStats, Probe, Submit,
 };
 
+use crate::conductor::Placement;
 use crate::vital;
+use actix::dev::channel;
 use actix::{
     Actor, Addr, AsyncContext, Context, Handler, MessageResult, Recipient, SpawnHandle,
     StreamHandler,
@@ -42,10 +44,9 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-/// Mailbox capacity; 5 MiB when full. After a long suspension of the process, all node actors wake
-/// at once and submit a job. With 100,000 nodes, a third of the jobs fit into the mailbox; the
-/// other actors get an error and retry.
-pub const MAILBOX: usize = 32_768;
+/// Mailbox capacity; 160 MiB when full. After a takeover or a long suspension of the process, all
+/// node actors wake at once and submit a job, and a cluster can have a million.
+pub const MAILBOX: usize = 1 << 20;
 /// Maximum number of BMC logouts that run concurrently. A logout is optional when a node leaves
 /// this conductor, so beyond this limit the BMC sessions are left to expire.
 const FORGETS_MAX: usize = 128;
@@ -109,10 +110,16 @@ impl SyncPoolActor {
         }
     }
 
-    /// Starts the pool on the current arbiter. The process exits if the actor ends.
+    /// Starts the pool on the first thread of the node actors, so that their messages to each other
+    /// need not wake a thread. The process exits if the actor ends.
     #[must_use]
-    pub fn open(self, vitals: &Vitals) -> Addr<Self> {
-        vital::start(vitals, "the sync pool", MAILBOX, self)
+    pub fn open(self, vitals: &Vitals, placement: &Placement) -> Addr<Self> {
+        let (sender, receiver) = channel::channel(MAILBOX);
+        let vitals = vitals.clone();
+        placement.run(0, move || {
+            vital::run(&vitals, "the sync pool", receiver, self)
+        });
+        Addr::new(sender)
     }
 
     /// Carries out the actions that the core has put into `effects`, and resets the timer. Every

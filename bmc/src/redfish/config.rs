@@ -33,7 +33,7 @@ pub struct RedfishConfig {
     pub streams_max: usize,
     /// A connection unused for this long is closed.
     pub connection_idle: Duration,
-    /// Maximum BMCs for which state is cached.
+    /// Maximum BMCs for which state is cached; by default the largest fleet.
     pub targets_max: usize,
     /// If a BMC is unused for this long, its session is closed and its cached state is dropped.
     pub target_idle: Duration,
@@ -51,7 +51,7 @@ impl Default for RedfishConfig {
             connections_max: 100_000,
             streams_max: 10_000,
             connection_idle: Duration::from_secs(150),
-            targets_max: 131_072,
+            targets_max: 1 << 20,
             target_idle: Duration::from_secs(1800),
         }
     }

@@ -124,7 +124,8 @@ fn reading_of(word: &str) -> PowerReading {
 /// Decodes a body as text. Invalid UTF-8 is replaced: some BMCs send uninitialised serial numbers
 /// (DMTF/libredfish issue 108), or names in Latin-1.
 fn text_of(body: &[u8]) -> Cow<'_, str> {
-    String::from_utf8_lossy(body)
+    // The strict check is several times faster, and every power read has a body of kilobytes.
+    str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
 }
 
 /// Checks that the body is a JSON object. The check is needed because serde would also accept a

@@ -59,5 +59,5 @@ section! {
     /// by default).
     auth_breaker_open: Seconds = 900, ours, live, range(1, 86_400);
     /// Maximum number of BMC calls that wait in the queue.
-    queue_max: u32 = 131_072, ours, live, range(100, 10_000_000);
+    queue_max: u32 = 1_048_576, ours, live, range(100, 10_000_000);
 }

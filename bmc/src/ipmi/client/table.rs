@@ -27,11 +27,11 @@ use tokio::sync::oneshot;
 /// for BMC calls) makes only one call at a time to a BMC. Requests of operators add a few more
 /// calls.
 const WAITING_MAX: usize = 16;
-/// Maximum number of BMCs tracked per socket. With the default of 4 sockets that makes 262,144
-/// BMCs, twice the largest fleet that baton is designed for. Above the limit, the BMC that has been
-/// idle longest is evicted from the table, and its cipher suite has to be negotiated again at its
-/// next call.
-const PEERS_MAX: usize = 65_536;
+/// Maximum number of BMCs tracked per socket. With the default of 4 sockets that makes a million
+/// BMCs, the largest fleet that baton is designed for. Above the limit, the BMC that has been idle
+/// longest is evicted from the table, and its cipher suite has to be negotiated again at its next
+/// call.
+const PEERS_MAX: usize = 1 << 18;
 /// Maximum idle sessions closed in one sweep, so that a sweep never holds the table for longer than
 /// about a millisecond.
 const SWEEP_MAX: usize = 128;
