@@ -13,7 +13,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, TypeVar
+from typing import Any, ClassVar, TypeVar
 
 from endpoint import Endpoint
 from farm import Farm, shares, skip
@@ -54,6 +54,9 @@ class Conductor:
 class Cluster:
     """`baton dev` with this many machines; use as a context. `keep` is a data directory that outlasts it."""
 
+    # The program that simulates and enrolls the machines, if not that of the conductors.
+    harness: ClassVar[str | None] = None
+
     process: subprocess.Popen[str]
     image: str
     nova: Endpoint
@@ -79,9 +82,12 @@ class Cluster:
         self.keep = keep
         self.is_reused = bool(keep and pathlib.Path(keep, "conductor-1").exists())
         self.data = keep or tempfile.mkdtemp(prefix="baton-fleet-", dir=os.environ.get("BATON_BENCH_DIR"))
-        self.command = [binary, "dev", f"--nodes={nodes - sum(self.farmed)}", f"--redfish={redfish}"]
+        self.simulator = self.harness or binary
+        self.command = [self.simulator, "dev", f"--nodes={nodes - sum(self.farmed)}", f"--redfish={redfish}"]
         self.command += [f"--sync-interval={interval}", f"--power-delay={power_delay}", f"--api-port={port}"]
         self.command += [f"--conductors={conductors}", f"--data-dir={self.data}"]
+        if self.simulator != binary:
+            self.command.append(f"--program={binary}")
 
     def __enter__(self) -> "Cluster":
         begin = time.monotonic()
@@ -120,7 +126,7 @@ class Cluster:
         skip(self.process.stdout)
         first = self.nodes - sum(self.farmed)
         for number, count in enumerate(self.farmed):
-            self.farms.append(Farm(self.binary, number, first, count, self.data))
+            self.farms.append(Farm(self.simulator, number, first, count, self.data))
             self.farms[-1].enroll([conductor.api for conductor in self.conductors])
             first += count
 

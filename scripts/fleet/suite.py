@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterable
 
 from figures import Figure, table
 
+from cluster import Cluster
+
 Measure = Callable[[str, argparse.Namespace], Iterable[Figure]]
 
 
@@ -22,7 +24,8 @@ def arguments(description: str | None) -> argparse.ArgumentParser:
 
 
 def labelled(programs: list[str]) -> dict[str, str]:
-    """The programs by the headings of their columns."""
+    """The programs by the headings of their columns. The first simulates the machines for all."""
+    Cluster.harness = programs[0]
     found: dict[str, str] = {}
     for program in programs:
         released = re.search(r"/released/([^/]+)/", program)

@@ -13,8 +13,13 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// How many machines are enrolled concurrently.
-const AT_ONCE: usize = 32;
+/// How many machines are enrolled concurrently. Each waits for about 0.2 s in all, so 512 keep two
+/// cores busy. Machines that boot are slower, and compete for the conductors' limit on cleaning.
+const AT_ONCE: usize = 512;
+const BOOTING_AT_ONCE: usize = 32;
+
+/// The additional time that a conductor gets for loading a stored node; ten times what it needs.
+const LOAD_LIMIT: Duration = Duration::from_millis(1);
 
 /// Interval between progress messages while waiting.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -22,10 +27,12 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// Waits until every conductor responds and reports all conductors as alive.
 pub(super) async fn wait_until_ready(
     ports: &Ports,
+    farm: &Farm,
     cluster: &mut [Conductor],
 ) -> Result<(), Failure> {
     let begun = Instant::now();
     let mut last_report = begun;
+    let limit = RETRY_TIMEOUT + farm.machines().map(|_| LOAD_LIMIT).sum::<Duration>();
     for number in ports.conductors() {
         let api = Api::new(ports.api(number));
         while let Err(missing) = sees_all(&api, cluster.len()).await {
@@ -33,8 +40,8 @@ pub(super) async fn wait_until_ready(
                 conductor.check()?;
             }
             let what = format!("conductor {number} ({missing})");
-            if begun.elapsed() > RETRY_TIMEOUT {
-                let limit = RETRY_TIMEOUT.as_secs();
+            if begun.elapsed() > limit {
+                let limit = limit.as_secs();
                 return Err(format!("waited {limit} s for {what}; see its log").into());
             }
             if last_report.elapsed() > PROGRESS_INTERVAL {
@@ -73,6 +80,11 @@ pub(super) async fn enroll(
         .conductors()
         .map(|one| Api::new(ports.api(one)))
         .collect();
+    let at_once = if farm.boots() {
+        BOOTING_AT_ONCE
+    } else {
+        AT_ONCE
+    };
     let mut tasks = JoinSet::new();
     let (mut enrolled, mut problems) = (0, Vec::new());
     let mut record = |outcome: Result<(), String>| match outcome {
@@ -80,7 +92,7 @@ pub(super) async fn enroll(
         Err(problem) => problems.push(problem),
     };
     for (machine, at) in farm.machines().zip((0..apis.len()).cycle()) {
-        if tasks.len() >= AT_ONCE
+        if tasks.len() >= at_once
             && let Some(done) = tasks.join_next().await
         {
             record(done?);
@@ -195,10 +207,11 @@ impl Machine {
     /// finished. If the API refuses the request, a later call can still succeed.
     async fn advance(&self, api: &Api) -> Result<bool, Failure> {
         let path = format!("/v1/nodes/{}", self.name);
-        let (status, found) = api.send(&Method::GET, &path, &Value::Null).await?;
+        let fields = "uuid,driver_info,maintenance,provision_state,power_state,last_error";
+        let brief = format!("{path}?fields={fields}");
+        let (status, mut found) = api.send(&Method::GET, &brief, &Value::Null).await?;
         if status == 404 {
-            self.create(api).await?;
-            return Ok(false);
+            found = self.create(api).await?;
         }
         self.correct_address(api, &path, &found).await?;
         let target = match found["provision_state"].as_str() {
@@ -221,12 +234,12 @@ impl Machine {
         }
     }
 
-    async fn create(&self, api: &Api) -> Result<(), Failure> {
+    async fn create(&self, api: &Api) -> Result<Value, Failure> {
         let (status, response) = api.send(&Method::POST, "/v1/nodes", &self.node).await?;
         if status >= 400 {
             return Err(format!("{status}: {response}").into());
         }
-        Ok(())
+        Ok(response)
     }
 
     /// Creates the Ironic port for the NIC that the machine boots from, if booting is simulated.

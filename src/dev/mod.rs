@@ -39,7 +39,7 @@ type Failure = Box<dyn Error + Send + Sync>;
 #[derive(Clone, Debug, Args)]
 pub(crate) struct DevArgs {
     /// Number of simulated machines.
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(0..=100_000))]
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     nodes: u32,
     /// Number of machines with Redfish instead of IPMI. Default: half of them.
     #[arg(long, value_name = "NUMBER")]
@@ -248,7 +248,7 @@ async fn bring_up(
     cluster: &mut [Conductor],
     names_racks: bool,
 ) -> Result<(), Failure> {
-    enroll::wait_until_ready(ports, cluster).await?;
+    enroll::wait_until_ready(ports, farm, cluster).await?;
     for number in ports.conductors() {
         print(&format!("conductor {number}    {}", ports.describe(number)));
     }
