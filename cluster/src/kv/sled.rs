@@ -15,6 +15,8 @@
 //! - If a crash interrupts sled while it writes one of its own snapshot files, sled would later use
 //!   the incomplete file as the newest snapshot. So such a file is removed before opening.
 //! - A batch is atomic within one tree only.
+//! - sled frees replaced pages only now and then, and a limited number each time. With large
+//!   batches it falls behind by gigabytes, so each write frees what the earlier ones left.
 //! - Only baton's writer thread flushes; sled's periodic flush is off.
 //! - If the end of sled's data is damaged or cut off, sled silently drops the writes that were
 //!   there. To detect this, every synced write increments a counter in the store. After the sync,
@@ -249,6 +251,7 @@ impl SledEngine {
     fn write_inner(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError> {
         let mut batches = [::sled::Batch::default(), ::sled::Batch::default()];
         let mut used = [false, false];
+        free_replaced_pages(ops.len());
         for op in ops {
             let (tree, place) = match &op {
                 Op::Put { tree, .. } | Op::Remove { tree, .. } => match tree {
@@ -285,6 +288,14 @@ impl SledEngine {
             Durability::Synced => self.sync(),
             Durability::Buffered => Ok(()),
         }
+    }
+}
+
+/// Frees the memory that about this many earlier operations have left behind. One round frees up to
+/// 512 objects, and an operation leaves only a few.
+fn free_replaced_pages(ops: usize) {
+    for _ in 0..ops / 32 {
+        crossbeam_epoch::pin().flush();
     }
 }
 
@@ -430,5 +441,33 @@ impl Engine for SledEngine {
                 .map(|metadata| metadata.blocks() * BLOCK)
                 .sum()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    #[test]
+    fn the_memory_of_large_batches_is_freed() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut engine = SledEngine::open(dir.path()).unwrap();
+        let mut write = |batch: u8| {
+            let put = |number: u16| Op::Put {
+                tree: Tree::State,
+                key: [&[batch], &number.to_be_bytes()[..]].concat(),
+                value: vec![0; 8],
+            };
+            let ops = (0..2000).map(put).collect();
+            engine.write(ops, Durability::Synced).unwrap();
+        };
+        (0..10).for_each(&mut write);
+        // Objects are freed in order, so this runs after all that the batches have left.
+        let is_freed = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&is_freed);
+        crossbeam_epoch::pin().defer(move || flag.store(true, Ordering::Relaxed));
+        (10..15).for_each(&mut write);
+        assert!(is_freed.load(Ordering::Relaxed));
     }
 }

@@ -42,7 +42,7 @@ pub(crate) const PART_LIMIT: Duration = Duration::from_secs(10);
 /// Timeout for installing a snapshot, without the time for its records.
 pub const INSTALL_LIMIT: Duration = Duration::from_secs(120);
 
-/// The additional time for each record of a snapshot. One takes about 50 µs; the rest is a margin
+/// The additional time for each record of a snapshot. One takes about 30 µs; the rest is a margin
 /// for a slow disk.
 const INSTALL_LIMIT_PER_RECORD: Duration = Duration::from_micros(200);
 
