@@ -11,7 +11,7 @@ use actix::{
     ActorFutureExt, AsyncContext, Context, Handler, Message, ResponseActFuture, WrapFuture,
 };
 use baton_model::command::{Command, Refusal, Reply, Session};
-use baton_model::port::cluster::RenewError;
+use baton_model::port::cluster::{ProposeError, RenewError};
 use baton_model::session::SessionPeriods;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -49,20 +49,33 @@ impl ConductorActor {
         ctx.spawn(begun);
     }
 
+    /// Proposes `ConductorUp`, renews the session until it ends, and then starts a new session.
     fn announce(&mut self, ctx: &mut Context<Self>) {
-        let proposer = self.shared.proposer.clone();
-        let command = self.conductor_up();
-        let proposed = async move { proposer.propose(command).await };
-        let announced = proposed.into_actor(self).map(|result, actor, ctx| match result {
-            Ok(Reply::Done { .. }) => {
-                let session = actor.shared.lease.session();
-                tracing::info!(conductor = %session.conductor, incarnation = %session.incarnation, "conductor session \
-                    started");
-                actor.keep_session(ctx);
-            }
+        let renewal = Renewal {
+            shared: self.shared.clone(),
+            periods: self.periods,
+            session: self.shared.lease.session(),
+            watchdog: self.watchdog.clone(),
+        };
+        let task = self
+            .runtime
+            .spawn(renewal.announce_and_run(self.conductor_up()));
+        self.renewing = Some(task.abort_handle());
+        ctx.spawn(task.into_actor(self).map(|ended, actor, ctx| match ended {
+            Ok(reply) => actor.start_again(reply, ctx),
+            Err(error) if error.is_cancelled() => {}
+            // Only this task keeps the session alive, so its panic is propagated to this actor.
+            Err(error) => std::panic::resume_unwind(error.into_panic()),
+        }));
+    }
+
+    /// Continues after a session has ended, or could not be started.
+    fn start_again(&mut self, reply: Result<Reply, ProposeError>, ctx: &mut Context<Self>) {
+        match reply {
+            Ok(Reply::Done { .. }) => self.begin_session(ctx),
             Ok(Reply::Refused(Refusal::HostTaken)) => {
                 tracing::error!(
-                    host = &*actor.profile.host,
+                    host = &*self.profile.host,
                     "a running conductor already has this host name; set a different one in [DEFAULT] host"
                 );
                 ctx.run_later(RETRY_DELAY, |actor, ctx| actor.announce(ctx));
@@ -74,8 +87,7 @@ impl ConductorActor {
                 tracing::debug!(%error, "could not start the conductor session; retrying");
                 ctx.run_later(RETRY_DELAY, |actor, ctx| actor.announce(ctx));
             }
-        });
-        ctx.spawn(announced);
+        }
     }
 
     /// Proposes `ConductorUp` again for the current session, because the conductor group has
@@ -103,28 +115,6 @@ impl ConductorActor {
         ctx.spawn(announced);
     }
 
-    /// Renews the current session until it ends, and then starts a new session.
-    fn keep_session(&mut self, ctx: &mut Context<Self>) {
-        let renewal = Renewal {
-            shared: self.shared.clone(),
-            periods: self.periods,
-            session: self.shared.lease.session(),
-            watchdog: self.watchdog.clone(),
-        };
-        let renewed = self.runtime.spawn(renewal.run());
-        self.renewing = Some(renewed.abort_handle());
-        let over = renewed.into_actor(self).map(|ended, actor, ctx| {
-            match ended {
-                Ok(()) => actor.begin_session(ctx),
-                Err(error) if error.is_cancelled() => {}
-                // Only the renewal task keeps the session alive, so its panic is propagated to this
-                // actor.
-                Err(error) => std::panic::resume_unwind(error.into_panic()),
-            }
-        });
-        ctx.spawn(over);
-    }
-
     pub(super) fn stop_renewing(&mut self) {
         if let Some(renewing) = self.renewing.take() {
             renewing.abort();
@@ -139,7 +129,7 @@ impl ConductorActor {
     }
 }
 
-/// The task that renews one session. It runs outside the conductor actor, which may be busy with
+/// The task that starts and renews one session. It runs outside the conductor actor, which may be busy with
 /// its nodes for longer than the session TTL.
 struct Renewal {
     shared: Arc<Shared>,
@@ -149,6 +139,22 @@ struct Renewal {
 }
 
 impl Renewal {
+    /// Proposes `up`, and returns its reply when the session has ended.
+    async fn announce_and_run(self, up: Command) -> Result<Reply, ProposeError> {
+        // A conductor that is still receiving the records would get nodes that it cannot manage.
+        self.shared.proposer.barrier().await?;
+        let reply = self.shared.proposer.propose(up).await?;
+        if matches!(reply, Reply::Done { .. }) {
+            let Session {
+                conductor,
+                incarnation,
+            } = self.session;
+            tracing::info!(%conductor, %incarnation, "conductor session started");
+            self.run().await;
+        }
+        Ok(reply)
+    }
+
     /// Renews the session until it ends. Each successful renewal extends the lease, counted from
     /// the time at which the request was sent, not from the response.
     async fn run(self) {

@@ -214,3 +214,38 @@ async fn a_session_is_renewed_while_thousands_of_node_actors_start() {
     })
     .await;
 }
+
+/// A member that has applied the log only once `true` is set.
+struct Behind(Arc<dyn Proposer>, Mutex<bool>);
+
+impl Proposer for Behind {
+    fn propose(
+        &self,
+        command: Command,
+    ) -> BoxFuture<'_, Result<baton_model::command::Reply, ProposeError>> {
+        self.0.propose(command)
+    }
+
+    fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
+        let reason = "this conductor lags behind the leader".into();
+        let has_caught_up = self.1.lock().unwrap().then_some(());
+        Box::pin(std::future::ready(
+            has_caught_up.ok_or(ProposeError::Unavailable { reason }),
+        ))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_conductor_gets_no_nodes_while_it_receives_the_records() {
+    local(async {
+        let world = World::new();
+        let member = world.cluster.member(1);
+        let behind = Arc::new(Behind(member.clone(), Mutex::new(false)));
+        let one = world.conductor_with(1, behind.clone(), member);
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert!(world.cluster.state.read().conductors().is_empty());
+        *behind.1.lock().unwrap() = true;
+        one.is_up().await;
+    })
+    .await;
+}
