@@ -31,6 +31,8 @@ DASHBOARD = ["members", "attention", "summary", "staleness?worst=1", "fleet", "c
 SNAPSHOT_LOGS = 2000
 # Pages of contacts that are polled during a takeover; reading all of them would slow it.
 POLLED_PAGES = 3
+# Power sync alone never has this many reads waiting in a conductor.
+WAITING_MAX = 1000
 
 Step = Callable[[], Iterable[Figure]]
 
@@ -138,17 +140,18 @@ class Scale:
         return self.keeping_sessions("join", step, but=follower)
 
     def settle(self) -> None:
-        """Waits until all conductors vote and have read their machines."""
+        """Waits until all conductors vote, and the reads that the takeover caused have ended."""
         admin = self.cluster.conductors[0].admin
 
         def is_settled() -> bool:
             roles = [one["role"] for one in admin.must("GET", "/admin/v1/members")["members"]]
             if len(roles) != len(self.cluster.conductors) or "learner" in roles:
                 return False
-            ages = admin.must("GET", "/admin/v1/staleness?worst=0")
-            return bool(ages["synced"] == self.cluster.nodes and not ages["never_confirmed"])
+            synced = admin.must("GET", "/admin/v1/staleness?worst=0")["synced"]
+            waiting = [pool.get("waiting") for pool in admin.must("GET", "/admin/v1/bmcs")["pools"]]
+            return synced == self.cluster.nodes and all(one and one["sync"] < WAITING_MAX for one in waiting)
 
-        until("a read of each machine", is_settled, self.limit + self.interval, every=1)
+        until("the end of the takeover", is_settled, self.limit, every=1)
 
     def takeover(self) -> Iterator[Figure]:
         cluster = self.cluster
@@ -183,7 +186,8 @@ def measure(program: str, options: argparse.Namespace, nodes: int, is_first: boo
     try:
         empty = idle(program)
         with Cluster(program, nodes, 0, options.interval, keep=keep) as cluster:
-            results = [collect(name, step, is_first) for name, step in Scale(cluster, options, empty).steps().items()]
+            steps = Scale(cluster, options, empty).steps().items()
+            results = [collect(name, step, is_first) for name, step in steps if name not in options.skip]
     except RuntimeError as error:
         print(error, flush=True)
         return [], not is_first
@@ -196,6 +200,7 @@ def main() -> int:
     parser.add_argument("--interval", type=int, default=60, help="seconds between reads of a machine")
     keep = "keep the data of the first program here, and use it again instead of enrolling"
     parser.add_argument("--keep", type=pathlib.Path, metavar="DIR", help=keep)
+    parser.add_argument("--skip", nargs="+", default=[], metavar="STEP", help="such as join or restart")
     options = parser.parse_args()
     programs, status = labelled(options.programs), 0
     found: dict[tuple[str, int], list[Figure]] = {}
