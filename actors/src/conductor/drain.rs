@@ -50,6 +50,7 @@ impl Handler<Drain> for ConductorActor {
         }: Drain,
         _: &mut Self::Context,
     ) -> Self::Result {
+        self.is_stopping = true;
         Box::pin(drain(self.shared.clone(), patience))
     }
 }

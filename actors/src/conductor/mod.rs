@@ -93,6 +93,8 @@ pub struct ConductorActor {
     /// Whether `reconcile` has found the nodes that this conductor owns at startup. A node that is
     /// assigned later comes from another conductor.
     settled: bool,
+    /// Set by `Drain` and `Stop`. No further session is started then.
+    is_stopping: bool,
     deaths: BTreeMap<NodeId, Vec<Mono>>,
     /// Owned nodes whose actors are not started yet, and when the power state of each is first
     /// read.
@@ -128,6 +130,7 @@ impl ConductorActor {
             generation: 0,
             generations: BTreeMap::new(),
             settled: false,
+            is_stopping: false,
             deaths: BTreeMap::new(),
             to_start: BTreeMap::new(),
             tasks: Vec::new(),

@@ -49,8 +49,24 @@ impl ConductorActor {
         ctx.spawn(begun);
     }
 
-    /// Proposes `ConductorUp`, renews the session until it ends, and then starts a new session.
+    /// Announces the session once this conductor has the current records. While it is still
+    /// receiving them, it would get nodes that it cannot manage.
     fn announce(&mut self, ctx: &mut Context<Self>) {
+        let proposer = self.shared.proposer.clone();
+        let barrier = async move { proposer.barrier().await };
+        ctx.spawn(
+            barrier
+                .into_actor(self)
+                .map(|result, actor, ctx| match result {
+                    _ if actor.is_stopping => {}
+                    Ok(()) => actor.run_session(ctx),
+                    Err(error) => actor.start_again(Err(error), ctx),
+                }),
+        );
+    }
+
+    /// Proposes `ConductorUp`, renews the session until it ends, and then starts a new session.
+    fn run_session(&mut self, ctx: &mut Context<Self>) {
         let renewal = Renewal {
             shared: self.shared.clone(),
             periods: self.periods,
@@ -95,6 +111,8 @@ impl ConductorActor {
     pub(super) fn announce_again(&mut self, ctx: &mut Context<Self>) {
         let session = self.shared.lease.session();
         if !self.shared.state.read().is_live(session) {
+            // A `ConductorUp` with the former group can be in flight.
+            ctx.run_later(RETRY_DELAY, Self::announce_again);
             return;
         }
         let proposer = self.shared.proposer.clone();
@@ -141,8 +159,6 @@ struct Renewal {
 impl Renewal {
     /// Proposes `up`, and returns its reply when the session has ended.
     async fn announce_and_run(self, up: Command) -> Result<Reply, ProposeError> {
-        // A conductor that is still receiving the records would get nodes that it cannot manage.
-        self.shared.proposer.barrier().await?;
         let reply = self.shared.proposer.propose(up).await?;
         if matches!(reply, Reply::Done { .. }) {
             let Session {
@@ -209,6 +225,7 @@ impl Handler<Stop> for ConductorActor {
     type Result = ResponseActFuture<Self, ()>;
 
     fn handle(&mut self, _: Stop, _: &mut Self::Context) -> Self::Result {
+        self.is_stopping = true;
         let session = self.shared.lease.session();
         let proposer = self.shared.proposer.clone();
         let proposed = async move {

@@ -236,16 +236,21 @@ impl Proposer for Behind {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_conductor_gets_no_nodes_while_it_receives_the_records() {
+async fn a_conductor_gets_no_nodes_while_it_receives_the_records_or_after_a_drain() {
     local(async {
         let world = World::new();
         let member = world.cluster.member(1);
         let behind = Arc::new(Behind(member.clone(), Mutex::new(false)));
         let one = world.conductor_with(1, behind.clone(), member);
+        let drained = world.conductor_with(2, behind.clone(), world.cluster.member(2));
         tokio::time::sleep(Duration::from_secs(10)).await;
         assert!(world.cluster.state.read().conductors().is_empty());
+        let grace_period = Duration::ZERO;
+        drained.addr.send(Drain { grace_period }).await.unwrap();
         *behind.1.lock().unwrap() = true;
         one.is_up().await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(world.cluster.state.read().conductors().len(), 1);
     })
     .await;
 }
