@@ -200,7 +200,8 @@ impl Conductor {
             last_check,
             bmc_runtime.clone(),
         )
-        .open(&vitals, &placement);
+        // On a thread of the node actors, so that their messages need not wake another thread.
+        .open(&vitals, |start| placement.run(0, start));
         let lock_wait = nodes.lock_wait;
         let shared = Arc::new(Shared::new(
             env.clone(),

@@ -147,8 +147,8 @@ impl ConductorActor {
     }
 }
 
-/// The task that starts and renews one session. It runs outside the conductor actor, which may be busy with
-/// its nodes for longer than the session TTL.
+/// The task that starts and renews one session. It runs outside the conductor actor, which may be
+/// busy with its nodes for longer than the session TTL.
 struct Renewal {
     shared: Arc<Shared>,
     periods: SessionPeriods,

@@ -90,7 +90,7 @@ impl World {
             lease.clone(),
             Handle::current(),
         )
-        .open(&self.cluster.vitals(), &Placement::Here);
+        .open(&self.cluster.vitals(), |start| start());
         let host: Box<str> = format!("host-{number}").into();
         let shared = Arc::new(Shared::new(
             self.env.clone(),

@@ -97,7 +97,7 @@ impl Bench {
             lease.clone(),
             Handle::current(),
         )
-        .open(&cluster.vitals(), &crate::conductor::Placement::Here);
+        .open(&cluster.vitals(), |start| start());
         let shared = Shared::new(
             env.clone(),
             cluster.state.clone(),

@@ -19,7 +19,6 @@ pub use messages::{
     BlockLogin, BmcReport, Configure, CredentialsChanged, Forget, GetStats, Probe, Submit,
 };
 
-use crate::conductor::Placement;
 use crate::vital;
 use actix::dev::channel;
 use actix::{
@@ -110,15 +109,19 @@ impl SyncPoolActor {
         }
     }
 
-    /// Starts the pool on the first thread of the node actors, so that their messages to each other
-    /// need not wake a thread. The process exits if the actor ends.
+    /// Starts the pool on the thread on which `on_thread` runs its argument. The process exits if
+    /// the actor ends.
     #[must_use]
-    pub fn open(self, vitals: &Vitals, placement: &Placement) -> Addr<Self> {
+    pub fn open(
+        self,
+        vitals: &Vitals,
+        on_thread: impl FnOnce(Box<dyn FnOnce() + Send>),
+    ) -> Addr<Self> {
         let (sender, receiver) = channel::channel(MAILBOX);
         let vitals = vitals.clone();
-        placement.run(0, move || {
+        on_thread(Box::new(move || {
             vital::run(&vitals, "the sync pool", receiver, self)
-        });
+        }));
         Addr::new(sender)
     }
 

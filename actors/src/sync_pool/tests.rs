@@ -80,7 +80,7 @@ impl Bench {
         let lease = Arc::new(Lease(AtomicBool::new(true)));
         let runtime = Handle::current();
         let pool = SyncPoolActor::new(settings, env.clone(), bmc, lease.clone(), runtime)
-            .open(&Vitals::new(|_| {}), &Placement::Here);
+            .open(&Vitals::new(|_| {}), |start| start());
         let (sender, reports) = mpsc::unbounded_channel();
         let collector = ReportCollector {
             reports: sender,
