@@ -32,7 +32,7 @@ from endpoint import Endpoint
 from figures import Figure, table
 from suite import collect
 
-from api import Target, load
+from api import Target, load, load_tool
 from cluster import PAGE, Cluster, percentile, until
 
 # The Ironic that scripts/oracle runs.
@@ -253,10 +253,6 @@ def requests(target: Target, counts: dict[str, int], shorten: int) -> Iterator[F
         yield Figure(f"{name}, CPU for 1,000", found["cpu"], "s")
 
 
-def load_tool(options: argparse.Namespace) -> str:
-    return str(pathlib.Path(options.programs[0]).parent / "examples/api_load")
-
-
 def ironic_api(options: argparse.Namespace) -> Iterator[Figure]:
     with running_ironic(options.programs[0], options.nodes, {"sync_power_state_interval": LONG_INTERVAL_S}) as ironic:
         target = Target(load_tool(options), [API_PORT], options.nodes, ironic.cpu)
@@ -298,7 +294,7 @@ def main() -> int:
     if not 1 <= options.shorten <= 10:
         parser.error("--shorten must be 1 to 10")
     if options.only != "takeover" and not shutil.which(load_tool(options)):
-        parser.error(f"{load_tool(options)} is missing; run `cargo build --release --example api_load`")
+        parser.error(f"{load_tool(options)} is missing; run `cargo build --release --package baton-load`")
     require_installation()
     # Ironic's processes get no signal from the terminal, so this process must end them.
     for number in (signal.SIGTERM, signal.SIGHUP):

@@ -1,6 +1,6 @@
 """What requests cost at a cluster of three: their rate and latency, and the CPU of all conductors together.
 
-The load is made by `examples/api_load.rs`, a process of its own. It is looked for beside the first program.
+The load is made by `scripts/load`, a process of its own. It is looked for beside the first program.
 """
 
 import argparse
@@ -50,8 +50,11 @@ class Target:
 
     @staticmethod
     def of(cluster: Cluster, options: argparse.Namespace) -> "Target":
-        tool = str(pathlib.Path(options.programs[0]).parent / "examples/api_load")
-        return Target(tool, [one.api.port for one in cluster.conductors], cluster.nodes, cluster.cpu)
+        return Target(load_tool(options), [one.api.port for one in cluster.conductors], cluster.nodes, cluster.cpu)
+
+
+def load_tool(options: argparse.Namespace) -> str:
+    return str(pathlib.Path(options.programs[0]).with_name("baton-load").absolute())
 
 
 def load(target: Target, kind: str, count: int, connections: int = CONNECTIONS) -> dict[str, float]:

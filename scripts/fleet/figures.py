@@ -1,7 +1,8 @@
 """What a suite measures, and the table that compares the figures of several programs or sizes."""
 
 import math
-from dataclasses import dataclass
+import statistics
+from dataclasses import dataclass, replace
 
 
 @dataclass
@@ -34,10 +35,18 @@ def ratio(figure: Figure, base: Figure) -> str:
     return f"{number(times)}x {'better' if is_better else 'worse'}"
 
 
+def medians(figures: list[Figure]) -> dict[str, Figure]:
+    """One figure for each name."""
+    return {
+        figure.name: replace(figure, value=statistics.median(one.value for one in figures if one.name == figure.name))
+        for figure in figures
+    }
+
+
 def table(columns: dict[str, list[Figure]]) -> None:
     """Prints a row for each name of a figure, and compares each later column with the first."""
     first, *later = columns
-    named = {key: {figure.name: figure for figure in figures} for key, figures in columns.items()}
+    named = {key: medians(figures) for key, figures in columns.items()}
     rows = [["", first, *(cell for key in later for cell in (key, f"{key} is"))]]
     for name in dict.fromkeys(name for figures in named.values() for name in figures):
         base = named[first].get(name)

@@ -195,7 +195,7 @@ def measure(program: str, options: argparse.Namespace, nodes: int, is_first: boo
 
 
 def main() -> int:
-    parser = arguments(__doc__)
+    parser = arguments(__doc__, can_repeat=False)
     parser.add_argument("--nodes", type=int, nargs="+", default=[10_000, 100_000])
     parser.add_argument("--interval", type=int, default=60, help="seconds between reads of a machine")
     keep = "keep the data of the first program here, and use it again instead of enrolling"

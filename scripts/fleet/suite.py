@@ -17,9 +17,12 @@ class Wrong(Exception):
     """baton did something wrong, such as losing a write. That fails a suite, whichever program did it."""
 
 
-def arguments(description: str | None) -> argparse.ArgumentParser:
+def arguments(description: str | None, can_repeat: bool = True) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=description)
     parser.add_argument("programs", nargs="+", metavar="BATON", help="later programs are compared with the first")
+    if can_repeat:
+        repeat = "runs of each program, by turns; the table has their medians"
+        parser.add_argument("--repeat", type=int, choices=range(1, 100), default=1, metavar="N", help=repeat)
     return parser
 
 
@@ -60,10 +63,14 @@ def collect(label: str, measure: Callable[[], Iterable[Figure]], is_required: bo
 
 def compare(options: argparse.Namespace, measure: Measure, others: dict[str, list[Figure]] | None = None) -> int:
     """Returns the exit status. `others` are further columns, which `measure` may fill."""
-    columns, status = {}, 0
-    for number, (label, program) in enumerate(labelled(options.programs).items()):
-        columns[label], passed = collect(label, functools.partial(measure, program, options), number == 0)
-        status |= not passed
+    columns: dict[str, list[Figure]] = {}
+    status = 0
+    # By turns, so that a slow minute of this machine does not affect only one program.
+    for _ in range(options.repeat):
+        for number, (label, program) in enumerate(labelled(options.programs).items()):
+            figures, passed = collect(label, functools.partial(measure, program, options), number == 0)
+            columns.setdefault(label, []).extend(figures)
+            status |= not passed
     print()
     table(columns | (others or {}))
     return status

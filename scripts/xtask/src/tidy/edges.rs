@@ -59,6 +59,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "baton-inventory",
         ],
     ),
+    ("baton-load", &[]),
     ("baton-xtask", &["baton-model", "baton-config"]),
     ("baton-flows", &["baton-model", "baton-engine"]),
     ("baton", EVERY_LAYER),

@@ -1,7 +1,7 @@
 //! The load generator of `scripts/bench api`. Each run sends many requests of one kind to the
 //! public API, over several concurrent connections.
 //!
-//! Usage: `api_load KIND COUNT CONNECTIONS PORT[,PORT…] NODES [FIRST]`, where KIND is `show`,
+//! Usage: `baton-load KIND COUNT CONNECTIONS PORT[,PORT…] NODES [FIRST]`, where KIND is `show`,
 //! `list`, `detail`, `patch`, `create`, `manage`, `enroll`, `walk`, or a path to GET. The existing
 //! nodes must be named `sim-00000` and up, which is how `baton dev` enrolls them. FIRST is the
 //! number in the name of the first new node, and the first value that `patch` writes.
@@ -213,7 +213,7 @@ fn at(sorted: &[Duration], percent: usize) -> f64 {
 fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [what, count, connections, ports, nodes, rest @ ..] = &arguments[..] else {
-        bail!("usage: api_load KIND COUNT CONNECTIONS PORT[,PORT...] NODES [FIRST]");
+        bail!("usage: baton-load KIND COUNT CONNECTIONS PORT[,PORT...] NODES [FIRST]");
     };
     let load = Arc::new(Load {
         kind: kind(what)?,
