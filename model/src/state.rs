@@ -425,11 +425,6 @@ impl ClusterState {
         self.outbox.get(&instance)
     }
 
-    /// Returns the newest event of every instance, regardless of its delivery status.
-    pub fn events(&self) -> impl Iterator<Item = &OutboxEvent> {
-        self.outbox.values()
-    }
-
     /// Returns the events that baton has given up on, by instance.
     pub fn dead_letters(&self) -> impl Iterator<Item = &OutboxEvent> {
         let instances = self.dead_letters.keys();
@@ -567,17 +562,17 @@ impl ClusterState {
         self.by_instance.rekey(from, to, id);
         let [from, to] = both.map(|node| Some((node?.parent_node?, id)));
         self.by_parent.rekey(from, to, ());
-        let [from, to] = both.map(|node| logins_key(node?));
-        self.by_logins.rekey(from, to, ());
         let [from, to] = both.map(|node| allows_lookup(node?.provision_state).then_some(id));
         self.expecting_agents.rekey(from, to, ());
-        // Finding the machine means parsing `driver_info`, which most changes do not need.
+        // Finding the machine or BMC means parsing `driver_info`, which most changes do not need.
         if !old
             .zip(new)
-            .is_some_and(|(old, new)| is_same_machine(old, new))
+            .is_some_and(|(old, new)| has_same_bmc_keys(old, new))
         {
             let [from, to] = both.map(|node| Some((machine_of(node?)?, id)));
             self.by_machine.rekey(from, to, ());
+            let [from, to] = both.map(|node| logins_key(node?));
+            self.by_logins.rekey(from, to, ());
         }
         if let Some(new) = new {
             *self.by_state.entry(new.provision_state).or_default() += 1;
@@ -651,9 +646,11 @@ impl ClusterState {
     }
 }
 
-/// Whether both records are equal in the fields that [`machine_of`] reads.
-fn is_same_machine(old: &NodeRecord, new: &NodeRecord) -> bool {
-    old.driver_info == new.driver_info && old.interfaces.power == new.interfaces.power
+/// Whether both records are equal in what [`machine_of`] and [`logins_key`] read.
+fn has_same_bmc_keys(old: &NodeRecord, new: &NodeRecord) -> bool {
+    old.driver_info == new.driver_info
+        && old.interfaces.power == new.interfaces.power
+        && old.logins.is_some() == new.logins.is_some()
 }
 
 /// The machine behind the node's BMC, if it has one and its `driver_info` can be read.

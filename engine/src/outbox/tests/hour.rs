@@ -704,8 +704,7 @@ fn an_hour_of_faults_ends_with_every_state_told_in_order_and_nothing_lost() {
         let (events, repeats) = world.ledger.check(&world.truth).unwrap();
         assert!(events > 5_000, "{events} events reached the service");
         assert!(repeats > 0, "lost answers make repeats");
-        let dead = world.truth.events().filter(|event| event.is_dead()).count();
-        assert_eq!(dead, 0);
+        assert_eq!(world.truth.dead_letters().count(), 0);
     }
 }
 

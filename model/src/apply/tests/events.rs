@@ -159,7 +159,8 @@ fn the_record_of_an_event_goes_with_its_instance_once_nothing_waits() {
         node,
         available_too: true,
     }));
-    assert_eq!(log.state.events().count(), 0);
+    let is_event = |stored| matches!(stored, crate::state::Stored::Outbox(_));
+    assert!(!log.state.all_stored().any(is_event));
     assert_eq!(log.state.outbox_len(), 0);
 }
 
