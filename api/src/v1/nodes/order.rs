@@ -22,12 +22,12 @@ pub(super) fn nodes_in_order<'a>(
     marker: Option<&'a NodeRecord>,
 ) -> Option<Records<'a, Arc<NodeRecord>>> {
     let serials = order.beyond(marker.map(|node| node.serial));
-    let nodes: Nodes<'a> = match (order.field, rarest(state, required)) {
-        (None, _) => by_serial(state, required, serials),
-        (Some(_), Some((_, true))) => return None,
-        (Some("uuid"), _) => Box::new(state.nodes_by_id(order.beyond(marker.map(|node| node.id)))),
-        (Some("name"), _) => by_name(state, order, marker),
-        (Some(_), _) => return None,
+    let nodes: Nodes<'a> = match order.field {
+        None => by_serial(state, required, serials),
+        Some(_) if matches!(rarest(state, required), Some((_, true))) => return None,
+        Some("uuid") => Box::new(state.nodes_by_id(order.beyond(marker.map(|node| node.id)))),
+        Some("name") => by_name(state, order, marker),
+        Some(_) => return None,
     };
     let nodes = nodes.map(|node| (node.serial, node));
     Some(if order.descending {
