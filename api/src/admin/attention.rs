@@ -4,6 +4,7 @@
 //! Forty machines behind a dead switch are one problem: nodes are reported together if they share a
 //! rack and their errors differ only in names and numbers.
 
+use super::bulk::lines;
 use super::fleet::{error_cause, name};
 use super::staleness::reports;
 use super::trouble::NodeProblem;
@@ -15,7 +16,6 @@ use baton_model::ids::WallMs;
 use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::ownership::without_route;
-use baton_model::port::node::LAST_ACTIVITY;
 use baton_model::port::power::LiveProblem;
 use baton_model::state::{ClusterState, ConductorStatus};
 use baton_model::text::one_line;
@@ -106,19 +106,9 @@ fn error_pattern(kind: NodeProblem, node: &NodeRecord) -> String {
     pattern(error)
 }
 
-/// Returns an error without its last activity, and with `…` in place of each word that contains
-/// digits, because these differ between nodes.
+/// Returns the [`lines::pattern`] of an error as one short line.
 fn pattern(error: &str) -> String {
-    let error = error.split(LAST_ACTIVITY).next().unwrap_or_default();
-    let words = error.split_whitespace().map(|word| {
-        if word.contains(|c: char| c.is_ascii_digit()) {
-            "…"
-        } else {
-            word
-        }
-    });
-    let words: Vec<&str> = words.collect();
-    one_line(&words.join(" "), GIST_CHARS_MAX)
+    one_line(&lines::pattern(error, None), GIST_CHARS_MAX)
 }
 
 fn known_rack(node: &NodeRecord) -> Option<String> {

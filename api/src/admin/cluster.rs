@@ -1,8 +1,8 @@
 //! Admin reports on the cluster, its members and the node counts.
 
+use super::compute::oldest_age_ms;
 use super::trouble::{bad_health, held_for};
 use super::{Admin, AdminState};
-use crate::cluster::scan;
 use crate::http::reply::Reply;
 use axum::extract::State;
 use baton_model::ids::ConductorId;
@@ -136,11 +136,7 @@ impl Counts {
 pub(super) async fn summary(State(admin): AdminState) -> Reply {
     let counts = Counts::get(&admin).await;
     let now = admin.ports.env.clock.wall();
-    let (state, mut oldest) = (admin.ports.state.copy(), None);
-    scan::each(state.outbox(), |event| {
-        oldest = oldest.max(Some(now.0.saturating_sub(event.at.0)));
-        true
-    });
+    let state = admin.ports.state.copy();
     let without_conductor = counts.owned.get(&None).copied().unwrap_or(0);
     Reply::of(&json!({
         "nodes": counts.nodes,
@@ -152,6 +148,6 @@ pub(super) async fn summary(State(admin): AdminState) -> Reply {
         "changing_power": counts.busy_power,
         "without_conductor": without_conductor,
         "unowned": without_conductor,
-        "outbox": {"depth": state.outbox_len(), "oldest_age_ms": oldest},
+        "outbox": {"depth": state.outbox_len(), "oldest_age_ms": oldest_age_ms(&state, now)},
     }))
 }

@@ -4,7 +4,7 @@
 
 use super::error::{AdminError, AdminResult};
 use super::{Admin, AdminState};
-use crate::cluster::scan::blocking;
+use crate::cluster::scan::{self, blocking};
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::State;
@@ -47,22 +47,27 @@ pub(super) fn last_event(state: &ClusterState, instance: Uuid) -> Value {
     }
 }
 
+/// Returns the age of the oldest pending event.
+pub(super) fn oldest_age_ms(state: &ClusterState, now: WallMs) -> Option<u64> {
+    let mut oldest = None;
+    scan::each(state.outbox(), |event| {
+        oldest = oldest.max(Some(now.0.saturating_sub(event.at.0)));
+        true
+    });
+    oldest
+}
+
 /// `GET /admin/v1/compute`: the pending events of the whole cluster, and the statistics of this
 /// conductor's notifier (the actor that sends the events).
 pub(super) async fn report(State(admin): AdminState) -> Reply {
     let now = admin.ports.env.clock.wall();
     let here = admin.ports.notifier.stats();
     let state = admin.ports.state.copy();
-    let waiting = state.outbox_len();
-    let (oldest, dead) = blocking(|| {
-        let oldest = state.outbox().map(|event| event.at).min();
-        (oldest, state.dead_letters().count())
-    });
     Reply::of(&json!({
         "sending": admin.ports.notifier.is_sending(),
-        "waiting": waiting,
-        "oldest_age_ms": oldest.map(|at| now.0.saturating_sub(at.0)),
-        "dead": dead,
+        "waiting": state.outbox_len(),
+        "oldest_age_ms": oldest_age_ms(&state, now),
+        "dead": blocking(|| state.dead_letters().count()),
         "here": {
             "waiting": here.depth,
             "oldest_age_ms": here.oldest.as_millis(),

@@ -13,7 +13,6 @@ use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use axum::http::StatusCode;
 use baton_model::inspection_rules::{check_action, check_condition, level};
 use baton_model::object::Kind;
-use baton_model::state::ClusterState;
 use serde_json::{Map, Value};
 
 pub(crate) static RULES: Resource<ObjectItem> = Resource {
@@ -117,13 +116,12 @@ fn part(item: &Value, check: fn(&Value) -> Result<(), String>) -> Result<(), Str
 pub(crate) async fn delete_all(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
     cluster.fresh().await?;
-    let rules = |state: &ClusterState| {
-        let rules = ObjectItem::records(state, &RULES.source, None);
-        rules
-            .map(|(serial, rule)| ObjectItem::of(state, serial, rule))
+    let all: Vec<_> = {
+        let state = cluster.state();
+        ObjectItem::records(&state, &RULES.source, None)
+            .map(|(serial, rule)| ObjectItem::of(&state, serial, rule))
             .collect()
     };
-    let all: Vec<_> = rules(&cluster.state());
     for rule in all {
         let what = format!("inspection rule {}", rule.id);
         match cluster.propose(what, &rule.delete(&cluster)).await {

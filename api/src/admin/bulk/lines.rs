@@ -123,6 +123,20 @@ impl Progress {
     }
 }
 
+/// Returns the words of an error without its last activity.
+fn words(error: &str) -> impl Iterator<Item = &str> {
+    let shared_part = error.split(LAST_ACTIVITY).next().unwrap_or_default();
+    shared_part.split_whitespace()
+}
+
+/// Returns the [`words`] of an error, with `…` in place of those that differ between machines: the
+/// machine's `name`, and each word that contains digits.
+pub(in crate::admin) fn pattern(error: &str, name: Option<&str>) -> String {
+    let varies = |word: &str| Some(word) == name || word.contains(|c: char| c.is_ascii_digit());
+    let pattern = words(error).map(|word| if varies(word) { "…" } else { word });
+    pattern.collect::<Vec<_>>().join(" ")
+}
+
 /// The results so far.
 #[derive(Default)]
 struct Summary {
@@ -135,19 +149,15 @@ struct Summary {
 }
 
 impl Summary {
-    /// Adds a failure, and returns its pattern: the words that have no digit and are not the
-    /// machine's name. A cause keeps the other words as long as all its machines share them.
+    /// Adds a failure, and returns its [`pattern`]. A cause keeps the words that the pattern hides
+    /// as long as all its machines share them.
     fn fail(&mut self, node: Box<str>, failure: &Failure) -> String {
         self.failed += 1;
         self.counted += usize::from(failure.is_counted);
-        let shared_part = failure.text.split(LAST_ACTIVITY).next().unwrap_or_default();
-        let words = || shared_part.split_whitespace();
-        let varies = |word: &str| word == &*node || word.contains(|c: char| c.is_ascii_digit());
-        let pattern = words().map(|word| if varies(word) { "…" } else { word });
-        let pattern = pattern.collect::<Vec<_>>().join(" ");
+        let pattern = pattern(&failure.text, Some(&node));
         let entry = self.causes.entry(pattern.clone());
         let (cause, nodes) = entry.or_insert_with(|| (failure.text.clone(), Vec::new()));
-        let pairs = cause.split_whitespace().zip(words());
+        let pairs = cause.split_whitespace().zip(words(&failure.text));
         let shared = pairs.map(|(known, new)| if known == new { known } else { "…" });
         *cause = shared.collect::<Vec<_>>().join(" ");
         nodes.push(node);
