@@ -4,6 +4,7 @@
 
 use super::*;
 use crate::notifier::{NotifierActor, NotifierView};
+use crate::testkit::TestMember;
 use crate::vital::Panic;
 use baton_model::env::{Clock, Entropy};
 use baton_model::ids::{Incarnation, IntentId};
@@ -13,8 +14,9 @@ use baton_model::outbox::OutboxSettings;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ProposeError, RenewError};
 use baton_model::state::Stored;
-use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Mutex, mpsc};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
@@ -251,6 +253,61 @@ async fn a_conductor_gets_no_nodes_while_it_receives_the_records_or_after_a_drai
         one.is_up().await;
         tokio::time::sleep(Duration::from_secs(10)).await;
         assert_eq!(world.cluster.state.read().conductors().len(), 1);
+    })
+    .await;
+}
+
+/// A member whose proposals wait for `may_apply`, and that reports its renewals.
+struct Gated {
+    member: Arc<TestMember>,
+    proposed: Notify,
+    may_apply: Notify,
+    renewed: mpsc::Sender<Session>,
+}
+
+impl Proposer for Gated {
+    fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>> {
+        Box::pin(async move {
+            self.proposed.notify_one();
+            self.may_apply.notified().await;
+            self.member.propose(command).await
+        })
+    }
+
+    fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
+        self.member.barrier()
+    }
+}
+
+impl Sessions for Gated {
+    fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>> {
+        self.renewed.send(session).ok();
+        self.member.renew(session)
+    }
+
+    fn next_incarnation(&self) -> BoxFuture<'_, Result<Incarnation, ProposeError>> {
+        self.member.next_incarnation()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_first_renewal_does_not_wait_for_the_conductor_actor() {
+    local(async {
+        let world = World::new();
+        let (renewed, renewals) = mpsc::channel();
+        let member = Arc::new(Gated {
+            member: world.cluster.member(1),
+            proposed: Notify::new(),
+            may_apply: Notify::new(),
+            renewed,
+        });
+        let one = world.conductor_with(1, member.clone(), member.clone());
+        member.proposed.notified().await;
+        // The actor runs on this thread, so it is blocked from before `ConductorUp` is applied.
+        member.may_apply.notify_one();
+        let first = renewals.recv_timeout(Duration::from_secs(30));
+        assert_eq!(first, Ok(one.session()));
+        assert!(world.cluster.state.read().is_live(one.session()));
     })
     .await;
 }
