@@ -1,16 +1,25 @@
 //! The bulk action `deploy`, from each state in which it can find a node.
 
+use crate::admin::admin;
 use crate::bulk::{fleet, names, post};
-use crate::world::World;
-use baton_model::command::NodeChange;
-use baton_model::ids::NodeId;
+use crate::world::{ME, World};
+use axum::body::{Body, Bytes};
+use axum::http::Request;
+use baton_api::handle_admin_request;
+use baton_model::command::{ActOnNode, Command, DeleteNode, EditNode, Fence, NodeChange, Reply};
+use baton_model::ids::{LogIndex, NodeId};
 use baton_model::level::LEVEL;
+use baton_model::node::edit::NodeEdit;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
-use baton_model::port::node::NodeRequest;
+use baton_model::port::cluster::ChangeSink as _;
+use baton_model::port::node::{NodeError, NodeRequest};
 use baton_model::port::provision::ImageCheck;
+use http_body_util::{BodyExt as _, Full};
 use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::timeout;
 
 const KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE test";
@@ -182,4 +191,108 @@ async fn what_would_fail_or_harm_others_is_refused_before_a_disk_is_erased() {
         assert!(causes.contains(expected), "{name}: {causes}");
     }
     assert_eq!(verbs(&world), [Verb::Manage, Verb::Inspect], "for the port");
+}
+
+/// A limit below the interval of progress reports, which also make the action read the record.
+const AT_ONCE: Duration = Duration::from_secs(1);
+
+/// Returns a world with the node `a`, which is in `clean wait`.
+async fn with_cleaning_node() -> (World, NodeId) {
+    let world = World::new();
+    let node = world.node_after("a", &["manage"]).await;
+    let steps =
+        [Verb::Provide, Verb::Wait].map(|verb| NodeChange::Provision { verb, target: None });
+    world.cluster.act(node, steps.into());
+    (world, node)
+}
+
+/// Starts to deploy `a`, and returns the rest of the response once it waits for the cleaning.
+async fn waiting_deployment(world: &World) -> Body {
+    let body = json!({"select": "a", "deploy": {"image": "https://h/one", "ssh_keys": [KEY]}});
+    let body = Full::new(Bytes::from(body.to_string()));
+    let request = Request::post("/admin/v1/bulk/deploy").body(body);
+    let response =
+        handle_admin_request(&admin(world), &world.api, true, request.expect("valid")).await;
+    let mut lines = response.into_body();
+    assert_eq!(next(&mut lines, "progress", AT_ONCE).await, "cleaning");
+    lines
+}
+
+/// Returns the value of `key` in the next line that has it.
+async fn next(lines: &mut Body, key: &str, limit: Duration) -> Value {
+    let found = async {
+        loop {
+            let frame = lines.frame().await.expect("a line").expect("no error");
+            let line = frame.into_data().expect("data");
+            // An empty line keeps the connection alive.
+            let line: Value = serde_json::from_slice(&line).unwrap_or_default();
+            if let Some(value) = line.get(key) {
+                return value.clone();
+            }
+        }
+    };
+    timeout(limit, found).await.expect("the action hangs")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_ends_when_the_node_is_deleted() {
+    let (world, node) = with_cleaning_node().await;
+    let mut lines = waiting_deployment(&world).await;
+    // Only maintenance allows the deletion. The action does not run between the two entries.
+    world.cluster.apply(Command::NodeEdit(EditNode {
+        node,
+        expect: None,
+        edits: vec![NodeEdit::Maintenance {
+            on: true,
+            reason: None,
+        }],
+    }));
+    world.cluster.apply(Command::NodeDelete(DeleteNode {
+        node,
+        available_too: true,
+    }));
+    let causes = json!([{"cause": "the node was deleted", "nodes": ["a"]}]);
+    assert_eq!(next(&mut lines, "causes", AT_ONCE).await, causes);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deployment_continues_when_a_snapshot_has_the_end_of_the_cleaning() {
+    let (world, node) = with_cleaning_node().await;
+    let behind = world.cluster.state.copy();
+    let steps = [Verb::Resume, Verb::Done].map(|verb| NodeChange::Provision { verb, target: None });
+    world.cluster.act(node, steps.into());
+    let snapshot = std::mem::replace(&mut *world.cluster.state.write(), behind);
+
+    let mut lines = waiting_deployment(&world).await;
+    *world.cluster.state.write() = snapshot;
+    world.cluster.changes.reset(LogIndex(0));
+    assert_eq!(next(&mut lines, "done", AT_ONCE).await, 1);
+    assert_eq!(names(&world, "state=active").await, "a");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_outlasts_the_conductor_of_the_node_and_ends_with_the_result_of_the_next() {
+    let (world, node) = with_cleaning_node().await;
+    let mut lines = waiting_deployment(&world).await;
+    world.cluster.apply(Command::ConductorDown(ME));
+    let error = NodeError::unavailable("no conductor responds");
+    *world.owner.injected_error.lock().expect("not poisoned") = Some(error);
+    let report = next(&mut lines, "progress", Duration::from_secs(90)).await;
+    assert_eq!(report, "cleaning for 1 min: no conductor responds");
+
+    let session = world.join("rack-2");
+    let epoch = world.cluster.state.read().node(node).expect("there").epoch;
+    let (verb, target) = (Verb::Fail, None);
+    let reply = world.cluster.apply(Command::NodeAct(ActOnNode {
+        node,
+        fence: Fence { session, epoch },
+        expect: None,
+        changes: vec![
+            NodeChange::Provision { verb, target },
+            NodeChange::LastError(Some("the agent is gone".into())),
+        ],
+    }));
+    assert!(matches!(reply, Reply::Done { .. }), "{reply:?}");
+    let causes = json!([{"cause": "the agent is gone", "nodes": ["a"]}]);
+    assert_eq!(next(&mut lines, "causes", AT_ONCE).await, causes);
 }
