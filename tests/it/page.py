@@ -16,7 +16,7 @@ from typing import Any, Literal
 import jsonschema
 import openapi_spec_validator
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import Route, expect, sync_playwright
 
 base, control = sys.argv[1:]
 MARKUP = "<img src=x onerror=document.title='attacked'>"
@@ -25,6 +25,7 @@ VIEWS = {
     "#/": "Needs attention",
     "#/fleet": "10 nodes",
     "#/fleet?select=maintenance%3Dyes": "1 of 10 nodes",
+    "#/events": "5none: events need Redfish, and the driver is ipmi",
     "#/racks": "1 with 10 machines",
     "#/add": "Add machines from a file",
     "#/baselines": "setting BootRetryEnabled" + MARKUP,
@@ -106,6 +107,77 @@ with sync_playwright() as playwright:
     page.route("**/admin/v1/nodes/sim-00005", lambda route: route.fulfill(json=known))
     notices = [f"Boot: {MARKUP}", "Cause: user root is locked", "Waiting for: the agent"]
     expect(page.locator(".notice")).to_have_text(notices, timeout=20000)
+
+    # The number of machines without events leads to their names and to the reasons.
+    other = browser.new_page()
+    other.on("pageerror", lambda error: wrong.append(str(error)))
+    template = json.loads(ask("/admin/v1/nodes/sim-00005"))
+    quiet = template["live"] | {"events": None, "no_events_because": None}
+    sources: list[tuple[dict[str, Any], str]] = [
+        ({"live": quiet | {"events": "subscription"}}, "by subscription"),
+        ({"live": quiet | {"no_events_because": MARKUP}}, f"none: {MARKUP}"),
+        ({"live": quiet, "maintenance": True}, "none: the node is in maintenance"),
+        ({"live": quiet | {"confirmed_age_ms": None}}, "none: its conductor has not read the power state yet"),
+        ({"live": None, "live_unknown_because": "no response"}, "unknown: no response"),
+    ]
+    other.route(
+        re.compile("/admin/v1/nodes/sim-0000[5-9]$"),
+        lambda route: route.fulfill(json=template | sources[int(route.request.url[-1]) - 5][0]),
+    )
+    other.goto(base)
+    other.get_by_role("link", name=re.compile(r"^\d+ without$")).click()
+    for at, source in enumerate(sources, 5):
+        expect(other.locator("tr", has_text=f"sim-0000{at}")).to_contain_text(source[1], timeout=20000)
+    # It says how many machines of a large fleet it has left out.
+    other.route("**/fleet?*", lambda route: route.fulfill(json={"matching": 5001, "name": ["sim-00007"]}), times=2)
+    other.get_by_role("button", name="Check again").click()
+    expect(other.locator("tbody")).to_contain_text("5,000not checked", timeout=20000)
+    other.get_by_role("link", name="sim-00007").click()
+    expect(other.locator("#view")).to_contain_text("BMC eventsnone: the node is in maintenance", timeout=20000)
+    # The fleet passes its selector on, and a fleet without IPMI is no error.
+    other.route("**/fleet?select=*ipmi*", lambda route: route.fulfill(status=404, json={"error": "no such driver"}))
+    other.goto(base + "/#/fleet?select=sim-00005")
+    other.get_by_role("link", name="BMC events").click()
+    expect(other.locator("tbody tr")).to_have_text(["1by subscriptionsim-00005"], timeout=20000)
+
+    # The map of 100 racks has them in numeric order, with cells that are large enough for a symbol.
+    large = json.loads(ask("/admin/v1/fleet"))
+    large |= {column: [0] * 4000 for column in ("state", "conductor", "group", "power", "care")}
+    large |= {"total": 4000, "matching": 4000, "name": [f"n{at}" for at in range(4000)]}
+    large |= {"racks": [f"r{at}" for at in range(100)], "rack": [at // 40 for at in range(4000)]}
+    watches: list[Route] = []
+
+    def hold(route: Route) -> None:
+        watches.append(route)
+
+    other.route("**/admin/v1/watch", hold)
+    # Later requests get no response, so that no refresh draws the map again.
+    other.route("**/admin/v1/fleet?*", lambda _: None)
+    other.route("**/admin/v1/fleet?*", lambda route: route.fulfill(json=large), times=1)
+    other.evaluate("""() => {
+      window.drawn = { fillRect: [], fillText: [] };
+      for (const method of Object.keys(drawn)) {
+        const real = CanvasRenderingContext2D.prototype[method];
+        CanvasRenderingContext2D.prototype[method] = function (...all) {
+          drawn[method].push(all);
+          real.apply(this, all);
+        };
+      }
+    }""")
+    other.get_by_role("link", name="Fleet", exact=True).click()
+    expect(other.locator("#view")).to_contain_text("and 3,800 more", timeout=20000)
+    # A scroll bar can change the width, and the map follows in the next frame.
+    other.evaluate("() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
+    headings = other.evaluate("() => drawn.fillText.splice(0).map(([text]) => text)")
+    assert headings[:3] == ["rack=r0 · 40", "rack=r1 · 40", "rack=r2 · 40"], headings[:3]
+    cell = other.evaluate("() => drawn.fillRect.splice(0).at(-1)")
+    assert cell[2] >= 8, cell
+    # A change draws only the cell of its machine.
+    change = {"name": "n3999", "provision_state": "error", "care": 3}
+    watches[0].fulfill(content_type="text/event-stream", body=f"event: node\ndata: {json.dumps(change)}\n\n")
+    other.wait_for_function("() => drawn.fillText.some(([text]) => text === '!')")
+    assert other.evaluate("() => drawn.fillRect") == [cell]
+    other.close()
 
     # The table is in the order of a column. A typing error is no failure of the conductor.
     page.goto(base + "/#/fleet")

@@ -2,7 +2,7 @@
 
 import { $, ask, count, el, offline } from './draw.js';
 import { add } from './add.js';
-import { attention } from './attention.js';
+import { attention, bmcEvents } from './attention.js';
 import { baselines } from './baselines.js';
 import { cluster } from './cluster.js';
 import { fleet } from './fleet.js';
@@ -10,7 +10,7 @@ import { machine } from './machine.js';
 import { racks } from './racks.js';
 
 const EVERY_MS = 2000;
-const VIEWS = { '': attention, fleet, racks, baselines, cluster, add, node: machine };
+const VIEWS = { '': attention, fleet, racks, baselines, cluster, add, events: bmcEvents, node: machine };
 
 let view = null;
 let others = [];

@@ -1,4 +1,4 @@
-// The hardware, the image and the problems of machines, in a few words.
+// The hardware, the image, the BMC events and the problems of machines, in a few words.
 
 import { ask } from './draw.js';
 
@@ -6,6 +6,19 @@ import { ask } from './draw.js';
 export const loadDetails = async (names) => {
   const { nodes } = await ask(`/admin/v1/fleet/details?${new URLSearchParams({ nodes: names.join(',') })}`);
   return new Map(nodes.map((one) => [one.name, one]));
+};
+
+export const NO_IPMI_EVENTS = 'none: events need Redfish, and the driver is ipmi';
+
+/** How the events of a BMC arrive, or why none do. Takes the document of `/admin/v1/nodes/{node}`. */
+export const eventSource = ({ live, driver, maintenance, provision_state: state, live_unknown_because: unknown }) => {
+  if (!live) return `unknown: ${unknown}`;
+  if (live.events) return `by ${live.events}`;
+  if (live.no_events_because) return `none: ${live.no_events_because}`;
+  if (driver === 'ipmi') return NO_IPMI_EVENTS;
+  if (maintenance) return 'none: the node is in maintenance';
+  if (state === 'enroll') return 'none: the node is in the state enroll';
+  return live.confirmed_age_ms === null ? 'none: its conductor has not read the power state yet' : 'none: changes are found by polling';
 };
 
 /** Disks are sold in decimal units. */

@@ -52,12 +52,16 @@ export const fleet = ({ root, query }) => {
   let order = [];
   let cells = [];
   let size = 0;
+  let width = 0;
+  /** Draws the cell of one machine again. */
+  let paint = null;
   let read = -Infinity;
   let pause = READ_EVERY_MS;
   let places = new Map();
   const nodes = nodeTable(select, () => { read = -Infinity; });
   const content = [
-    el('section', {}, el('h2', {}, 'Fleet', note), el('div', { class: 'controls' }, choice('by', GROUPS), choice('colour', COLOURS), legend(colour.statuses)),
+    el('section', {}, el('h2', {}, 'Fleet', note), el('div', { class: 'controls' }, choice('by', GROUPS), choice('colour', COLOURS), legend(colour.statuses),
+      el('a', { href: `#/events?${new URLSearchParams({ select })}` }, 'BMC events')),
       canvas, under),
     nodes.root];
   const instead = el('div', { class: 'contents' });
@@ -78,17 +82,18 @@ export const fleet = ({ root, query }) => {
       if (!groups.has(group)) groups.set(group, []);
       groups.get(group).push(at);
     }
-    if (groups.size > GROUPS_MAX) groups.clear();
-    order = groups.size === 0 ? [[null, [...byName]]] : [...groups].sort((a, b) => all[words][a[0]].localeCompare(all[words][b[0]]));
+    order = groups.size > GROUPS_MAX ? [[null, [...byName]]] : [...groups].sort((a, b) => all[words][a[0]].localeCompare(all[words][b[0]], 'en', { numeric: true }));
   }
 
   function draw() {
     if (!all?.total) return;
-    const width = canvas.parentElement.clientWidth - 32;
+    width = canvas.parentElement.clientWidth - 32;
     // The largest cells with which everything is as high as a screen.
     for (size = CELL_MAX; size > 3; size -= 1) {
       const rows = order.reduce((sum, [, members]) => sum + Math.ceil(members.length / Math.floor(width / size)), 0);
       if (rows * size + order.length * (GAP + HEAD) < Math.max(400, innerHeight - 320)) break;
+      // With many groups, the headings take most of the height, and smaller cells would save little.
+      if (size <= SYMBOL_CELL_MIN && rows * size <= order.length * HEAD) break;
     }
     const across = Math.floor(width / size);
     const heights = order.map(([, members]) => HEAD + Math.ceil(members.length / across) * size + GAP);
@@ -102,21 +107,25 @@ export const fleet = ({ root, query }) => {
     pen.scale(ratio, ratio);
     const tones = new Map(colour.statuses.map((one) => [one, [tone(`--${one.kind}`), tone(`--${one.kind}-ink`)]]));
     const ink = tone('--soft');
+    const [xs, ys] = [new Uint32Array(all.name.length), new Uint32Array(all.name.length)];
+    paint = (at) => {
+      const status = colour.of(all, at);
+      [pen.fillStyle] = tones.get(status);
+      pen.fillRect(xs[at], ys[at], size - 1, size - 1);
+      if (!status.symbol || size < SYMBOL_CELL_MIN) return;
+      [, pen.fillStyle] = tones.get(status);
+      pen.fillText(status.symbol, xs[at] + (size - 1) / 2, ys[at] + size / 2);
+    };
     cells = [];
     let top = 0;
     order.forEach(([group, members], number) => {
       Object.assign(pen, { fillStyle: ink, font: '12px system-ui, sans-serif', textAlign: 'left', textBaseline: 'alphabetic' });
-      pen.fillText(`${group === null ? 'too many groups' : filter(column, all[words][group])} · ${count(members.length)}`, 0, top + 12);
+      pen.fillText(`${group === null ? `all, because there are more than ${GROUPS_MAX} ${words}` : filter(column, all[words][group])} · ${count(members.length)}`, 0, top + 12);
       Object.assign(pen, { font: `bold ${Math.ceil(size * 0.7)}px system-ui, sans-serif`, textAlign: 'center', textBaseline: 'middle' });
       members.forEach((at, place) => {
-        const x = (place % across) * size;
-        const y = top + HEAD + Math.floor(place / across) * size;
-        const status = colour.of(all, at);
-        [pen.fillStyle] = tones.get(status);
-        pen.fillRect(x, y, size - 1, size - 1);
-        if (!status.symbol || size < SYMBOL_CELL_MIN) return;
-        [, pen.fillStyle] = tones.get(status);
-        pen.fillText(status.symbol, x + (size - 1) / 2, y + size / 2);
+        xs[at] = (place % across) * size;
+        ys[at] = top + HEAD + Math.floor(place / across) * size;
+        paint(at);
       });
       cells.push({ top: top + HEAD, nodes: members, across });
       top += heights[number];
@@ -142,9 +151,8 @@ export const fleet = ({ root, query }) => {
     if (event.ctrlKey || event.metaKey) window.open(place); else location.hash = place;
   }
 
-  // Changes as they happen; a picture of a hundred thousand cells is drawn at most ten times a second.
+  // Changes as they happen. Each draws only its cell, so its cost does not depend on the size of the fleet.
   const changes = new AbortController();
-  let drawing = null;
   events('/admin/v1/watch', 'node', changes.signal, (changed) => {
     const at = places.get(changed.name ?? changed.uuid);
     // A small fleet is read again at the next refresh, for new nodes and for the details.
@@ -154,9 +162,11 @@ export const fleet = ({ root, query }) => {
     all.state[at] = state < 0 ? all.states.push(changed.provision_state) - 1 : state;
     all.power[at] = { 'power on': 2, 'power off': 1 }[changed.power_state] ?? 0;
     all.care[at] = changed.care;
-    drawing ??= setTimeout(() => { drawing = null; draw(); }, 100);
+    paint(at);
   });
-  const resized = new ResizeObserver(() => draw());
+  const resized = new ResizeObserver(() => {
+    if (canvas.parentElement.clientWidth - 32 !== width) draw();
+  });
   resized.observe(root);
 
   async function refresh() {
@@ -188,7 +198,6 @@ export const fleet = ({ root, query }) => {
     refresh,
     close() {
       changes.abort();
-      clearTimeout(drawing);
       resized.disconnect();
       $('select').blur();
     },

@@ -3,7 +3,7 @@
 import { run } from './bulk.js';
 import { serialConsole } from './console.js';
 import { DEPLOY } from './deploy.js';
-import { diskSize, disks, loadDetails, memory } from './details.js';
+import { diskSize, disks, eventSource, loadDetails, memory } from './details.js';
 import { ask, confirm, deadline, drawer, el, fleetLink, prose, section, since, span, table, tag, trouble } from './draw.js';
 import { firmwareAndRaid } from './firmware.js';
 import { healthTag, sensors } from './sensors.js';
@@ -153,7 +153,7 @@ export const machine = ({ root, rest: name }) => {
         fact('State', marked(stage(state), state), node.target_provision_state && `, target ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
         fact('Power', node.power_state ?? 'unknown', node.target_power_state && `, target ${node.target_power_state}`,
           live?.confirmed_age_ms != null && `, read ${span(live.confirmed_age_ms)} ago`),
-        live && fact('BMC events', live.events ? `by ${live.events}` : `none: ${live.no_events_because ?? 'changes are found by polling'}`),
+        live && fact('BMC events', eventSource(known)),
         known.held && fact('Expected', `${known.held.expected}; not corrected because ${known.held.explanation}`, known.held.fault && `: ${known.held.fault}`),
         known.queued && fact('Queued', `${known.queued}, until its turn in the rack`),
         known.health && fact('Health', healthTag(known.health)),
