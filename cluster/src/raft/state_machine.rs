@@ -40,12 +40,10 @@ const META_KEY: &[u8] = &[0x00];
 const RECORD_PREFIX: u8 = 0x01;
 
 /// The number of dirty records at which they are written. Delaying the write saves work, because a
-/// record that changes several times is written only once.
-///
-/// Each snapshot, by default every 2000 log entries, also writes all dirty records. So this limit
-/// normally matters only with longer snapshot intervals. Writing 6000 records takes the writer
-/// thread about 40 ms. The limit also bounds how much a restart has to apply again from the log.
-const DIRTY_MAX: usize = 6000;
+/// record that changes several times is written only once. But new log entries wait behind that
+/// write. In a store that is larger than sled's cache, a record takes about 0.2 ms, so they wait
+/// for about 50 ms. A limit of 64 lowers the rate of writes by a tenth.
+const DIRTY_MAX: usize = 256;
 
 /// The number of records written per batch while a snapshot is installed.
 const INSTALL_CHUNK: usize = 512;
