@@ -13,7 +13,7 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 23] = files! {
+static FILES: [(&str, &str, &str); 24] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "add.js": "text/javascript; charset=utf-8",
@@ -27,6 +27,7 @@ static FILES: [(&str, &str, &str); 23] = files! {
     "deploy.js": "text/javascript; charset=utf-8",
     "details.js": "text/javascript; charset=utf-8",
     "draw.js": "text/javascript; charset=utf-8",
+    "events.js": "text/javascript; charset=utf-8",
     "firmware.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",

@@ -2,9 +2,10 @@
 
 import { $, ask, count, el, offline } from './draw.js';
 import { add } from './add.js';
-import { attention, bmcEvents } from './attention.js';
+import { attention } from './attention.js';
 import { baselines } from './baselines.js';
 import { cluster } from './cluster.js';
+import { bmcEvents } from './events.js';
 import { fleet } from './fleet.js';
 import { machine } from './machine.js';
 import { racks } from './racks.js';
