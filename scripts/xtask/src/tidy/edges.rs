@@ -22,7 +22,13 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     (
         "baton-bmc-sim",
-        &["baton-model", "baton-http", "baton-inventory", "baton-bmc"],
+        &[
+            "baton-model",
+            "baton-config",
+            "baton-http",
+            "baton-inventory",
+            "baton-bmc",
+        ],
     ),
     (
         "baton-openstack",

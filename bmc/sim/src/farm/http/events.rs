@@ -4,14 +4,13 @@
 use super::super::Shared;
 use crate::bmc::Bmc;
 use crate::redfish::subscriptions::{Client, RETRIES};
+use baton_config::tls::AnyCertificate;
 use baton_http::Transport;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::CONTENT_TYPE;
 use hyper::{Request, Uri};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use rustls::ClientConfig;
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -60,6 +59,7 @@ async fn publish(farm: Weak<Shared>, machine: u32, changed: Arc<Notify>) {
 
 /// Sends events to a destination. Gives up after the last retry, which deletes the subscription.
 async fn push(destination: String, mut events: Receiver<Bytes>, pause: Duration) {
+    // Like a BMC whose subscription has `VerifyCertificate` off.
     let tls = ClientConfig::builder().dangerous();
     let tls = tls.with_custom_certificate_verifier(Arc::new(AnyCertificate));
     let tls = tls.with_no_client_auth();
@@ -87,46 +87,4 @@ async fn deliver(client: &Transport, destination: &str, event: Bytes) -> Option<
     let request = Request::post(uri).header(CONTENT_TYPE, "application/json");
     let response = client.exchange(request.body(Full::new(event)).ok()?).await;
     Some((200..300).contains(&response.ok()?.status))
-}
-
-/// Accepts every certificate, like a BMC whose subscription has `VerifyCertificate` off.
-#[derive(Debug)]
-struct AnyCertificate;
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        let provider = rustls::crypto::ring::default_provider();
-        provider
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
 }
