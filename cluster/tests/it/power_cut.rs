@@ -27,15 +27,29 @@ async fn a_power_cut_loses_nothing_acknowledged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_power_cut_of_all_members_at_once_loses_nothing_acknowledged() {
-    let disks = std::array::from_fn::<_, 3, _>(|_| MemDisk::default());
     let compaction = Compaction {
         snapshot_every: 40,
         keep: 10,
     };
+    cut_power_of_all(compaction, 70).await;
+}
+
+/// Each round changes more records than the state machine keeps unwritten (`DIRTY_MAX`).
+#[tokio::test(flavor = "multi_thread")]
+async fn a_power_cut_loses_nothing_when_the_stored_state_is_ahead_of_the_snapshot() {
+    let compaction = Compaction {
+        snapshot_every: 2000,
+        keep: 10,
+    };
+    cut_power_of_all(compaction, 300).await;
+}
+
+async fn cut_power_of_all(compaction: Compaction, writes: usize) {
+    let disks = std::array::from_fn::<_, 3, _>(|_| MemDisk::default());
     let mut founders = Founders::start(3, memory(&disks), compaction).await;
     let mut acknowledged = 0;
     for round in 0..6 {
-        for _ in 0..70 {
+        for _ in 0..writes {
             acknowledged += 1;
             let by = acknowledged % 3 + 1;
             founders
