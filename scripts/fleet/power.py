@@ -22,6 +22,8 @@ from cluster import Cluster, percentile, until
 
 SAMPLES = 6
 IDLE_S = 10
+# Reads of a machine in an interval. The schedule and this script's clock differ by about 1 %.
+STEADY_READS_MAX = 1.02
 GROSS, NET = "CPU for 1,000 reads, gross", "CPU for 1,000 reads, net"
 # ipmipower has two sockets for each BMC, and a process may often open only 1,024 files.
 IPMIPOWER_HOSTS = 250
@@ -37,6 +39,13 @@ def idle(program: str) -> tuple[float, float]:
         before = cluster.cpu()
         time.sleep(IDLE_S)
         return (cluster.cpu() - before) / IDLE_S, cluster.memory()
+
+
+def is_steady(cluster: Cluster, interval: int) -> bool:
+    """Whether only power sync reads in the next interval. At first, baton also reads what each machine offers."""
+    before = cluster.counted("counters", "power_reads")
+    time.sleep(interval)
+    return cluster.counted("counters", "power_reads") - before <= cluster.nodes * STEADY_READS_MAX
 
 
 def costs(cluster: Cluster, empty: tuple[float, float], seconds: float) -> Iterator[Figure]:
@@ -94,7 +103,7 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
     empty = idle(program)
     with Cluster(program, options.nodes, redfish, interval) as cluster:
         yield cluster.enrollment()
-        time.sleep(interval)
+        until("the end of the first reads", lambda: is_steady(cluster, interval), limit=20 * interval)
         yield from costs(cluster, empty, 2 * interval)
         yield from ages(cluster, "all respond", interval, set())
         if not redfish and not OTHERS:
