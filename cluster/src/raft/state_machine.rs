@@ -41,8 +41,8 @@ const RECORD_PREFIX: u8 = 0x01;
 
 /// The number of dirty records at which they are written. Delaying the write saves work, because a
 /// record that changes several times is written only once. But new log entries wait behind that
-/// write. In a store that is larger than sled's cache, a record takes about 0.2 ms, so they wait
-/// for about 50 ms. A limit of 64 lowers the rate of writes by a tenth.
+/// write. With 30,000 nodes, a limit of 6000 doubled the longest wait, and a limit of 64 lowered
+/// the rate of writes by a tenth.
 const DIRTY_MAX: usize = 256;
 
 /// The number of records written per batch while a snapshot is installed.
