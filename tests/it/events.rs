@@ -222,7 +222,8 @@ fn streams_report_changes_survive_failures_and_end_with_their_nodes() {
     dev.stop();
 }
 
-/// Posts an event which says that the machine is off, and returns the status.
+/// Posts an event which says that the machine is off, and returns the status. A range such as
+/// `[1-3]` in the URL repeats that, and the statuses are concatenated.
 fn forge(url: &str) -> String {
     let event = json!({"Events": [{"MessageId": "iLOEvents.2.1.ServerPoweredOff"}]});
     let output = Command::new("curl")
@@ -318,8 +319,21 @@ fn subscriptions_report_changes_are_restored_and_none_is_left_behind() {
     assert_eq!(forge(own), "404");
     is_corrected(&ilo);
 
+    // A flood with the right token changes nothing, and hides no true change.
+    let (began, reads) = (Instant::now(), ilo.counter("power_reads"));
+    let commands = ilo.counter("power_commands");
+    let flood = format!("{}?[1-200]", ilo.subscriptions()[0]);
+    assert_eq!(forge(&flood), "200".repeat(200));
+    let reads = ilo.counter("power_reads") - reads;
+    assert!(reads <= 11 + began.elapsed().as_secs() / 5, "{reads}");
+    assert_eq!(ilo.counter("power_commands"), commands);
+    is_corrected(&ilo);
+
+    let of_deleted = deleted.subscriptions().remove(0);
     deleted.delete();
     deleted.await_no_subscription();
+    // This status makes a BMC drop a subscription that no conductor could delete.
+    assert_eq!(forge(&of_deleted), "404");
     deleted.control("PUT", "power", &json!({"state": moved.machine()["power"]}));
     let address = &deleted.machine()["redfish"];
     let change = json!([
