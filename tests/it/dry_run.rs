@@ -24,12 +24,14 @@ fn provision(dev: &Dev, name: &str, body: &Value) -> Value {
     reaches(dev, 1, name, "manageable")["raid_config"]["logical_disks"].take()
 }
 
-/// Returns how many power commands, BMC jobs and other events the simulator has logged.
-fn history(dev: &Dev) -> Vec<u64> {
+/// Returns the power commands, power changes, BMC jobs and other events that the simulator has
+/// logged. Boots are left out: it logs them up to 100 ms after the power change that causes them.
+fn history(dev: &Dev) -> Vec<Value> {
     let paths = ["0/journal", "0/activity", "1/journal", "1/activity"];
     let read = |path| get(dev.control(), &format!("/v1/machines/{path}?after=0"));
-    let count = |path| read(path)?["written"].as_u64();
-    paths.map(|path| count(path).expect("a log")).into()
+    let entries = |path| read(path)?["entries"].as_array().cloned();
+    let all = paths.into_iter().flat_map(|at| entries(at).expect("a log"));
+    all.filter(|entry| entry["event"] != "boot").collect()
 }
 
 /// Runs a dry run on conductor 1. Checks its exit code, and that the BMCs got only reads.
