@@ -36,7 +36,7 @@ pub const FIRST: u32 = 1;
 /// The highest feature level in this source code, not counting the cargo feature `next-version`.
 /// Increase it once per release cycle, with the first change that adds a [`Since`] field or
 /// variant, or that changes how `apply` executes Raft log entries.
-const OWN: u32 = 3;
+const OWN: u32 = 4;
 
 /// The level that the feature `next-version` stands for.
 pub const NEXT: u32 = OWN + 1;
