@@ -14,6 +14,7 @@ nav:
       - tutorial/first-rack.md
   - How-to guides:
       - how-to/troubleshooting.md
+      - how-to/dashboard.md
       - Set up a cluster:
           - how-to/create-a-cluster.md
           - how-to/kubernetes.md
@@ -40,6 +41,7 @@ nav:
           - how-to/health.md
           - how-to/console.md
       - Manage power:
+          - how-to/bmc-events.md
           - how-to/racks.md
           - how-to/planned-shutdown.md
           - how-to/power-outage.md
@@ -59,6 +61,7 @@ nav:
           - how-to/break-a-lock.md
   - Reference:
       - reference/command-line.md
+      - reference/selectors.md
       - reference/configuration.md
       - reference/driver-info.md
       - reference/inventory-files.md

@@ -12,7 +12,7 @@ const INTRODUCTION: &str = "\
 <!-- Generated from the help texts by `UPDATE_DOCS=1 cargo nextest run -p baton reference`. Edit there. -->
 
 `baton help COMMAND` prints the same descriptions. `baton --version` prints the version and its
-feature level, as `baton X.Y.Z (feature level N)`. A `SELECTOR` [selects nodes](admin-api.md#select-nodes).
+feature level, as `baton X.Y.Z (feature level N)`. A `SELECTOR` [selects nodes](selectors.md).
 Scripts can rely on commands, options, JSON and exit codes, but [not on other output](stability.md).
 ";
 
