@@ -90,6 +90,7 @@ nav:
       - explanation/compute-events.md
       - explanation/threat-model.md
   - Development:
+      - develop/vendor-files.md
       - develop/bmc-sim.md
       - develop/chaos.md
       - develop/bench.md
