@@ -8,6 +8,7 @@
 mod assemble;
 pub mod backup;
 mod bootstrap;
+mod budget;
 mod calls;
 pub mod codec;
 pub mod error;

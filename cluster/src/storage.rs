@@ -392,8 +392,8 @@ impl Opened {
 
     /// Starts the writer.
     pub(crate) fn start(self, fatal: FatalSender) -> Result<Started, ClusterError> {
-        let store = if self.vault.is_in_memory() {
-            self.opening.inline(fatal)
+        let store = if let StorageBackend::Memory(disk) = &self.vault.backend {
+            self.opening.start_simulated(fatal, disk.clone())
         } else {
             self.opening
                 .start(fatal)

@@ -6,6 +6,11 @@ use crate::identity::Identity;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How often a delayed sync checks whether the delay has changed.
+const DELAY_CHECK: Duration = Duration::from_millis(10);
 
 type Pairs = BTreeMap<(Tree, Vec<u8>), Vec<u8>>;
 
@@ -25,6 +30,7 @@ struct Content {
     attachment: u64,
     fail_sync: bool,
     full: bool,
+    sync_delay: Duration,
     /// Only every n-th sync takes effect, though all report success. Zero disables this fault.
     sync_only_every: u64,
     syncs: u64,
@@ -83,6 +89,23 @@ impl MemDisk {
     /// Makes the next sync fail. Its writes stay buffered, so a power cut would lose them.
     pub fn fail_next_sync(&self) {
         self.content().fail_sync = true;
+    }
+
+    /// Sets how long a sync takes, also the one in progress. With `Duration::MAX` the disk hangs.
+    pub fn set_sync_delay(&self, delay: Duration) {
+        self.content().sync_delay = delay;
+    }
+
+    /// Waits for as long as a sync takes.
+    pub(super) async fn delay_sync(&self) {
+        let started = Instant::now();
+        loop {
+            let left = self.content().sync_delay.saturating_sub(started.elapsed());
+            if left.is_zero() {
+                return;
+            }
+            sleep(left.min(DELAY_CHECK)).await;
+        }
     }
 
     /// Sets whether writes fail because the disk is full.

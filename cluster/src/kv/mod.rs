@@ -11,6 +11,7 @@ pub mod mem;
 pub(crate) mod safety_copy;
 mod sealed;
 pub mod sled;
+mod sync_timer;
 pub mod writer;
 
 pub use chunk::Chunked;
@@ -49,6 +50,16 @@ pub enum Op {
         /// The key to remove.
         key: Vec<u8>,
     },
+}
+
+impl Op {
+    /// The size of the key and the value.
+    pub(crate) const fn bytes(&self) -> usize {
+        match self {
+            Self::Put { key, value, .. } => key.len() + value.len(),
+            Self::Remove { key, .. } => key.len(),
+        }
+    }
 }
 
 /// Whether a write must survive a power cut before the call returns.

@@ -6,14 +6,17 @@
 //! [`Fatal`], every later submission fails, and the process is expected to exit. Nothing is
 //! retried, because a retried fsync can report success although the data was lost.
 
+use super::mem::MemDisk;
 use super::sealed::Sealed;
+use super::sync_timer::SyncTimer;
 use super::{Chunked, Durability, Engine, Gauge, KvError, Op, Tree, Visit};
+use crate::budget::{ByteBudget, Reservation};
 use crate::keys::Keys;
 use crate::watch;
 use baton_model::planted::planted;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// Queue capacity. Raft has few submissions in flight; if the queue is full, the submitter waits.
@@ -22,6 +25,13 @@ const QUEUE_MAX: usize = 1024;
 /// Maximum of operations in one group commit. Writing this many takes about 40 ms, so one group
 /// commit delays the next by at most about that long.
 const GROUP_OPS_MAX: usize = 4096;
+
+/// Queue capacity in bytes: four full group commits.
+const QUEUE_BYTES_MAX: u32 = 16 << 20;
+
+/// A group commit takes no further submission once it has this many bytes. It is also the limit of
+/// unsynced bytes, because sled buffers them in memory for as long as the disk is busy.
+const GROUP_BYTES_MAX: usize = 4 << 20;
 
 /// Called once with the outcome of a durable write.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
@@ -84,13 +94,23 @@ impl Default for FatalSender {
     }
 }
 
+/// When a job needs a sync.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SyncMode {
+    Never,
+    /// All earlier jobs must be durable before this job is written.
+    Before,
+    After,
+    /// Like `After`, and then the writer stops.
+    Close,
+}
+
 /// One queued write request.
 struct Job {
     ops: Vec<Op>,
-    /// The callback for when the write is durable.
+    sync: SyncMode,
     done: Option<Done>,
-    /// Whether all earlier jobs must be durable before this job is written.
-    after_sync: bool,
+    reservation: Reservation,
 }
 
 /// Handle on the writer. Clones share it.
@@ -98,28 +118,14 @@ struct Job {
 pub struct Store(Arc<Shared>);
 
 struct Shared {
-    backend: Backend,
+    queue: mpsc::Sender<Job>,
+    budget: ByteBudget,
+    timer: Arc<SyncTimer>,
     fatal: FatalSender,
     gauge: Gauge,
 }
 
 type Owned = Sealed<Chunked<Box<dyn Engine>>>;
-
-enum Backend {
-    Thread {
-        queue: mpsc::Sender<Message>,
-        thread: Mutex<Option<JoinHandle<()>>>,
-    },
-    /// For simulation: writes without a thread, because simulated time would keep advancing while a
-    /// real thread works.
-    Inline(Mutex<Worker>),
-}
-
-enum Message {
-    Job(Job),
-    Drained(oneshot::Sender<()>),
-    Stop,
-}
 
 /// A store that is being opened: its trees can be loaded, and its writer has not started yet.
 pub struct Opening(Owned);
@@ -166,32 +172,42 @@ impl Opening {
     /// # Errors
     /// If the operating system cannot start a thread.
     pub fn start(self, fatal: FatalSender) -> io::Result<Store> {
-        let (queue, jobs) = mpsc::channel(QUEUE_MAX);
-        let mut worker = Worker::new(self.0, fatal.clone());
-        let gauge = worker.engine.gauge();
-        let thread = std::thread::Builder::new()
+        let (store, worker) = self.split(fatal);
+        std::thread::Builder::new()
             .name("baton-store".to_owned())
-            .spawn(move || worker.run(jobs))?;
-        Ok(Store(Arc::new(Shared {
-            backend: Backend::Thread {
-                queue,
-                thread: Mutex::new(Some(thread)),
-            },
-            fatal,
-            gauge,
-        })))
+            .spawn(move || worker.run())?;
+        Ok(store)
     }
 
-    /// A store that writes in the caller's own task. For simulation only.
+    /// Starts the writer of `disk` as a task, because simulated time would keep advancing while a
+    /// thread works.
     #[must_use]
-    pub fn inline(self, fatal: FatalSender) -> Store {
-        let worker = Worker::new(self.0, fatal.clone());
-        let gauge = worker.engine.gauge();
-        Store(Arc::new(Shared {
-            backend: Backend::Inline(Mutex::new(worker)),
+    pub fn start_simulated(self, fatal: FatalSender, disk: MemDisk) -> Store {
+        let (store, worker) = self.split(fatal);
+        tokio::spawn(worker.run_simulated(disk));
+        store
+    }
+
+    fn split(self, fatal: FatalSender) -> (Store, Worker) {
+        let (queue, jobs) = mpsc::channel(QUEUE_MAX);
+        let shared = Shared {
+            queue,
+            budget: ByteBudget::new(QUEUE_BYTES_MAX),
+            timer: Arc::default(),
+            fatal: fatal.clone(),
+            gauge: self.0.gauge(),
+        };
+        let worker = Worker {
+            engine: self.0,
+            jobs,
+            next: None,
+            unsynced_bytes: 0,
+            timer: shared.timer.clone(),
             fatal,
-            gauge,
-        }))
+            failed: false,
+            closed: false,
+        };
+        (Store(Arc::new(shared)), worker)
     }
 }
 
@@ -208,7 +224,7 @@ impl Store {
     /// # Errors
     /// If the store failed or was closed.
     pub async fn write(&self, ops: Vec<Op>) -> io::Result<()> {
-        self.submit(ops, None, false).await
+        self.submit(ops, SyncMode::Never, None).await
     }
 
     /// Queues a write that is made only after all earlier writes are durable.
@@ -216,7 +232,7 @@ impl Store {
     /// # Errors
     /// If the store failed or was closed.
     pub async fn write_after_sync(&self, ops: Vec<Op>) -> io::Result<()> {
-        self.submit(ops, None, true).await
+        self.submit(ops, SyncMode::Before, None).await
     }
 
     /// Queues a write and calls `done` once it is durable, or has failed.
@@ -224,7 +240,7 @@ impl Store {
     /// # Errors
     /// If the store failed or was closed; `done` is then called with an error or dropped.
     pub async fn write_then(&self, ops: Vec<Op>, done: Done) -> io::Result<()> {
-        self.submit(ops, Some(done), false).await
+        self.submit(ops, SyncMode::After, Some(done)).await
     }
 
     /// Writes `ops` and waits until they are durable.
@@ -232,34 +248,36 @@ impl Store {
     /// # Errors
     /// If this write or an earlier write failed.
     pub async fn write_durably(&self, ops: Vec<Op>) -> io::Result<()> {
+        self.submit_and_wait(ops, SyncMode::After).await
+    }
+
+    async fn submit_and_wait(&self, ops: Vec<Op>, sync: SyncMode) -> io::Result<()> {
         let (send, receive) = oneshot::channel();
         let done: Done = Box::new(move |outcome| {
             // The caller may have stopped waiting; the write has happened regardless.
             drop(send.send(outcome));
         });
-        self.write_then(ops, done).await?;
+        self.submit(ops, sync, Some(done)).await?;
         receive.await.unwrap_or_else(|_| Err(stopped()))
     }
 
-    async fn submit(&self, ops: Vec<Op>, done: Option<Done>, after_sync: bool) -> io::Result<()> {
+    async fn submit(&self, ops: Vec<Op>, sync: SyncMode, done: Option<Done>) -> io::Result<()> {
+        let bytes = ops.iter().map(Op::bytes).sum();
+        let reservation = self.0.budget.reserve(bytes).await;
         let job = Job {
             ops,
+            sync,
             done,
-            after_sync,
+            reservation,
         };
-        match &self.0.backend {
-            Backend::Thread { queue, .. } => {
-                queue.send(Message::Job(job)).await.map_err(|_| stopped())
-            }
-            Backend::Inline(worker) => {
-                let dones = {
-                    let mut worker = worker.lock().unwrap_or_else(PoisonError::into_inner);
-                    worker.group(vec![job])
-                };
-                dones.report();
-                Ok(())
-            }
-        }
+        self.0.queue.send(job).await.map_err(|_| stopped())
+    }
+
+    /// Returns how slow the disk is: the duration of the last synced write, or the age of the write
+    /// in progress if that is longer. A completed write counts for ten seconds.
+    #[must_use]
+    pub fn sync_time(&self) -> Duration {
+        self.0.timer.read()
     }
 
     /// Returns the disk usage in bytes. This blocks briefly, because it lists a directory of a few
@@ -271,13 +289,8 @@ impl Store {
 
     /// Waits until everything queued so far has been written, though not necessarily synced.
     pub async fn drained(&self) {
-        if let Backend::Thread { queue, .. } = &self.0.backend {
-            let (send, receive) = oneshot::channel();
-            if queue.send(Message::Drained(send)).await.is_ok() {
-                // An error means that the thread ended, and with it all writing.
-                drop(receive.await);
-            }
-        }
+        // After an error, nothing is written any more.
+        drop(self.submit_and_wait(Vec::new(), SyncMode::Never).await);
     }
 
     /// Returns the sender on which the store publishes its first failure.
@@ -286,156 +299,140 @@ impl Store {
         self.0.fatal.clone()
     }
 
-    /// Makes everything durable, closes the engine and joins the thread. Later submissions fail.
+    /// Makes everything durable and closes the engine. Later submissions fail.
     pub async fn close(&self) {
-        match &self.0.backend {
-            Backend::Thread { queue, thread } => {
-                // An error means that the thread is gone already.
-                drop(queue.send(Message::Stop).await);
-                let handle = thread.lock().unwrap_or_else(PoisonError::into_inner).take();
-                if let Some(handle) = handle {
-                    // The thread is doing its last fsync, so join it without blocking the async
-                    // runtime.
-                    let joined = tokio::task::spawn_blocking(move || handle.join()).await;
-                    if !matches!(joined, Ok(Ok(()))) {
-                        self.0
-                            .fatal
-                            .report("the store's thread panicked".to_owned());
-                    }
-                }
-            }
-            Backend::Inline(worker) => {
-                let mut worker = worker.lock().unwrap_or_else(PoisonError::into_inner);
-                worker.finish();
-                worker.failed = true;
-            }
-        }
+        // An error means that the writer has stopped already.
+        drop(self.submit(Vec::new(), SyncMode::Close, None).await);
+        self.0.queue.closed().await;
     }
 }
 
-/// What the writer thread owns.
+/// What the writer owns.
 struct Worker {
     engine: Owned,
-    /// Something was written since the last sync.
-    dirty: bool,
+    /// Dropped after `engine`, which tells `Store::close` that the engine is closed.
+    jobs: mpsc::Receiver<Job>,
+    /// A job that was received, but has to be the first of its group.
+    next: Option<Job>,
+    unsynced_bytes: usize,
+    timer: Arc<SyncTimer>,
     fatal: FatalSender,
     failed: bool,
+    closed: bool,
 }
 
-/// The callbacks and the result of a group commit. The callbacks are called after all locks are
-/// released.
-struct Outcome {
+/// The jobs of one group commit.
+#[derive(Default)]
+struct Group {
+    ops: Vec<Op>,
+    bytes: usize,
+    sync_before: bool,
+    sync_after: bool,
     dones: Vec<Done>,
-    error: Option<String>,
+    reservations: Vec<Reservation>,
 }
 
-impl Outcome {
-    fn report(self) {
-        for done in self.dones {
-            done(match &self.error {
-                None => Ok(()),
-                Some(error) => Err(io::Error::other(error.clone())),
-            });
+impl Group {
+    const fn syncs(&self) -> bool {
+        self.sync_before || self.sync_after
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.fatal.report("the store's thread panicked".to_owned());
         }
     }
 }
 
 impl Worker {
-    const fn new(engine: Owned, fatal: FatalSender) -> Self {
-        Self {
-            engine,
-            dirty: false,
-            fatal,
-            failed: false,
+    fn run(mut self) {
+        while !self.closed {
+            let first = self.next.take().or_else(|| self.jobs.blocking_recv());
+            let group = self.begin(first);
+            self.commit(group);
         }
     }
 
-    fn run(&mut self, mut queue: mpsc::Receiver<Message>) {
-        let mut jobs = Vec::new();
-        while let Some(first) = queue.blocking_recv() {
-            let mut next = Some(first);
-            let mut ops = 0;
-            while let Some(message) = next.take() {
-                match message {
-                    Message::Job(job) => {
-                        if job.after_sync && !jobs.is_empty() {
-                            self.group(std::mem::take(&mut jobs)).report();
-                            ops = 0;
-                        }
-                        ops += job.ops.len();
-                        jobs.push(job);
-                    }
-                    Message::Drained(reply) => {
-                        self.group(std::mem::take(&mut jobs)).report();
-                        ops = 0;
-                        // This fails only if the caller has stopped waiting.
-                        reply.send(()).ok();
-                    }
-                    Message::Stop => {
-                        self.group(jobs).report();
-                        self.finish();
-                        return;
-                    }
-                }
-                if ops < GROUP_OPS_MAX {
-                    next = queue.try_recv().ok();
-                }
+    async fn run_simulated(mut self, disk: MemDisk) {
+        while !self.closed {
+            let first = match self.next.take() {
+                None => self.jobs.recv().await,
+                next => next,
+            };
+            let group = self.begin(first);
+            if group.syncs() {
+                disk.delay_sync().await;
             }
-            if !jobs.is_empty() {
-                self.group(std::mem::take(&mut jobs)).report();
-            }
+            self.commit(group);
         }
-        self.finish();
     }
 
-    /// Writes the operations of all `jobs` in one batch, and syncs if any job has a `done`
-    /// callback.
-    fn group(&mut self, jobs: Vec<Job>) -> Outcome {
-        let after_sync = jobs.first().is_some_and(|job| job.after_sync);
-        let mut ops = Vec::with_capacity(jobs.iter().map(|job| job.ops.len()).sum());
-        let mut dones = Vec::new();
-        for job in jobs {
-            ops.extend(job.ops);
-            dones.extend(job.done);
+    /// Forms a group of `first` and the jobs behind it. `None` means that all handles are gone.
+    fn begin(&mut self, first: Option<Job>) -> Group {
+        self.timer.start();
+        self.closed = first.is_none();
+        let mut group = Group::default();
+        let mut next = first;
+        while let Some(job) = next.take() {
+            match job.sync {
+                SyncMode::Never => {}
+                SyncMode::Before if group.ops.is_empty() => {
+                    group.sync_before = self.unsynced_bytes > 0;
+                }
+                SyncMode::Before => {
+                    self.next = Some(job);
+                    break;
+                }
+                SyncMode::After => group.sync_after = !planted("ack-before-sync"),
+                SyncMode::Close => self.closed = true,
+            }
+            group.bytes += job.ops.iter().map(Op::bytes).sum::<usize>();
+            group.ops.extend(job.ops);
+            group.dones.extend(job.done);
+            group.reservations.push(job.reservation);
+            if !self.closed && group.ops.len() < GROUP_OPS_MAX && group.bytes < GROUP_BYTES_MAX {
+                next = self.jobs.try_recv().ok();
+            }
         }
-        let error = self.commit(ops, after_sync, !dones.is_empty()).err();
-        if let Some(error) = &error {
+        let unsynced = self.unsynced_bytes + group.bytes;
+        group.sync_after =
+            unsynced > 0 && (group.sync_after || self.closed || unsynced >= GROUP_BYTES_MAX);
+        group
+    }
+
+    /// Writes `group` in one batch, and calls its callbacks.
+    fn commit(&mut self, mut group: Group) {
+        let outcome = if self.failed {
+            Err(stopped().to_string())
+        } else {
+            self.write(&mut group).map_err(chain)
+        };
+        self.timer.stop(group.syncs());
+        if let Err(error) = &outcome {
             self.failed = true;
             self.fatal.report(error.clone());
         }
-        Outcome { dones, error }
+        for done in group.dones {
+            done(outcome.clone().map_err(io::Error::other));
+        }
     }
 
-    fn commit(&mut self, ops: Vec<Op>, after_sync: bool, durable: bool) -> Result<(), String> {
-        if self.failed {
-            return Err(stopped().to_string());
+    fn write(&mut self, group: &mut Group) -> Result<(), KvError> {
+        if group.sync_before {
+            self.engine.write(Vec::new(), Durability::Synced)?;
+            self.unsynced_bytes = 0;
         }
-        if after_sync && self.dirty {
-            self.engine
-                .write(Vec::new(), Durability::Synced)
-                .map_err(chain)?;
-            self.dirty = false;
+        let ops = std::mem::take(&mut group.ops);
+        if group.sync_after {
+            self.engine.write(ops, Durability::Synced)?;
+            self.unsynced_bytes = 0;
+        } else if !ops.is_empty() {
+            self.engine.write(ops, Durability::Buffered)?;
+            self.unsynced_bytes += group.bytes;
         }
-        let durability = if durable && !planted("ack-before-sync") {
-            Durability::Synced
-        } else {
-            Durability::Buffered
-        };
-        if ops.is_empty() && !(durable && self.dirty) {
-            return Ok(());
-        }
-        self.engine.write(ops, durability).map_err(chain)?;
-        self.dirty = durability == Durability::Buffered;
         Ok(())
-    }
-
-    fn finish(&mut self) {
-        if !self.failed && self.dirty {
-            self.dirty = false;
-            if let Err(error) = self.engine.write(Vec::new(), Durability::Synced) {
-                self.fatal.report(chain(error));
-            }
-        }
     }
 }
 
@@ -452,8 +449,10 @@ fn chain(error: KvError) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::mem::MemDisk;
     use super::*;
+    use tokio::time::{sleep, timeout};
+
+    const SECOND: Duration = Duration::from_secs(1);
 
     fn put(key: u8) -> Vec<Op> {
         vec![Op::Put {
@@ -479,6 +478,51 @@ mod tests {
         opening.load(Tree::Log, &mut |_, _| Ok(())).unwrap();
         opening.load(Tree::State, &mut |_, _| Ok(())).unwrap();
         opening.start(FatalSender::new()).unwrap()
+    }
+
+    fn simulated(disk: &MemDisk) -> Store {
+        Opening::new(Box::new(disk.attach()), Keys::default())
+            .start_simulated(FatalSender::new(), disk.clone())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_sync_time_shows_a_slow_disk_and_a_hung_one() {
+        let disk = MemDisk::default();
+        let store = simulated(&disk);
+        disk.set_sync_delay(SECOND);
+        store.write_durably(put(1)).await.unwrap();
+        store.write(put(2)).await.unwrap();
+        sleep(9 * SECOND).await;
+        assert_eq!(store.sync_time(), SECOND);
+        sleep(SECOND).await;
+        assert_eq!(store.sync_time(), Duration::ZERO);
+
+        disk.set_sync_delay(Duration::MAX);
+        store.write_then(put(3), Box::new(drop)).await.unwrap();
+        sleep(30 * SECOND).await;
+        assert_eq!(store.sync_time(), 30 * SECOND);
+        disk.set_sync_delay(Duration::ZERO);
+        store.write_durably(put(4)).await.unwrap();
+        assert_eq!(store.sync_time(), Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn writers_wait_while_a_hung_disk_keeps_the_queue_full() {
+        let disk = MemDisk::default();
+        let store = simulated(&disk);
+        disk.set_sync_delay(Duration::MAX);
+        let large = |key| {
+            let (tree, key, value) = (Tree::Log, vec![key], vec![0; 1 << 20]);
+            vec![Op::Put { tree, key, value }]
+        };
+        let mut accepted = 0;
+        while timeout(SECOND, store.write(large(accepted))).await.is_ok() {
+            accepted += 1;
+            assert!(accepted <= 20);
+        }
+        disk.set_sync_delay(Duration::ZERO);
+        store.write_durably(large(accepted)).await.unwrap();
+        assert_eq!(keys(&disk), Vec::from_iter(0..=accepted));
     }
 
     #[tokio::test]

@@ -13,12 +13,12 @@ use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
-fn build(engine: Box<dyn Engine>, inline: bool) -> (LogStore, StateMachine) {
+fn build(engine: Box<dyn Engine>, simulated: bool) -> (LogStore, StateMachine) {
     let mut opening = Opening::new(engine, Keys::default());
     let log = log_store::load(&mut opening).unwrap();
     let state = state_machine::load(&mut opening).unwrap();
-    let store = if inline {
-        opening.inline(FatalSender::new())
+    let store = if simulated {
+        opening.start_simulated(FatalSender::new(), MemDisk::default())
     } else {
         opening.start(FatalSender::new()).unwrap()
     };
@@ -38,12 +38,12 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for OnSled {
 }
 
 struct InMemory {
-    inline: bool,
+    simulated: bool,
 }
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, ()> for InMemory {
     async fn build(&self) -> Result<((), LogStore, StateMachine), StorageError<TypeConfig>> {
-        let (log, machine) = build(Box::new(MemDisk::default().attach()), self.inline);
+        let (log, machine) = build(Box::new(MemDisk::default().attach()), self.simulated);
         Ok(((), log, machine))
     }
 }
@@ -59,14 +59,14 @@ async fn sled_passes_openrafts_storage_suite() {
 
 #[tokio::test]
 async fn memory_passes_openrafts_storage_suite() {
-    seeded(Suite::test_all(InMemory { inline: false }))
+    seeded(Suite::test_all(InMemory { simulated: false }))
         .await
         .unwrap();
 }
 
 #[tokio::test]
 async fn memory_without_a_thread_passes_openrafts_storage_suite() {
-    seeded(Suite::test_all(InMemory { inline: true }))
+    seeded(Suite::test_all(InMemory { simulated: true }))
         .await
         .unwrap();
 }
