@@ -2,7 +2,7 @@
 //! the same API responses for that data. The data is opened both by a cluster of three conductors
 //! and by restoring a backup.
 
-use crate::rack::{Conductor, Endpoint};
+use crate::rack::{Conductor, Endpoint, TOKEN};
 use crate::reload::rewrite;
 use crate::support::eventually;
 use serde_json::Value;
@@ -10,14 +10,13 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Each file of expected API responses, with the script that prints the actual responses.
-const SCRIPTS: [(&str, &str); 2] = [
-    ("expected.json", "records.py"),
-    ("machines.json", "machines.py"),
+/// Each file of expected API responses, with the script that prints the actual responses, the
+/// offset of its port from that of the API, and the releases that are older than the file.
+const SCRIPTS: [(&str, &str, u16, &[&str]); 3] = [
+    ("expected.json", "records.py", 0, &[]),
+    ("machines.json", "machines.py", 0, &["c7da276"]),
+    ("fleet.json", "fleet.py", 1, &["c7da276", "011b929"]),
 ];
-
-/// The only released version whose folder has no `machines.json`.
-const FIRST_RELEASE: &str = "c7da276";
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -47,14 +46,16 @@ fn conductor(host: &str, place: Endpoint, dir: &Path, cluster_options: &str) -> 
         "sync_power_state_interval = 60",
         "sync_power_state_interval = 0\npower_failure_recovery_interval = 0",
     );
+    // The scripts send no token.
+    rewrite(&conductor.config(), &format!("token = \"{TOKEN}\""), "");
     conductor
 }
 
-fn run_script(script: &str, api: u16) -> Value {
+fn run_script(script: &str, port: u16) -> Value {
     let shown = Command::new("python3")
         .arg("-B")
         .arg(folder().join(script))
-        .arg(format!("http://127.0.0.1:{api}"))
+        .arg(format!("http://127.0.0.1:{port}"))
         .output()
         .expect("python3 is missing: run scripts/setup");
     let error = String::from_utf8_lossy(&shown.stderr);
@@ -62,16 +63,18 @@ fn run_script(script: &str, api: u16) -> Value {
     serde_json::from_slice(&shown.stdout).expect("JSON")
 }
 
-fn check(version: &Path, conductor: &Conductor) {
+/// Compares all records. Those of the kinds in `cleared` must be absent.
+fn check(version: &Path, conductor: &Conductor, cleared: &[&str]) {
     eventually("the conductor to respond", || conductor.nodes());
-    for (file, script) in SCRIPTS {
-        if file == "machines.json" && version.ends_with(FIRST_RELEASE) {
+    for (file, script, offset, older) in SCRIPTS {
+        if older.iter().any(|name| version.ends_with(name)) {
             continue;
         }
         let expected = std::fs::read(version.join(file)).expect("readable");
         let expected: Value = serde_json::from_slice(&expected).expect("JSON");
-        let shown = run_script(script, conductor.endpoint.port);
+        let shown = run_script(script, conductor.endpoint.port + offset);
         for (kind, records) in expected.as_object().expect("an object") {
+            let records = if cleared.contains(&kind.as_str()) { &Value::Null } else { records };
             assert_eq!(shown[kind], *records, "{kind} of {}", version.display());
         }
     }
@@ -107,7 +110,7 @@ fn a_cluster_of_three_opens_what_released_versions_have_stored() {
             conductors.push(one);
         }
         for one in &conductors {
-            check(&version, one);
+            check(&version, one, &[]);
         }
         conductors.iter_mut().for_each(Conductor::stop);
     }
@@ -121,7 +124,8 @@ fn a_backup_of_a_released_version_is_restored_whole() {
         let backup = version.join("backup.baton");
         restored.cluster_ok(&["restore", &backup.display().to_string()]);
         restored.start();
-        check(&version, &restored);
+        // A restore clears the expected power states, because the backup may be out of date.
+        check(&version, &restored, &["held"]);
         restored.stop();
     }
 }

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The version that `scripts/released` builds by default.
-const LAST_RELEASE: &str = "011b929";
+pub(crate) const LAST_RELEASE: &str = "fcc05a3";
 
 /// The number of concurrent clients, each with machines of its own.
 const CLIENTS: usize = 4;
@@ -141,7 +141,7 @@ fn replace(dev: &mut Dev, conductor: u8, program: &Path, sent: &AtomicU32) {
 }
 
 /// The program of a released version, which `scripts/released` builds.
-fn released(version: &str) -> PathBuf {
+pub(crate) fn released(version: &str) -> PathBuf {
     let program = Path::new(BATON).with_file_name(format!("../released/{version}/baton"));
     assert!(
         program.exists(),
@@ -158,6 +158,11 @@ fn a_rolling_upgrade_and_the_way_back_under_load_are_uneventful() {
 #[test]
 fn a_direct_upgrade_from_the_first_release_is_uneventful() {
     upgrade_under_load("c7da276");
+}
+
+#[test]
+fn a_direct_upgrade_from_the_second_release_is_uneventful() {
+    upgrade_under_load("011b929");
 }
 
 fn upgrade_under_load(version: &str) {

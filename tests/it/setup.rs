@@ -5,6 +5,7 @@
 
 use crate::namespace::Namespace;
 use crate::rack::Endpoint;
+use crate::rolling::{LAST_RELEASE, released};
 use crate::support::{BATON, Running, client, eventually, without_rights};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -51,6 +52,7 @@ fn sha256_line(content: &str, name: &str) -> String {
 /// A working directory with a kernel and a ramdisk. Each conductor has a directory in it.
 struct Lab {
     dir: tempfile::TempDir,
+    program: String,
     port: u16,
     namespace: Option<Namespace>,
 }
@@ -74,6 +76,7 @@ impl Lab {
         let port = Endpoint::loopback().port;
         Self {
             dir,
+            program: BATON.to_owned(),
             port,
             namespace: None,
         }
@@ -96,7 +99,7 @@ impl Lab {
     }
 
     fn baton(&self, line: &str) -> Command {
-        self.command(BATON, line)
+        self.command(&self.program, line)
     }
 
     /// The first run of `baton setup` for a conductor on the loopback address.
@@ -137,6 +140,13 @@ impl Lab {
                 .then_some(())
         });
         running
+    }
+
+    fn wait_for_three_voters(&self) {
+        eventually("three voters", || {
+            let (_, status) = outcome(&mut self.baton("cluster status --config c3/baton.toml"));
+            (status.matches("follower").count() == 2 && !status.contains("learner")).then_some(())
+        });
     }
 
     /// The content of all files of a conductor, except its records.
@@ -465,10 +475,7 @@ fn two_invited_conductors_join_and_outlast_the_first() {
         &mut lab.baton("setup --dir c2 --invite c4=127.0.0.4"),
         "has created the cluster",
     );
-    eventually("three voters", || {
-        let (_, status) = outcome(&mut lab.baton("cluster status --config c3/baton.toml"));
-        (status.matches("follower").count() == 2 && !status.contains("learner")).then_some(())
-    });
+    lab.wait_for_three_voters();
 
     let password = lab.password("c1");
     drop(first);
@@ -496,6 +503,46 @@ fn two_invited_conductors_join_and_outlast_the_first() {
     assert!(!succeeds(&mut lab.first("c1")).contains("created"));
     let _first = lab.run("c1", 1);
     assert!(lab.api("c1", 1, &password, "nodes/n1", "").ends_with("200"));
+}
+
+#[test]
+fn a_site_that_the_last_release_has_set_up_keeps_working() {
+    let mut lab = Lab {
+        program: released(LAST_RELEASE).display().to_string(),
+        ..Lab::new()
+    };
+    succeeds(&mut lab.first("c1"));
+    let first = lab.run("c1", 1);
+    succeeds(&mut lab.baton("setup --dir c1 --invite c2=127.0.0.2 --invite c3=127.0.0.3"));
+    succeeds(&mut lab.baton("setup --dir c2 --join c2.invitation"));
+    let second = lab.run("c2", 2);
+    let password = lab.password("c1");
+    let node = r#"-H content-type:application/json -d {"driver":"ipmi","name":"n1"}"#;
+    assert!(lab.api("c1", 1, &password, "nodes", node).ends_with("201"));
+
+    // This version accepts the old invitation, and joins the old conductors.
+    lab.program = BATON.to_owned();
+    succeeds(&mut lab.baton("setup --dir c3 --join c3.invitation"));
+    let _third = lab.run("c3", 3);
+    lab.wait_for_three_voters();
+    let _upgraded = [("c1", 1, first), ("c2", 2, second)].map(|(name, host, old)| {
+        let checked = succeeds(&mut lab.baton(&format!("config check {name}/baton.toml")));
+        assert!(!checked.contains("warning"), "{checked}");
+        drop(old);
+        let running = lab.run(name, host);
+        assert!(lab.api(name, host, &password, "nodes/n1", "").ends_with("200"));
+        let before = lab.files(name);
+        succeeds(&mut lab.baton(&format!("setup --dir {name}")));
+        assert_eq!(lab.files(name), before);
+        running
+    });
+    let node = node.replace("n1", "n2");
+    assert!(lab.api("c2", 2, &password, "nodes", &node).ends_with("201"));
+    let script = format!("-sf --noproxy * http://127.0.0.1:{}/boot.ipxe", lab.port + 3);
+    assert!(succeeds(&mut lab.command("curl", &script)).starts_with("#!ipxe"));
+    // These need the admin token and the certificate authority.
+    succeeds(&mut lab.baton("cluster backup saved --config c1/baton.toml"));
+    succeeds(&mut lab.baton("setup --dir c1 --invite c4=127.0.0.4"));
 }
 
 #[test]

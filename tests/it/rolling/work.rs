@@ -123,7 +123,16 @@ impl Work {
 
 #[test]
 fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
-    let (old, new) = (released(LAST_RELEASE), Path::new(BATON));
+    upgrade_during_work(LAST_RELEASE);
+}
+
+#[test]
+fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_second_release() {
+    upgrade_during_work("011b929");
+}
+
+fn upgrade_during_work(version: &str) {
+    let (old, new) = (released(version), Path::new(BATON));
     // In the second restart, the old version takes over operations that the new version began. In
     // the last restart, the new version takes over from the old one. All conductors then run the
     // new version, so the cluster enables the new features (raises its feature level) while the
