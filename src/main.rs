@@ -22,6 +22,7 @@ mod runtimes;
 mod setup;
 mod signals;
 mod simulators;
+mod state_report;
 mod wiring;
 
 fn main() -> std::process::ExitCode {

@@ -4,7 +4,8 @@ use crate::logging::{self, LogLevel};
 use crate::output;
 use crate::prepare::Misconfigured;
 use crate::runtimes::Runtimes;
-use crate::signals::StopSignal;
+use crate::signals::{ControlSignals, StopSignal};
+use crate::state_report;
 use crate::wiring::Process;
 use anyhow::Context as _;
 use baton_config::tls::scheme;
@@ -12,23 +13,25 @@ use baton_config::{Config, Environment, diff_live};
 use sd_notify::NotifyState;
 use std::mem::ManuallyDrop;
 use std::path::Path;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
 
 /// The interval of the systemd watchdog if systemd has set none. In that case the notifications to
 /// the watchdog have no effect, so the interval is long.
 const WATCHDOG_FALLBACK: Duration = Duration::from_secs(24 * 3600);
 
-/// Runs one conductor until SIGTERM or Ctrl-C.
+/// Runs one conductor until a signal stops it, or it leaves the cluster.
 pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
+    // The system is never dropped. Dropping it polls the remaining actors once more outside of any
+    // runtime, and an actor that then sets a timer panics.
+    let system = ManuallyDrop::new(actix_rt::System::new());
+    let signals = system.block_on(async { ControlSignals::listen() })?;
     let config = Config::load(file, &Environment::of_process())?;
     let log = logging::start(&config).context(Misconfigured)?;
     warn(&config);
     let runtimes = Runtimes::start()?;
-    // The system is never dropped. Dropping it polls the remaining actors once more outside of any
-    // runtime, and an actor that then sets a timer panics.
-    let system = ManuallyDrop::new(actix_rt::System::new());
-    let outcome = system.block_on(serve(config, file, log, &runtimes));
+    let outcome = system.block_on(serve(config, file, log, signals, &runtimes));
     // All remaining tasks were asked to stop, and none needs to finish.
     runtimes.shut_down();
     outcome
@@ -38,15 +41,24 @@ async fn serve(
     mut config: Config,
     file: Option<&Path>,
     log: LogLevel,
+    mut signals: ControlSignals,
     runtimes: &Runtimes,
 ) -> anyhow::Result<()> {
     let mut stop = StopSignal::listen()?;
-    let mut hangup = signal(SignalKind::hangup())?;
+    let sources = Arc::new(OnceLock::new());
+    runtimes
+        .io()
+        .spawn(state_report::log_on(signals.report, sources.clone()));
     let process = tokio::select! {
         biased;
         () = stop.received() => return Ok(()),
+        _ = signals.drain.recv() => {
+            tracing::info!("received SIGUSR2 during the start; there is nothing to drain, stopping");
+            return Ok(());
+        }
         process = Process::start(&config, runtimes) => process?,
     };
+    sources.get_or_init(|| process.report_sources());
     output::print(&format!(
         "conductor {} serves {}://{}, operators {}://{}",
         config.host(),
@@ -60,10 +72,15 @@ async fn serve(
     // actors. So systemd restarts the process if that thread hangs.
     let watchdog = sd_notify::watchdog_enabled().unwrap_or(WATCHDOG_FALLBACK);
     let mut alive = tokio::time::interval(watchdog / 2);
-    loop {
+    // A drain runs inside the loop, because it can take longer than systemd allows for a stop. Its
+    // result is the time that running operations still get, or `None` to keep running.
+    let mut drain: Option<Pin<Box<dyn Future<Output = Option<Duration>> + '_>>> = None;
+    let timeout = loop {
+        let graceful = config.conductor.graceful_shutdown_timeout;
+        let is_draining = drain.is_some();
         tokio::select! {
             biased;
-            () = stop.received() => break,
+            () = stop.received() => break graceful,
             _ = alive.tick() => notify_systemd(NotifyState::Watchdog),
             fatal = process.cluster.failed() => {
                 let why = if fatal.expelled {
@@ -73,20 +90,49 @@ async fn serve(
                 };
                 return Err(fatal).context(why);
             }
-            () = process.cluster.asked_to_leave() => {
-                tracing::info!("leaving the cluster");
-                notify_systemd(NotifyState::Stopping);
-                return process.leave(config.conductor.graceful_shutdown_timeout).await;
+            drained = async { drain.as_mut()?.await }, if is_draining => match drained {
+                Some(timeout) => break timeout,
+                None => drain = None,
+            },
+            () = process.cluster.asked_to_leave(), if !is_draining => {
+                drain = Some(Box::pin(drain_to_leave(&process, graceful)));
             }
-            _ = hangup.recv() => reload(&mut config, file, &log, &process),
+            _ = signals.drain.recv(), if !is_draining => {
+                let limit = config.default.drain_shutdown_timeout;
+                drain = Some(Box::pin(drain_to_stop(&process, limit, graceful)));
+            }
+            _ = signals.reload.recv() => reload(&mut config, file, &log, &process),
         }
-    }
+    };
+    drop(drain);
     tracing::info!("stopping");
     notify_systemd(NotifyState::Stopping);
+    process.stop(timeout).await
+}
+
+async fn drain_to_leave(process: &Process, graceful: Duration) -> Option<Duration> {
+    tracing::info!("leaving the cluster");
+    process.drain(graceful).await;
     process
-        .stop(config.conductor.graceful_shutdown_timeout)
-        .await;
-    Ok(())
+        .cluster
+        .confirm_leave()
+        .await
+        .then_some(Duration::ZERO)
+}
+
+/// Waits for all running operations, for at most `limit`. As in Ironic, zero means no limit.
+async fn drain_to_stop(process: &Process, limit: Duration, graceful: Duration) -> Option<Duration> {
+    let timeout_s = limit.as_secs();
+    tracing::info!(timeout_s, "received SIGUSR2; draining before the stop");
+    tokio::select! {
+        biased;
+        // Operations are still running if the cluster did not confirm the drain.
+        () = process.drain_until_idle() => Some(graceful),
+        () = tokio::time::sleep(limit), if !limit.is_zero() => {
+            tracing::warn!("`drain_shutdown_timeout` has passed; handing over the running operations");
+            Some(Duration::ZERO)
+        }
+    }
 }
 
 /// Notifies systemd, if it started this process.

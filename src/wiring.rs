@@ -4,6 +4,7 @@
 use crate::clocks;
 use crate::prepare::{Misconfigured, Prepared};
 use crate::runtimes::{Runtimes, node_threads};
+use crate::state_report::Sources;
 use anyhow::Context as _;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
@@ -154,32 +155,47 @@ impl Process {
         self.redfish.set_periods(&RedfishConfig::from(config));
     }
 
-    /// Stops as [`Process::stop`] does, and leaves the cluster permanently.
-    pub(crate) async fn leave(self, drain_timeout: Duration) -> anyhow::Result<()> {
-        let cluster = self.end_work(drain_timeout).await;
-        let aside = cluster.leave().await.context(
-            "this conductor has stopped, but the others have not confirmed that it has left the cluster; run `baton \
-             cluster status` on another one",
-        )?;
-        tracing::info!(data = %aside.display(), "left the cluster; renamed the data directory");
-        Ok(())
+    pub(crate) fn report_sources(&self) -> Sources {
+        Sources {
+            cluster: self.cluster.clone(),
+            lease: self.conductor.lease().clone(),
+            power: self.conductor.power(),
+        }
     }
 
-    /// Stops gracefully: hands the nodes over to other conductors, stops accepting requests, ends
-    /// this conductor's session in the cluster, logs out of the BMCs and closes the Raft log.
-    /// `drain_timeout` limits the wait for running operations that no other conductor could finish.
-    pub(crate) async fn stop(self, drain_timeout: Duration) {
-        self.end_work(drain_timeout).await.shutdown().await;
-    }
-
-    async fn end_work(self, drain_timeout: Duration) -> Cluster {
-        self.cluster.vitals().stopping();
+    /// Hands the nodes over to other conductors. `timeout` limits the wait for running operations
+    /// that no other conductor could finish.
+    pub(crate) async fn drain(&self, timeout: Duration) {
         self.listeners.set_stopping();
-        self.conductor.drain(drain_timeout).await;
+        self.conductor.drain(timeout).await;
+    }
+
+    /// Hands the nodes over to other conductors, and waits for all running operations.
+    pub(crate) async fn drain_until_idle(&self) {
+        self.listeners.set_stopping();
+        self.conductor.drain_until_idle().await;
+    }
+
+    /// Stops gracefully: drains, stops accepting requests, ends this conductor's session in the
+    /// cluster, logs out of the BMCs and closes the Raft log. Also leaves the cluster, if an
+    /// operator has asked for that.
+    pub(crate) async fn stop(mut self, drain_timeout: Duration) -> anyhow::Result<()> {
+        self.cluster.vitals().stopping();
+        self.drain(drain_timeout).await;
+        if self.cluster.is_leaving() {
+            // The operator waits at the admin endpoint for the outcome.
+            self.listeners.close_except_admin().await;
+            self.conductor.stop().await;
+            self.notifications.stop().await;
+            let left = self.cluster.leave().await;
+            self.listeners.close().await;
+            return Ok(left?);
+        }
         self.listeners.close().await;
         self.conductor.stop().await;
         self.notifications.stop().await;
-        self.cluster
+        self.cluster.shutdown().await;
+        Ok(())
     }
 }
 

@@ -5,7 +5,9 @@
 //! The startup order is: first the Raft member, which sends the changes of the replicated state to
 //! the [`Feeds`], then the conductor, then the HTTP listeners.
 
-use crate::conductor::{ConductorActor, Drain, Placement, Profile, Registry, Reloaded, Stop};
+use crate::conductor::{
+    ConductorActor, Drain, DrainUntilIdle, Placement, Profile, Registry, Reloaded, Stop,
+};
 use crate::console::{Consoles, Copies};
 use crate::feed::ChangeFeed;
 use crate::notifier::{ConfigureOutbox, IsIdle, NotifierActor, NotifierView};
@@ -372,6 +374,13 @@ impl Conductor {
                 );
             }
         })
+    }
+
+    /// Hands all nodes over, and waits without a time limit for all running operations.
+    pub async fn drain_until_idle(&self) {
+        if let Err(error) = self.actor.send(DrainUntilIdle).await {
+            tracing::error!(%error, "the conductor actor had already stopped");
+        }
     }
 
     /// Ends this conductor's session (its right to manage nodes) and logs out of the BMCs.

@@ -257,6 +257,8 @@ pub struct Listeners {
     changes: Arc<Changes>,
     stop: watch::Sender<bool>,
     servers: Vec<JoinHandle<()>>,
+    stop_admin: watch::Sender<bool>,
+    admin_server: JoinHandle<()>,
     /// Where the public API listens.
     pub public: SocketAddr,
     /// Where the admin endpoint listens.
@@ -280,9 +282,10 @@ impl Listeners {
             let Startup {
                 certificates,
                 probes,
-                stop,
+                stop: stop_admin,
                 ..
             } = startup;
+            let stop = watch::Sender::new(false);
             let audit = match &config.log.audit_file {
                 Some(path) => {
                     let log =
@@ -334,7 +337,7 @@ impl Listeners {
                 let (operators, api) = (operators.clone(), shared_api.clone());
                 async move { handle_admin_request(&operators, &api, is_open, request).await }
             });
-            let mut servers = vec![public_server, admin_server];
+            let mut servers = vec![public_server];
             if let (Some(address), Some(files)) = (config.deploy.listen, files) {
                 let agents = api.clone();
                 let handler = move |mut request: Request<Incoming>| {
@@ -380,6 +383,8 @@ impl Listeners {
                 changes,
                 stop,
                 servers,
+                stop_admin,
+                admin_server,
                 public,
                 admin,
             })
@@ -397,16 +402,27 @@ impl Listeners {
     }
 
     /// Stops accepting requests, and waits for those in flight.
-    pub fn close(self) -> BoxFuture<'static, ()> {
+    pub fn close(mut self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            self.stop.send_replace(true);
-            self.changes.end();
-            for server in self.servers {
-                if let Err(error) = server.await {
-                    tracing::error!(%error, "a listener stopped with an error");
-                }
-            }
+            self.stop_admin.send_replace(true);
+            self.close_except_admin().await;
+            wait_for(self.admin_server).await;
         })
+    }
+
+    /// Like [`Listeners::close`], but the admin endpoint keeps serving.
+    pub async fn close_except_admin(&mut self) {
+        self.stop.send_replace(true);
+        self.changes.end();
+        for server in self.servers.drain(..) {
+            wait_for(server).await;
+        }
+    }
+}
+
+async fn wait_for(server: JoinHandle<()>) {
+    if let Err(error) = server.await {
+        tracing::error!(%error, "a listener stopped with an error");
     }
 }
 

@@ -397,7 +397,8 @@ pub enum MembersCommand {
     /// Show the members with their versions, the leader, the feature level (the version of the
     /// cluster's data format), the Raft log positions and the disk usage.
     Status(ReportArgs),
-    /// Remove this conductor from the cluster. It hands over its nodes and exits.
+    /// Remove this conductor from the cluster. It hands over its nodes, exits, and stays out until
+    /// `baton cluster join`. Refused if the others would have no majority.
     Leave(AdminArgs),
     /// Remove a failed conductor from the cluster.
     Remove {

@@ -54,8 +54,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio::try_join;
 
-/// How long to wait for a conductor that leaves the cluster to hand over its nodes and exit.
-const LEAVE_LIMIT: Duration = Duration::from_secs(90);
+/// How long to wait for a conductor that leaves the cluster to hand over its nodes and exit: the
+/// default of `graceful_shutdown_timeout`, and as much again for the checks and the removal.
+const LEAVE_LIMIT: Duration = Duration::from_secs(120);
 
 /// Advice that is appended to the error for a 401 response.
 const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its configuration and as the same user, or set `[admin] token`.";
@@ -334,10 +335,22 @@ impl AdminClient {
         Ok(format!("{node} is no longer locked"))
     }
 
-    /// Makes the conductor leave the cluster, and waits until it stops responding.
+    /// Makes the conductor leave the cluster, and waits until it has left.
     async fn leave(&self) -> Result<String, ClientError> {
-        let response = self.post("/admin/v1/cluster/leave", json!({})).await?;
+        let (path, body) = ("/admin/v1/cluster/leave?wait=true", json!({}));
+        let sent = self
+            .client
+            .send_within(LEAVE_LIMIT, Method::POST, path, &body);
+        let unknown = "the conductor has not confirmed that it has left; run `baton cluster status` on another one";
+        let (status, response) = sent.await.map_err(ClientError::because(unknown))?;
+        let response = self.checked(status, response)?;
         let leaving = &response["leaving"];
+        if response["left"] == true {
+            return Ok(format!(
+                "conductor {leaving} has left the cluster, and stays out until `baton cluster join`; its log shows where its data directory was moved"
+            ));
+        }
+        // A conductor before version 0.4.0 responds at once, and does not report the outcome.
         let deadline = Instant::now() + LEAVE_LIMIT;
         while Instant::now() < deadline {
             let path = "/admin/v1/cluster";

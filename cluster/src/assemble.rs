@@ -240,7 +240,7 @@ pub(crate) async fn assemble(
             proposals,
             vault,
             vitals,
-            leaving: watch::Sender::new(false),
+            leaving: watch::Sender::new(Default::default()),
         },
         waiting_readers,
         waiting_proposals,

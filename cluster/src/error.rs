@@ -56,6 +56,12 @@ pub enum ClusterError {
          cluster join`"
     )]
     NotAMember,
+    /// The conductor has left its cluster, and no operator has joined it again.
+    #[error(
+        "this conductor is not a member of a cluster, because it has left with `baton cluster leave`. Disable its \
+         service, or run `baton cluster join` to add it again"
+    )]
+    Left,
     /// The data directory belonged to a cluster, but the store in it is missing, and the directory
     /// names no other member that could supply the data.
     #[error(
@@ -164,6 +170,7 @@ impl ClusterError {
         matches!(
             self,
             Self::NotAMember
+                | Self::Left
                 | Self::OtherHost { .. }
                 | Self::Twice { .. }
                 | Self::Overruled { .. }

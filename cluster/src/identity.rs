@@ -9,6 +9,7 @@
 //! - `seat.json`: a random number, generated before a cluster is founded, that distinguishes this
 //!   directory from a replacement
 //! - `peers.json`: the cluster id and the last known member addresses; survives a damaged store
+//! - `left.json`: shows that the conductor has left its cluster, and must not join by itself
 //! - `store/`: the Raft log and the replicated state
 //! - `damaged-…/`: an unusable store, with its identity
 //!
@@ -52,6 +53,9 @@ const STORE_DIR: &str = "store";
 const COPY_DIR: &str = "store.before";
 const SEAT_FILE: &str = "seat.json";
 const PEERS_FILE: &str = "peers.json";
+/// The file that keeps a conductor without an identity from joining or founding a cluster at its
+/// start. It is separate from the old data, which operators delete.
+pub const LEFT_FILE: &str = "left.json";
 
 /// The directory name prefix for the data of a conductor that has left its cluster.
 pub const LEFT: &str = "left";
@@ -250,6 +254,12 @@ impl DataDir {
     /// # Errors
     /// [`IdentityError::Io`].
     pub fn write(&self, identity: &Identity) -> Result<(), IdentityError> {
+        match fs::remove_file(self.dir.join(LEFT_FILE)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(self.io("remove left.json")(error));
+            }
+            Ok(()) | Err(_) => {}
+        }
         self.write_json(IDENTITY_FILE, "write member.json", identity)
     }
 
@@ -344,6 +354,9 @@ impl DataDir {
     /// # Errors
     /// [`IdentityError::Io`].
     pub fn set_aside(&self, prefix: &str, now: WallMs) -> Result<PathBuf, IdentityError> {
+        if prefix == LEFT {
+            self.write_json(LEFT_FILE, "write left.json", &now)?;
+        }
         let aside = (0_u32..)
             .map(|n| match n {
                 0 => self.dir.join(format!("{prefix}-{now}")),

@@ -2,24 +2,31 @@
 
 use crate::codec::peer::{MembershipChange, Request};
 use crate::error::ClusterError;
-use crate::handle::Cluster;
+use crate::handle::{Cluster, Leaving};
 use crate::identity::LEFT;
+use crate::membership::{find_leader, hosts};
 use crate::raft::types::RaftId;
 use baton_model::ids::ConductorId;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{BackupParts, ChangeError, Departure, Members};
 use baton_model::state::ConductorStatus;
 use openraft::async_runtime::watch::WatchReceiver;
-use std::path::PathBuf;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// Timeout of a leadership transfer. A transfer takes about 16 ms; a failed transfer also needs an
 /// election.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(5);
 
-/// How long a leaving member retries the request to be removed.
-const LEAVE_LIMIT: Duration = Duration::from_secs(10);
+/// How long to wait for the leader's quorum check. One attempt gets half of this time, and the
+/// check takes 3 s if it fails.
+const CHECK_LIMIT: Duration = Duration::from_secs(7);
+
+/// Timeout of a removal. With `CHECK_LIMIT`, it is below the 20 s for which the command waits.
+const REMOVE_LIMIT: Duration = Duration::from_secs(12);
+
+/// The feature level from which a leader checks the quorum before it changes the voters.
+const CHECK_LEVEL: u32 = 4;
 
 impl From<ClusterError> for ChangeError {
     fn from(error: ClusterError) -> Self {
@@ -38,12 +45,58 @@ impl Cluster {
         nodes.map(|(id, _)| *id).collect()
     }
 
+    /// Asks the leader whether the cluster keeps its majority without member `id`.
+    async fn check_removal(&self, id: ConductorId) -> Result<(), ChangeError> {
+        let stored = self
+            .raft()
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
+        let (me, processes) = (self.conductor(), &self.inner().service.processes);
+        let is_older = |id| processes.level(id).is_some_and(|level| level < CHECK_LEVEL);
+        let check = async {
+            // This waits for the end of an election, so that the leader's version is known.
+            self.call_leader(CHECK_LIMIT, &Request::ReadIndex).await?;
+            // An older leader has no check, so this conductor takes over. A learner cannot.
+            if self.leader().is_some_and(|leader| is_older(leader.0)) {
+                if !stored.voter_ids().any(|voter| voter == me.0) {
+                    return Ok(());
+                }
+                self.transfer_leader(me).await?;
+            }
+            let request = Request::Membership(MembershipChange::CheckRemove(id.0));
+            self.call_leader(CHECK_LIMIT, &request).await?;
+            Ok::<_, ClusterError>(())
+        };
+        match timeout(CHECK_LIMIT, check).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(refused @ ClusterError::Refused { .. })) => Err(refused.into()),
+            Ok(Err(_)) | Err(_) => Err(ChangeError::Unavailable(
+                format!(
+                    "no majority of the voters {} responds, so the members were not changed. Start the \
+                     missing conductors; if they are lost, see docs/how-to/lose-quorum-and-recover.md",
+                    hosts(stored.membership(), stored.voter_ids())
+                )
+                .into(),
+            )),
+        }
+    }
+
+    async fn request_removal(&self, id: ConductorId) -> Result<(), ClusterError> {
+        let request = Request::Membership(MembershipChange::Remove(id.0));
+        self.call_leader(REMOVE_LIMIT, &request).await?;
+        Ok(())
+    }
+
     async fn remove_member(&self, id: ConductorId, force: bool) -> Result<(), ChangeError> {
         if !self.member_ids().contains(&id.0) {
             return Err(ChangeError::Refused(
                 format!("conductor {id} is no member of the cluster").into(),
             ));
         }
+        // This comes first, because without a majority no conductor is marked as down.
+        self.check_removal(id).await?;
         let lives = self
             .state()
             .read()
@@ -57,8 +110,7 @@ impl Cluster {
                 .into(),
             ));
         }
-        self.change_membership(MembershipChange::Remove(id.0))
-            .await?;
+        self.request_removal(id).await?;
         tracing::warn!(conductor = %id, force, "removed a member on request of an operator");
         Ok(())
     }
@@ -92,49 +144,103 @@ impl Cluster {
             .ok_or_else(|| ChangeError::Unavailable("no other conductor took over in time".into()))
     }
 
-    /// Waits until an operator asks this conductor to leave permanently. The caller then stops the
-    /// conductor and calls [`Cluster::leave`].
+    /// Waits until an operator asks this conductor to leave permanently. The caller then hands the
+    /// nodes over, calls [`Cluster::confirm_leave`], stops the conductor and calls
+    /// [`Cluster::leave`].
     pub async fn asked_to_leave(&self) {
         let mut leaving = self.inner().leaving.subscribe();
-        if leaving.wait_for(|leaving| *leaving).await.is_err() {
-            std::future::pending::<()>().await;
-        }
+        // The channel stays open, because `self` owns the sender.
+        drop(leaving.wait_for(|now| *now == Leaving::Requested).await);
     }
 
-    /// Leaves the cluster permanently, shuts down, and moves this member's stored data aside.
-    /// Returns the new path of the data. The conductor must already have handed its bare-metal
-    /// nodes over to other conductors.
+    /// Whether an operator's request to leave is pending.
+    #[must_use]
+    pub fn is_leaving(&self) -> bool {
+        *self.inner().leaving.borrow() == Leaving::Requested
+    }
+
+    /// Repeats the quorum check, because a voter may have failed during the handover. Returns
+    /// `false` if that ends the request to leave. The process must then keep running for its vote.
+    pub fn confirm_leave(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Err(error) = self.check_removal(self.conductor()).await else {
+                return true;
+            };
+            let reason = format!(
+                "{error}. This conductor has handed over its nodes, and keeps its vote. Run `baton cluster leave` \
+                 again later, or restart it to give it nodes again"
+            );
+            tracing::error!(reason, "did not leave the cluster");
+            let refused = Err(ChangeError::Refused(reason.into()));
+            self.inner().leaving.send_replace(Leaving::Ended(refused));
+            false
+        })
+    }
+
+    /// Leaves the cluster permanently, shuts down, and moves this member's stored data aside. The
+    /// conductor must already have handed its bare-metal nodes over to other conductors.
     ///
     /// # Errors
-    /// [`ClusterError`] if the removal was not confirmed in time; the member is shut down
+    /// [`ChangeError`] if the removal was not confirmed in time; the member is shut down
     /// regardless.
-    pub fn leave(&self) -> BoxFuture<'_, Result<PathBuf, ClusterError>> {
+    pub fn leave(&self) -> BoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(async move {
-            if self.leader() == Some(self.conductor())
-                && let Err(error) = self.move_leader(None).await
-            {
-                tracing::info!(%error, "leaving as the leader without a successor");
-            }
-            let request = Request::Membership(MembershipChange::Remove(self.conductor().0));
-            let removed = self.call_leader(LEAVE_LIMIT, &request).await;
-            self.shutdown().await;
-            removed?;
-            let inner = self.inner();
-            Ok(inner.vault.set_aside(LEFT, &inner.env)?)
+            let outcome = self.remove_self().await.map_err(|error| {
+                let reason = format!(
+                    "this conductor has stopped, but may still be a member: {error}. Start it again if `baton \
+                     cluster status` on another one lists it"
+                );
+                ChangeError::Unavailable(reason.into())
+            });
+            self.inner()
+                .leaving
+                .send_replace(Leaving::Ended(outcome.clone()));
+            outcome
         })
+    }
+
+    async fn remove_self(&self) -> Result<(), ClusterError> {
+        let (me, inner) = (self.conductor(), self.inner());
+        if self.leader() == Some(me)
+            && let Err(error) = self.move_leader(None).await
+        {
+            tracing::info!(%error, "leaving as the leader without a successor");
+        }
+        let mut removed = self.request_removal(me).await;
+        // If the response was lost, the leader has refused the retries of a former member.
+        if removed.is_err()
+            && let Some(leader) = find_leader(self).await
+            && !leader.members.contains_key(&me.0)
+        {
+            removed = Ok(());
+        }
+        self.shutdown().await;
+        removed?;
+        let aside = inner.vault.set_aside(LEFT, &inner.env)?;
+        tracing::info!(data = %aside.display(), "left the cluster; renamed the data directory");
+        Ok(())
     }
 }
 
 impl Departure for Cluster {
-    fn leave(&self) -> Result<(), ChangeError> {
-        if self.member_ids().len() < 2 {
-            return Err(ChangeError::Refused(
-                "this is the only conductor, so it cannot leave the cluster. Stop it instead, and keep its data \
-                 directory".into(),
-            ));
-        }
-        self.inner().leaving.send_replace(true);
-        Ok(())
+    fn leave(&self, wait: bool) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            if self.member_ids().len() < 2 {
+                return Err(ChangeError::Refused(
+                    "this is the only conductor, so it cannot leave the cluster. Stop it instead, and keep its data \
+                     directory".into(),
+                ));
+            }
+            self.check_removal(self.conductor()).await?;
+            let mut leaving = self.inner().leaving.subscribe();
+            self.inner().leaving.send_replace(Leaving::Requested);
+            while wait && leaving.changed().await.is_ok() {
+                if let Leaving::Ended(outcome) = &*leaving.borrow() {
+                    return outcome.clone();
+                }
+            }
+            Ok(())
+        })
     }
 }
 

@@ -7,9 +7,9 @@ use crate::bootstrap::{agree, cluster_id_of};
 use crate::codec::peer::Founder;
 use crate::error::ClusterError;
 use crate::handle::Cluster;
-use crate::identity::{Identity, KnownPeers};
+use crate::identity::{Identity, KnownPeers, LEFT_FILE};
 use crate::join::{Discovered, JoinClient};
-use crate::options::Options;
+use crate::options::{Options, Storage};
 use crate::raft::types::Member;
 use crate::storage::{LockedStorage, NewIdentity, Opened};
 use baton_model::env::Env;
@@ -149,6 +149,11 @@ impl Cluster {
             let member = options.member()?;
             let vault = LockedStorage::lock(&options).await?;
             let (identity, known) = (vault.identity()?, vault.peers()?);
+            if let (None, Storage::Directory(dir)) = (&identity, &options.storage)
+                && dir.join(LEFT_FILE).exists()
+            {
+                return Err(ClusterError::Left);
+            }
             let joiner = Joiner {
                 join_client: JoinClient::new(options.transport.clone(), &options.host_name),
                 via: options

@@ -16,6 +16,7 @@ mod site;
 
 use crate::{output, prepare};
 use anyhow::{Context as _, ensure};
+use baton_cluster::identity::LEFT_FILE;
 use baton_config::{Config, Environment};
 use files::{Files, Readers};
 use invitation::Invitation;
@@ -170,6 +171,11 @@ pub(crate) async fn run(args: SetupArgs) -> anyhow::Result<()> {
         boot.write(&mut files, &layout)?;
     }
     prepare::check(&config).context(prepare::Misconfigured)?;
+    let left = config.cluster.data_dir.join(LEFT_FILE);
+    if invitation.is_some() && left.exists() {
+        std::fs::remove_file(&left)
+            .with_context(|| format!("could not remove {}", left.display()))?;
+    }
     if !layout::is_member(&config.cluster.data_dir) && site.conductors.len() == 1 {
         services::create_cluster(&config, &layout)?;
     }

@@ -19,7 +19,11 @@ fn distributed(config: &Config) -> String {
 
 /// Live options that bypass `Process::reload`: `baton run` reads them directly from the
 /// configuration each time it needs them.
-const READ_WHEN_NEEDED: [&str; 2] = ["log.level", "conductor.graceful_shutdown_timeout"];
+const READ_WHEN_NEEDED: [&str; 3] = [
+    "log.level",
+    "DEFAULT.drain_shutdown_timeout",
+    "conductor.graceful_shutdown_timeout",
+];
 
 /// Returns a configuration that differs from `base` only in the option `spec`.
 fn with_another(base: &Config, spec: &Spec, file: &str) -> Config {

@@ -135,12 +135,16 @@ impl Conductor {
     }
 
     pub(crate) fn start(&mut self) {
+        self.start_program(BATON);
+    }
+
+    pub(crate) fn start_program(&mut self, program: &str) {
         let log = std::fs::File::options()
             .create(true)
             .append(true)
             .open(self.dir.join("log"))
             .unwrap();
-        let mut command = self.command(BATON);
+        let mut command = self.command(program);
         command.args(["run", "--config"]).arg(self.config());
         if let Some(preload) = &self.preload {
             command
@@ -176,6 +180,24 @@ impl Conductor {
         let host = self.host.clone();
         let status = eventually(&format!("the end of {host}"), || child.try_wait().unwrap());
         assert!(!status.success(), "{host} ended as if all were well");
+    }
+
+    /// Waits until the process exits. Returns `None` if a signal has killed it.
+    pub(crate) fn exit_code(&mut self) -> Option<i32> {
+        let child = self.child.as_mut().expect("it was started");
+        let status = eventually("its end", || child.try_wait().unwrap());
+        self.child = None;
+        status.code()
+    }
+
+    /// Waits until the log contains `text`, and returns the last such line.
+    pub(crate) fn logged(&self, text: &str) -> String {
+        eventually(text, || {
+            self.log()
+                .lines()
+                .rfind(|line| line.contains(text))
+                .map(str::to_owned)
+        })
     }
 
     pub(crate) fn signal(&self, signal: &str) {

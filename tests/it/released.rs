@@ -74,7 +74,11 @@ fn check(version: &Path, conductor: &Conductor, cleared: &[&str]) {
         let expected: Value = serde_json::from_slice(&expected).expect("JSON");
         let shown = run_script(script, conductor.endpoint.port + offset);
         for (kind, records) in expected.as_object().expect("an object") {
-            let records = if cleared.contains(&kind.as_str()) { &Value::Null } else { records };
+            let records = if cleared.contains(&kind.as_str()) {
+                &Value::Null
+            } else {
+                records
+            };
             assert_eq!(shown[kind], *records, "{kind} of {}", version.display());
         }
     }

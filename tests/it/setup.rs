@@ -525,12 +525,15 @@ fn a_site_that_the_last_release_has_set_up_keeps_working() {
     succeeds(&mut lab.baton("setup --dir c3 --join c3.invitation"));
     let _third = lab.run("c3", 3);
     lab.wait_for_three_voters();
-    let _upgraded = [("c1", 1, first), ("c2", 2, second)].map(|(name, host, old)| {
+    let [_first, mut second] = [("c1", 1, first), ("c2", 2, second)].map(|(name, host, old)| {
         let checked = succeeds(&mut lab.baton(&format!("config check {name}/baton.toml")));
         assert!(!checked.contains("warning"), "{checked}");
         drop(old);
         let running = lab.run(name, host);
-        assert!(lab.api(name, host, &password, "nodes/n1", "").ends_with("200"));
+        assert!(
+            lab.api(name, host, &password, "nodes/n1", "")
+                .ends_with("200")
+        );
         let before = lab.files(name);
         succeeds(&mut lab.baton(&format!("setup --dir {name}")));
         assert_eq!(lab.files(name), before);
@@ -538,11 +541,24 @@ fn a_site_that_the_last_release_has_set_up_keeps_working() {
     });
     let node = node.replace("n1", "n2");
     assert!(lab.api("c2", 2, &password, "nodes", &node).ends_with("201"));
-    let script = format!("-sf --noproxy * http://127.0.0.1:{}/boot.ipxe", lab.port + 3);
+    let script = format!(
+        "-sf --noproxy * http://127.0.0.1:{}/boot.ipxe",
+        lab.port + 3
+    );
     assert!(succeeds(&mut lab.command("curl", &script)).starts_with("#!ipxe"));
     // These need the admin token and the certificate authority.
     succeeds(&mut lab.baton("cluster backup saved --config c1/baton.toml"));
     succeeds(&mut lab.baton("setup --dir c1 --invite c4=127.0.0.4"));
+
+    // After it has left, a conductor exits with the code at which the unit stops restarting it.
+    succeeds(&mut lab.baton("cluster leave --config c2/baton.toml"));
+    assert!(second.0.wait().unwrap().success());
+    let mut restarted = Running(lab.baton("run --config c2/baton.toml").spawn().unwrap());
+    let status = eventually("its end", || restarted.0.try_wait().unwrap());
+    assert_eq!(status.code(), Some(78));
+    succeeds(&mut lab.baton("setup --dir c2 --join c2.invitation"));
+    let _second = lab.run("c2", 2);
+    lab.wait_for_three_voters();
 }
 
 #[test]

@@ -55,22 +55,52 @@ impl Handler<Drain> for ConductorActor {
     }
 }
 
-async fn drain(shared: Arc<Shared>, grace_period: Duration) {
+/// Hands all nodes over. The handler responds when all running operations have finished, or when
+/// this conductor has lost its session and cannot finish them.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct DrainUntilIdle;
+
+impl Handler<DrainUntilIdle> for ConductorActor {
+    type Result = ResponseFuture<()>;
+
+    fn handle(&mut self, _: DrainUntilIdle, _: &mut Self::Context) -> Self::Result {
+        self.is_stopping = true;
+        let shared = self.shared.clone();
+        Box::pin(async move {
+            let Some(session) = begin(&shared).await else {
+                return;
+            };
+            let is_live = || shared.state.read().is_live(session);
+            while is_live() && HeldLocks::of(&shared.state, session).count > 0 {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        })
+    }
+}
+
+/// Gives each node a new owner. Returns the draining session, if the cluster has confirmed that.
+async fn begin(shared: &Shared) -> Option<Session> {
     let session = shared.lease.session();
     let command = Command::ConductorDraining(session);
     match timeout(COMMIT_TIMEOUT, shared.proposer.propose(command)).await {
-        Ok(Ok(_)) => {}
+        Ok(Ok(_)) => return Some(session),
         Ok(Err(error)) => {
             tracing::warn!(%error, "could not start the drain; the nodes move when the session expires");
-            return;
         }
         Err(_) => {
             tracing::warn!(
                 "the drain was not confirmed in time; the nodes move when the session expires"
             );
-            return;
         }
     }
+    None
+}
+
+async fn drain(shared: Arc<Shared>, grace_period: Duration) {
+    let Some(session) = begin(&shared).await else {
+        return;
+    };
     let began = Instant::now();
     loop {
         let held = HeldLocks::of(&shared.state, session);

@@ -14,7 +14,7 @@ mod session;
 #[cfg(test)]
 mod tests;
 
-pub use drain::Drain;
+pub use drain::{Drain, DrainUntilIdle};
 pub use placement::Placement;
 pub(crate) use registry::CHANGE_WAIT_MAX;
 pub use registry::Registry;

@@ -71,12 +71,21 @@ pub(super) async fn transfer(State(admin): AdminState, body: Bytes) -> AdminResu
     Ok(Reply::of(&json!({"leader": leader})))
 }
 
-/// `POST /admin/v1/cluster/leave`: this conductor leaves the cluster. The response is sent before
-/// it has left.
-pub(super) async fn leave(State(admin): AdminState) -> AdminResult {
-    admin.ports.departure.leave()?;
+/// Query parameters: whether the response waits until the conductor has left.
+#[derive(Deserialize)]
+pub(super) struct LeaveQuery {
+    #[serde(default)]
+    wait: bool,
+}
+
+/// `POST /admin/v1/cluster/leave`: this conductor leaves the cluster.
+pub(super) async fn leave(
+    State(admin): AdminState,
+    Query(LeaveQuery { wait }): Query<LeaveQuery>,
+) -> AdminResult {
     let me = admin.ports.cluster.report().me;
-    Ok(Reply::of(&json!({"leaving": me})))
+    admin.ports.departure.leave(wait).await?;
+    Ok(Reply::of(&json!({"leaving": me, "left": wait})))
 }
 
 /// Query parameters: whether a possibly stale backup is acceptable.

@@ -399,8 +399,8 @@ fn of_conductors(routes: Routes) -> Routes {
             rebalance::preview)
         .post("/admin/v1/cluster/remove", "Removes a conductor that is no longer running",
             json!({"conductor": "text", "force?": "flag"}), json!({"removed": "int"}), members::remove)
-        .post("/admin/v1/cluster/leave", "The conductor that receives this request hands over its nodes, leaves the cluster and exits.",
-            Value::Null, json!({"leaving": "int"}), members::leave)
+        .post("/admin/v1/cluster/leave?wait", "The conductor that receives this request hands over its nodes, leaves the cluster and exits.",
+            Value::Null, json!({"leaving": "int", "left": "flag"}), members::leave)
         .post("/admin/v1/cluster/transfer-leader", "Makes another conductor the leader",
             json!({"conductor?": "text?"}), json!({"leader": "int"}), members::transfer)
         .get("/admin/v1/cluster/backup?stale", "A backup of all records, including BMC passwords.",

@@ -205,9 +205,9 @@ impl Members for RecordingMembers {
 }
 
 impl Departure for RecordingMembers {
-    fn leave(&self) -> Result<(), ChangeError> {
-        self.record("leave".to_owned());
-        Ok(())
+    fn leave(&self, wait: bool) -> BoxFuture<'_, Result<(), ChangeError>> {
+        self.record(format!("leave {wait}"));
+        Box::pin(async { Ok(()) })
     }
 }
 
@@ -259,7 +259,7 @@ async fn operators_change_the_members_by_name_or_number() {
             "remove 1 false",
             "remove 1 true",
             "transfer None",
-            "leave",
+            "leave false",
             "backup true"
         ]
     );

@@ -386,6 +386,9 @@ pub enum MembershipChange {
         /// The host name and the new address.
         member: Member,
     },
+    /// Makes the checks of `Remove`, and changes nothing.
+    #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
+    CheckRemove(RaftId),
 }
 
 /// One of the first members of a cluster.

@@ -40,7 +40,7 @@ use baton_model::env::Env;
 use baton_model::ids::{ConductorId, StartCount};
 use baton_model::planted::planted;
 use baton_model::port::BoxFuture;
-use baton_model::port::cluster::{ProposeError, Proposer};
+use baton_model::port::cluster::{ChangeError, ProposeError, Proposer};
 use baton_model::port::vital::Vitals;
 use baton_model::state::StateView;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -100,7 +100,16 @@ pub(crate) struct Inner {
     pub(crate) vault: Arc<LockedStorage>,
     pub(crate) vitals: Vitals,
     /// Whether an operator wants this conductor to leave the cluster.
-    pub(crate) leaving: watch::Sender<bool>,
+    pub(crate) leaving: watch::Sender<Leaving>,
+}
+
+/// The progress of an operator's request that this conductor leaves the cluster.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub(crate) enum Leaving {
+    #[default]
+    NotRequested,
+    Requested,
+    Ended(Result<(), ChangeError>),
 }
 
 impl Inner {

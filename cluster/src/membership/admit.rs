@@ -1,7 +1,7 @@
 //! The leader's side of joining: reserves a member id for a new conductor and adds the conductor as
 //! a learner. `join.rs` is the joining conductor's side.
 
-use super::{index, remove};
+use super::{check_removal, index, remove, require_leader};
 use crate::codec::peer::LeaderError;
 use crate::options::FOUNDING_ID_MAX;
 use crate::peer::incarnations::SILENCE;
@@ -10,7 +10,7 @@ use crate::raft::types::{Member, RaftId};
 use baton_model::ids::ConductorId;
 use baton_model::state::{ConductorStatus, StateView};
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{ChangeMembers, Instant as _, ServerState};
+use openraft::{ChangeMembers, Instant as _};
 use std::collections::BTreeMap;
 
 /// Reserves a member id that is never given out again. The cluster does not record which conductor
@@ -23,6 +23,7 @@ pub(crate) async fn reserve(
     let me = require_leader(raft)?;
     for (other, _) in same_host_members(raft, 0, member)? {
         refuse_if_alive(raft, state, other, member)?;
+        check_removal(raft, other).await.map_err(retry_later)?;
     }
     // Commit a membership log entry that changes nothing, and derive the id from its log index,
     // which is unique. The cluster's initial members have ids up to `FOUNDING_ID_MAX`, so adding
@@ -74,7 +75,7 @@ pub(crate) async fn admit(
             newcomer = id,
             "replacing a failed member by a new one with the same host name"
         );
-        remove(raft, other).await?;
+        remove(raft, other).await.map_err(retry_later)?;
     }
     index(raft.add_learner(id, member.clone(), false).await)?;
     tracing::info!(
@@ -85,13 +86,11 @@ pub(crate) async fn admit(
     Ok(id)
 }
 
-fn require_leader(raft: &Raft) -> Result<RaftId, LeaderError> {
-    let metrics = raft.metrics();
-    let metrics = metrics.borrow_watched();
-    if metrics.state == ServerState::Leader {
-        Ok(metrics.id)
-    } else {
-        Err(LeaderError::NotLeader(metrics.current_leader))
+/// Lets a joining conductor retry while the member that it replaces cannot be removed.
+fn retry_later(error: LeaderError) -> LeaderError {
+    match error {
+        LeaderError::Refused(reason) => LeaderError::Wait(reason),
+        other => other,
     }
 }
 

@@ -6,17 +6,20 @@
 
 mod address;
 mod admit;
+mod quorum;
 mod upkeep;
 
+pub(crate) use address::find_leader;
 pub(crate) use admit::{admit, reserve};
+pub(crate) use quorum::hosts;
 
 use crate::codec::peer::{LeaderError, MembershipChange};
 use crate::raft::core::Raft;
 use crate::raft::types::{RaftId, TypeConfig};
-use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
+use openraft::{ChangeMembers, ServerState};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Written =
@@ -52,12 +55,14 @@ fn index(written: Written) -> Result<u64, LeaderError> {
 
 /// Carries out one membership change on the leader.
 pub(crate) async fn change(raft: &Raft, change: MembershipChange) -> Result<u64, LeaderError> {
+    require_leader(raft)?;
     match change {
+        MembershipChange::CheckRemove(id) => check_removal(raft, id).await.map(|_| 0),
         MembershipChange::Remove(id) => remove(raft, id).await,
-        MembershipChange::SetVoters(voters) => index(
-            raft.change_membership(ChangeMembers::ReplaceAllVoters(voters), true)
-                .await,
-        ),
+        MembershipChange::SetVoters(voters) => {
+            quorum::check(raft, &voters).await?;
+            set_voters(raft, voters).await
+        }
         MembershipChange::Move { id, member } => {
             admit::check_newcomer(raft, id, &member)?;
             let moved = BTreeMap::from([(id, member)]);
@@ -86,7 +91,8 @@ pub(crate) async fn finish(raft: &Raft) -> Result<(), LeaderError> {
             _ => return Ok(()),
         }
     };
-    change(raft, MembershipChange::SetVoters(voters.clone())).await?;
+    // This needs no quorum check: every write already depends on a majority of these voters.
+    set_voters(raft, voters.clone()).await?;
     tracing::warn!(
         ?voters,
         "finished a change of the voters that was left half done; if it was to remove a member, remove it again"
@@ -94,26 +100,43 @@ pub(crate) async fn finish(raft: &Raft) -> Result<(), LeaderError> {
     Ok(())
 }
 
-async fn remove(raft: &Raft, id: RaftId) -> Result<u64, LeaderError> {
-    let (known, votes, voters) = {
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let membership = metrics.membership_config.membership();
-        let votes = membership.voter_ids().any(|voter| voter == id);
-        (
-            membership.get_node(&id).is_some(),
-            votes,
-            membership.voter_ids().count(),
-        )
-    };
-    if !known {
-        return Err(LeaderError::Refused(format!("conductor {id} is no member")));
+fn require_leader(raft: &Raft) -> Result<RaftId, LeaderError> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    if metrics.state == ServerState::Leader {
+        Ok(metrics.id)
+    } else {
+        Err(LeaderError::NotLeader(metrics.current_leader))
     }
-    if votes && voters == 1 {
+}
+
+async fn set_voters(raft: &Raft, voters: BTreeSet<RaftId>) -> Result<u64, LeaderError> {
+    let change = ChangeMembers::ReplaceAllVoters(voters);
+    index(raft.change_membership(change, true).await)
+}
+
+/// Checks that the cluster keeps working without member `id`. Returns whether it is a voter.
+async fn check_removal(raft: &Raft, id: RaftId) -> Result<bool, LeaderError> {
+    let stored = raft.metrics().borrow_watched().membership_config.clone();
+    let Some(member) = stored.get_node(&id) else {
+        return Err(LeaderError::Refused(format!("conductor {id} is no member")));
+    };
+    // During joint consensus, a change starts from the newer set of voters.
+    let newest = stored.membership().get_joint_config().last();
+    let mut next = newest.cloned().unwrap_or_default();
+    next.remove(&id);
+    if next.is_empty() {
         return Err(LeaderError::Refused(format!(
-            "conductor {id} is the only voter; promote another one first"
+            "{} is the only voter; the others get a vote when three conductors are running",
+            member.host
         )));
     }
+    quorum::check(raft, &next).await?;
+    Ok(stored.voter_ids().any(|voter| voter == id))
+}
+
+async fn remove(raft: &Raft, id: RaftId) -> Result<u64, LeaderError> {
+    let votes = check_removal(raft, id).await?;
     let ids = BTreeSet::from([id]);
     if votes {
         // The argument `false` is `retain`: the voter is removed entirely instead of becoming a

@@ -10,6 +10,7 @@ use baton_model::port::cluster::{ClusterStatus, MemberRole, ProposeError};
 use baton_model::port::node::{NodeError, NodeResponse};
 use baton_model::port::peer::{Forwarded, PeerCallError, PeerHandler, Peers};
 use baton_model::port::power::PowerReportResult;
+use futures_util::FutureExt as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -258,14 +259,49 @@ async fn a_change_of_the_voters_that_was_left_half_done_is_finished() {
     founders.get(leader).change_membership(three).await.unwrap();
     eventually("three voters", role_is(MemberRole::Learner)).await;
 
-    // Drop the `change_membership` future after its first poll. This leaves the leader in joint
-    // consensus, and the leader must then complete the change by itself.
-    tokio::select! {
-        biased;
-        _ = founders.get(leader).change_membership(MembershipChange::SetVoters(all)) => panic!("done at once"),
-        () = std::future::ready(()) => {}
+    // Drop the `change_membership` future after two log entries, the probe of the quorum check and
+    // the joint configuration. The leader must then complete the change by itself.
+    let cluster = founders.get(leader);
+    eventually("the last entry that the leader writes by itself", || {
+        (cluster.state().read().level() == baton_model::level::LEVEL).then_some(())
+    })
+    .await;
+    let joint = cluster.report().last_log.0 + 2;
+    let mut change = cluster.change_membership(MembershipChange::SetVoters(all));
+    while cluster.report().last_log.0 < joint {
+        assert!((&mut change).now_or_never().is_none());
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
+    drop(change);
     eventually("four voters", role_is(MemberRole::Follower)).await;
+    founders.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn voters_are_not_changed_to_a_set_without_a_running_majority() {
+    let disks = [(); 5].map(|()| MemDisk::default());
+    let mut founders = Founders::start(5, memory(&disks), Compaction::default()).await;
+    founders.leader().await;
+    founders.stop(4).await;
+    founders.stop(5).await;
+    let cluster = founders.get(1);
+    for unsafe_change in [
+        MembershipChange::Remove(3),
+        MembershipChange::SetVoters([1, 4, 5].into()),
+    ] {
+        let error = cluster.change_membership(unsafe_change).await.unwrap_err();
+        assert!(matches!(error, ClusterError::Refused { .. }), "{error}");
+        assert!(error.to_string().ends_with("behind: c4, c5"), "{error}");
+    }
+    // Without the member 5, two of the three remaining voters run.
+    for id in [5, 3] {
+        cluster
+            .change_membership(MembershipChange::Remove(id))
+            .await
+            .unwrap();
+    }
+    founders.stop(3).await;
+    founders.get(1).propose(change(1)).await.unwrap();
     founders.stop_all().await;
 }
 

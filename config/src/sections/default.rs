@@ -3,7 +3,7 @@
 
 use super::messaging::NotificationLevel;
 use crate::option::choice::choice;
-use crate::option::kinds::{Group, TransportUrl, VerifyCa};
+use crate::option::kinds::{Group, Seconds, TransportUrl, VerifyCa};
 use crate::option::raw::Nothing;
 use crate::option::section::section;
 use std::path::PathBuf;
@@ -138,6 +138,9 @@ section! {
     /// Default of `oslo_messaging_notifications.transport_url`. baton uses RabbitMQ for nothing
     /// else.
     transport_url: Option<TransportUrl> = Nothing;
+    /// After SIGUSR2, how long the conductor waits for all its running operations before it hands
+    /// them over and exits. With 0 there is no limit.
+    drain_shutdown_timeout: Seconds = 1800, live;
     /// Ironic's option for rolling upgrades. baton does not need it: the cluster starts to use the
     /// features of a new version when all conductors run that version.
     pin_release_version: Option<String> = Nothing, planned;

@@ -177,11 +177,9 @@ pub trait Members: Send + Sync {
 /// process performs the departure.
 pub trait Departure: Send + Sync {
     /// Begins the departure: the process hands its nodes over, is removed from the cluster, and
-    /// exits.
-    ///
-    /// # Errors
-    /// [`ChangeError::Refused`] if this is the only conductor.
-    fn leave(&self) -> Result<(), ChangeError>;
+    /// exits. It is refused if the other conductors would have no majority. With `wait`, the result
+    /// is that of the removal.
+    fn leave(&self, wait: bool) -> BoxFuture<'_, Result<(), ChangeError>>;
 }
 
 /// Why a session was not renewed.

@@ -9,7 +9,11 @@ const FOLDER: &str = "tests/released/";
 
 /// Releases whose folders are named after a commit instead of a version, each with the version that
 /// its binary reports.
-const BY_COMMIT: &[(&str, &str)] = &[("c7da276", "0.1.0"), ("011b929", "0.1.0"), ("fcc05a3", "0.3.0")];
+const BY_COMMIT: &[(&str, &str)] = &[
+    ("c7da276", "0.1.0"),
+    ("011b929", "0.1.0"),
+    ("fcc05a3", "0.3.0"),
+];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     findings(tree, env!("CARGO_PKG_VERSION"))

@@ -1,0 +1,69 @@
+//! The leader's check before it changes the voters.
+//!
+//! A membership takes effect when it is appended to the log, and only its own majority can undo it.
+//! So a change to voters of which too few are running would stop the cluster.
+
+use super::leader_error;
+use crate::codec::peer::LeaderError;
+use crate::raft::core::Raft;
+use crate::raft::types::{Membership, RaftId};
+use openraft::async_runtime::watch::WatchReceiver;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long voters have to store the probe: enough for a reconnection and a slow disk.
+const PROBE_LIMIT: Duration = Duration::from_secs(3);
+
+/// Fails unless a majority of the current voters, and of `next`, is reachable and has caught up.
+///
+/// The probe is a blank log entry, which a voter can store only after all earlier ones. Past
+/// heartbeats would not show that a voter died a moment ago, or that its disk hangs.
+pub(super) async fn check(raft: &Raft, next: &BTreeSet<RaftId>) -> Result<(), LeaderError> {
+    let mut metrics = raft.metrics();
+    let before = metrics.borrow_watched().last_log_index;
+    let verdict = || {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let Some(replication) = &metrics.replication else {
+            return Err(LeaderError::NotLeader(metrics.current_leader));
+        };
+        let healthy: BTreeSet<RaftId> = replication
+            .iter()
+            .filter(|(_, matched)| matched.map(|log_id| log_id.index) > before)
+            .map(|(id, _)| *id)
+            .collect();
+        let membership = metrics.membership_config.membership();
+        for voters in membership.get_joint_config().iter().chain([next]) {
+            let needed = voters.len() / 2 + 1;
+            if voters.intersection(&healthy).count() < needed {
+                return Err(LeaderError::Refused(format!(
+                    "the cluster would have no majority: it needs {needed} of the voters {}. \
+                     Unreachable or behind: {}",
+                    hosts(membership, voters.iter().copied()),
+                    hosts(membership, voters.difference(&healthy).copied()),
+                )));
+            }
+        }
+        Ok(())
+    };
+    let probe = async {
+        raft.write_blank().await.map_err(leader_error)?;
+        while matches!(verdict(), Err(LeaderError::Refused(_))) {
+            if metrics.changed().await.is_err() {
+                break;
+            }
+        }
+        verdict()
+    };
+    let probed = tokio::time::timeout(PROBE_LIMIT, probe).await;
+    probed.unwrap_or_else(|_| verdict())
+}
+
+/// Lists the host names of members, for a message.
+pub(crate) fn hosts(membership: &Membership, ids: impl Iterator<Item = RaftId>) -> String {
+    let host = |id| match membership.get_node(&id) {
+        Some(member) => member.host.clone(),
+        None => format!("conductor {id}"),
+    };
+    ids.map(host).collect::<Vec<_>>().join(", ")
+}
