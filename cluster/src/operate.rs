@@ -4,7 +4,7 @@ use crate::codec::peer::{MembershipChange, Request};
 use crate::error::ClusterError;
 use crate::handle::{Cluster, Leaving};
 use crate::identity::LEFT;
-use crate::membership::{find_leader, hosts};
+use crate::membership::{find_leader, no_majority};
 use crate::raft::types::RaftId;
 use baton_model::ids::ConductorId;
 use baton_model::port::BoxFuture;
@@ -47,12 +47,6 @@ impl Cluster {
 
     /// Asks the leader whether the cluster keeps its majority without member `id`.
     async fn check_removal(&self, id: ConductorId) -> Result<(), ChangeError> {
-        let stored = self
-            .raft()
-            .metrics()
-            .borrow_watched()
-            .membership_config
-            .clone();
         let (me, processes) = (self.conductor(), &self.inner().service.processes);
         let is_older = |id| processes.level(id).is_some_and(|level| level < CHECK_LEVEL);
         let check = async {
@@ -60,7 +54,7 @@ impl Cluster {
             self.call_leader(CHECK_LIMIT, &Request::ReadIndex).await?;
             // An older leader has no check, so this conductor takes over. A learner cannot.
             if self.leader().is_some_and(|leader| is_older(leader.0)) {
-                if !stored.voter_ids().any(|voter| voter == me.0) {
+                if !self.raft().voter_ids().any(|voter| voter == me.0) {
                     return Ok(());
                 }
                 self.transfer_leader(me).await?;
@@ -72,14 +66,7 @@ impl Cluster {
         match timeout(CHECK_LIMIT, check).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(refused @ ClusterError::Refused { .. })) => Err(refused.into()),
-            Ok(Err(_)) | Err(_) => Err(ChangeError::Unavailable(
-                format!(
-                    "no majority of the voters {} responds, so the members were not changed. Start the \
-                     missing conductors; if they are lost, see docs/how-to/lose-quorum-and-recover.md",
-                    hosts(stored.membership(), stored.voter_ids())
-                )
-                .into(),
-            )),
+            Ok(Err(_)) | Err(_) => Err(ChangeError::Unavailable(no_majority(self.raft()).into())),
         }
     }
 

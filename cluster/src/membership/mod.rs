@@ -11,7 +11,7 @@ mod upkeep;
 
 pub(crate) use address::find_leader;
 pub(crate) use admit::{admit, reserve};
-pub(crate) use quorum::hosts;
+pub(crate) use quorum::no_majority;
 
 use crate::codec::peer::{LeaderError, MembershipChange};
 use crate::raft::core::Raft;

@@ -47,7 +47,13 @@ pub(super) async fn check(raft: &Raft, next: &BTreeSet<RaftId>) -> Result<(), Le
         Ok(())
     };
     let probe = async {
-        raft.write_blank().await.map_err(leader_error)?;
+        raft.write_blank()
+            .await
+            .map_err(|error| match leader_error(error) {
+                // A leader accepts no writes while it has no contact with a majority.
+                LeaderError::NotLeader(None) => LeaderError::Wait(no_majority(raft)),
+                other => other,
+            })?;
         while matches!(verdict(), Err(LeaderError::Refused(_))) {
             if metrics.changed().await.is_err() {
                 break;
@@ -59,8 +65,18 @@ pub(super) async fn check(raft: &Raft, next: &BTreeSet<RaftId>) -> Result<(), Le
     probed.unwrap_or_else(|_| verdict())
 }
 
+/// The message for a change that no leader can check.
+pub(crate) fn no_majority(raft: &Raft) -> String {
+    let stored = raft.metrics().borrow_watched().membership_config.clone();
+    format!(
+        "no majority of the voters {} responds, so the members were not changed. Start the missing \
+         conductors; if they are lost, see docs/how-to/lose-quorum-and-recover.md",
+        hosts(stored.membership(), stored.voter_ids())
+    )
+}
+
 /// Lists the host names of members, for a message.
-pub(crate) fn hosts(membership: &Membership, ids: impl Iterator<Item = RaftId>) -> String {
+fn hosts(membership: &Membership, ids: impl Iterator<Item = RaftId>) -> String {
     let host = |id| match membership.get_node(&id) {
         Some(member) => member.host.clone(),
         None => format!("conductor {id}"),
