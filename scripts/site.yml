@@ -56,6 +56,7 @@ nav:
           - how-to/upgrade.md
           - how-to/backup.md
           - how-to/replace-a-dead-conductor.md
+          - how-to/remove-a-conductor.md
           - how-to/lose-quorum-and-recover.md
           - how-to/overruled.md
           - how-to/break-a-lock.md
@@ -68,6 +69,7 @@ nav:
       - reference/tenant-fields.md
       - reference/provision-states.md
       - reference/metrics.md
+      - reference/signals.md
       - reference/bad-bmcs.md
       - reference/vendors.md
       - reference/capacity.md
