@@ -142,3 +142,4 @@ nav:
           - adr/0047-one-dnsmasq-per-conductor.md
           - adr/0048-read-the-power-state-at-each-redfish-event.md
           - adr/0049-share-the-state-between-its-copies.md
+          - adr/0053-journal-each-batch-and-limit-records-by-a-quota.md

@@ -193,7 +193,10 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
 
 fn dispatch(command: Command) -> anyhow::Result<()> {
     match command {
-        Command::Run { config } => return run::run(Config::file(config.as_deref())),
+        Command::Run { config } => {
+            return crate::runtimes::fit_address_space()
+                .and_then(|()| run::run(Config::file(config.as_deref())));
+        }
         Command::Setup(args) => return block_on(setup::run(args)),
         Command::Dev(args) => return block_on(dev::run(args)),
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),

@@ -10,6 +10,7 @@
 //! reading a BMC.
 
 use anyhow::Context as _;
+use std::os::unix::process::CommandExt as _;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// The tokio runtimes for I/O and for calls to BMCs. The actors have a separate runtime.
@@ -42,6 +43,20 @@ impl Runtimes {
         self.bmc.shutdown_background();
         self.io.shutdown_background();
     }
+}
+
+/// Under `ulimit -v`, executes this program again with fewer arenas for its threads. The allocator
+/// reads that setting only when a program starts.
+pub(crate) fn fit_address_space() -> anyhow::Result<()> {
+    let Some((name, value)) = baton_config::resources::missing_allocator_setting() else {
+        return Ok(());
+    };
+    let mut again = std::process::Command::new(std::env::current_exe()?);
+    let error = again
+        .args(std::env::args_os().skip(1))
+        .env(name, value)
+        .exec();
+    Err(error).with_context(|| format!("could not restart with {name}; set that variable"))
 }
 
 /// Returns the number of threads for the node actors and the sync pool: a quarter of the cores. One

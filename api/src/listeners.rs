@@ -247,7 +247,14 @@ impl Startup {
         }
         let (probes, tls) = (self.probes.clone(), self.certificates.admin.clone());
         let handler = move |request| probes.clone().handle(request);
-        listen(address, "[admin] listen", tls, handler, &self.stop).await
+        listen(
+            address,
+            "[admin] listen",
+            ServeOptions::admin(tls),
+            handler,
+            &self.stop,
+        )
+        .await
     }
 }
 
@@ -329,8 +336,14 @@ impl Listeners {
             });
             let address = SocketAddr::new(config.api.host_ip, config.api.port);
             let option = "[api] host_ip, port";
-            let (public, public_server) =
-                listen(address, option, certificates.public, handler, &stop).await?;
+            let (public, public_server) = listen(
+                address,
+                option,
+                ServeOptions::api(certificates.public),
+                handler,
+                &stop,
+            )
+            .await?;
             let is_open = config.default.auth_strategy == AuthStrategy::NoAuth;
             let shared_api = api.clone();
             let admin_handler = audited(audit, move |request| {
@@ -364,10 +377,18 @@ impl Listeners {
                             }
                         }
                     };
-                    let (_, server) = listen(address, option, tls, handler, &stop).await?;
+                    let (_, server) =
+                        listen(address, option, ServeOptions::deploy(tls), handler, &stop).await?;
                     servers.push(server);
                 }
-                let (_, server) = listen(address, "[deploy] listen", None, handler, &stop).await?;
+                let (_, server) = listen(
+                    address,
+                    "[deploy] listen",
+                    ServeOptions::deploy(None),
+                    handler,
+                    &stop,
+                )
+                .await?;
                 servers.push(server);
             }
             probes.set_started(api.clone(), admin_handler);
@@ -430,7 +451,7 @@ async fn wait_for(server: JoinHandle<()>) {
 async fn listen<F, A>(
     address: SocketAddr,
     option: &'static str,
-    tls: Option<Arc<Certificate>>,
+    options: ServeOptions,
     handler: F,
     stop: &watch::Sender<bool>,
 ) -> Result<(SocketAddr, JoinHandle<()>), ListenError>
@@ -445,10 +466,6 @@ where
     };
     let listener = TcpListener::bind(address).await.map_err(failed)?;
     let bound = listener.local_addr().map_err(failed)?;
-    let options = ServeOptions {
-        tls,
-        ..ServeOptions::default()
-    };
     let mut stopping = stop.subscribe();
     let shutdown = async move {
         drop(stopping.wait_for(|stop| *stop).await);

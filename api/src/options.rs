@@ -41,6 +41,8 @@ pub struct ApiOptions {
     pub proxy_headers: bool,
     /// `[api]max_limit`: the most items of one page, and the default.
     pub max_limit: usize,
+    /// The memory for the responses that the clients of one project have not read yet.
+    pub response_bytes_max: usize,
     /// `[conductor]node_lock_wait`: how long an edit waits for a node's lock before the client gets
     /// Ironic's 409.
     pub node_lock_wait: Duration,
@@ -92,6 +94,7 @@ impl Default for ApiOptions {
             public_endpoint: None,
             proxy_headers: false,
             max_limit: 1000,
+            response_bytes_max: RESPONSE_BYTES_MIN,
             node_lock_wait: Duration::from_secs(3),
             default_conductor_group: "".into(),
             default_resource_class: None,
@@ -114,6 +117,15 @@ impl Default for ApiOptions {
             disallowed_steps: Vec::new(),
         }
     }
+}
+
+/// The least memory for responses: three full pages of a list.
+const RESPONSE_BYTES_MIN: usize = 64 << 20;
+
+/// Returns the memory for responses: an eighth of what the process can use.
+pub(crate) fn response_bytes_max() -> usize {
+    let share = usize::try_from(baton_config::resources::memory_bytes() / 8);
+    share.unwrap_or(0).max(RESPONSE_BYTES_MIN)
 }
 
 impl From<&Config> for ApiOptions {
@@ -144,6 +156,7 @@ impl From<&Config> for ApiOptions {
             public_endpoint: public_endpoint.as_deref().map(Box::from),
             proxy_headers: *enable_proxy_headers_parsing,
             max_limit: usize::try_from(*max_limit).unwrap_or(1000),
+            response_bytes_max: response_bytes_max(),
             node_lock_wait: config.conductor.node_lock_wait,
             default_conductor_group: config.default.default_conductor_group.as_str().into(),
             default_resource_class: config

@@ -14,6 +14,7 @@ use crate::peer::server::Server;
 use crate::peer::transport::Listener;
 use crate::peer_service::{AppliedGuard, PeerService};
 use crate::raft::core::Raft;
+use crate::raft::log_limit::{LimitedHandler, LogLimit};
 use crate::raft::log_store::LogStore;
 use crate::raft::network::{INSTALL_LIMIT, Peers};
 use crate::raft::state_machine::StateMachine;
@@ -121,6 +122,7 @@ pub(crate) async fn assemble(
         entry: _,
         timing,
         compaction,
+        quota_bytes,
         sessions,
         request_timeout: patience,
         voter_lost_after: _,
@@ -183,14 +185,16 @@ pub(crate) async fn assemble(
             retirement: retirement.clone(),
         },
     ));
+    let log_store = LogStore::new(log, store.clone());
+    let log_limit = LogLimit::new(log_store.clone(), quota_bytes);
     let server = Server {
         transport,
-        handler: answers.clone(),
+        handler: Arc::new(LimitedHandler(log_limit.clone(), answers.clone())),
         tasks: tasks.clone(),
         stop: stop.clone(),
         refused: Mutex::default(),
     };
-    let log_store = LogStore::new(log, store.clone());
+    let usage = state_machine.usage();
     let core = Raft::new(local.id, config, peers.clone(), log_store, state_machine);
     // All randomness in openraft derives from this seed.
     let started = Runtime::scope(env.entropy.next_u64(), core).await;
@@ -219,6 +223,10 @@ pub(crate) async fn assemble(
     let vitals = Vitals::new(move |what| failed.report(what));
     let serving = async move { drop(server.run(listener).await) };
     tasks.spawn(vitals.keep("the listener for peers", serving));
+    let compacting = log_limit
+        .clone()
+        .compact(raft.clone(), usage.clone(), applied.clone());
+    tasks.spawn(stop.clone().run_until_cancelled_owned(compacting));
     let cluster = Cluster::new(
         Inner {
             raft,
@@ -238,6 +246,10 @@ pub(crate) async fn assemble(
             window: Default::default(),
             readers,
             proposals,
+            proposal_budget: Default::default(),
+            log_limit,
+            usage,
+            quota_bytes,
             vault,
             vitals,
             leaving: watch::Sender::new(Default::default()),

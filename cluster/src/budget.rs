@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+/// Messages up to this size do not queue behind larger ones. Everything about sessions and power is
+/// smaller.
+pub(crate) const SMALL_BYTES_MAX: usize = 16 << 10;
+
 /// A number of bytes that may be reserved at a time. Clones share it.
 #[derive(Clone)]
 pub(crate) struct ByteBudget {
@@ -19,6 +23,17 @@ impl ByteBudget {
     pub(crate) fn new(total: u32) -> Self {
         let free = Arc::new(Semaphore::new(total as usize));
         Self { free, total }
+    }
+
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.free.available_permits() == 0
+    }
+
+    /// Reserves `bytes` if they are free now.
+    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Reservation> {
+        let bytes = u32::try_from(bytes).ok()?;
+        let _permit = Some(self.free.clone().try_acquire_many_owned(bytes).ok()?);
+        Some(Reservation { _permit })
     }
 
     /// Waits until `bytes` are free, in the order of the calls. An item that is larger than the

@@ -163,6 +163,9 @@ pub struct Options {
     pub timing: Timing,
     /// Snapshots and log compaction.
     pub compaction: Compaction,
+    /// The size of all records from which this member refuses requests that add data. The size
+    /// limit of the log follows from it.
+    pub quota_bytes: u64,
     /// How long a conductor's session (its right to manage nodes) lasts after a renewal. The value
     /// must be the same on every member.
     pub sessions: SessionPeriods,
@@ -192,6 +195,7 @@ impl Options {
             election_timeout_max_ms,
             snapshot_logs,
             snapshot_logs_kept,
+            quota_mib,
             voter_lost_after_ms,
             ca_file,
             cert_file,
@@ -244,6 +248,11 @@ impl Options {
             compaction: Compaction {
                 snapshot_every: *snapshot_logs,
                 keep: *snapshot_logs_kept,
+            },
+            quota_bytes: match quota_mib {
+                // With indexes, actors and sled's cache, records take about three times their size.
+                0 => baton_config::resources::memory_bytes() / 3,
+                mib => mib << 20,
             },
             sessions: config.session_periods(),
             request_timeout: REQUEST_TIMEOUT,

@@ -26,6 +26,7 @@ mod option;
 mod problem;
 pub mod reloading;
 mod renamed;
+pub mod resources;
 pub mod sections;
 mod show;
 mod source;

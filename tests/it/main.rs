@@ -49,6 +49,7 @@ mod page;
 mod partitions;
 mod passwords;
 mod probes;
+mod quota;
 mod rack;
 mod readme;
 mod real_machine;

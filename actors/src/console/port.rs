@@ -66,8 +66,14 @@ pub(super) async fn serve(line: Arc<Line>, service: Service) {
             .socat_allowed_clients
             .contains(&client.ip().to_canonical())
         {
+            // VNC also connects to the BMC.
+            let files = 1 + u32::from(vnc.is_some());
+            let Ok(permit) = all.files.clone().try_acquire_many_owned(files) else {
+                continue;
+            };
             let (line, vnc) = (line.clone(), vnc.clone());
             connections.spawn(async move {
+                let _permit = permit;
                 let ended = match vnc {
                     Some(target) => relay_vnc(&line, &target, stream).await,
                     None => relay(&line, stream).await,

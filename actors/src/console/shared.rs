@@ -1,6 +1,7 @@
 //! The options, clients and limits that all consoles of a conductor share.
 
 use super::copies::Copies;
+use baton_config::resources::FileShares;
 use baton_config::sections::ConsoleSection;
 use baton_model::env::Env;
 use baton_model::port::lease::OwnLease;
@@ -32,6 +33,8 @@ pub(crate) struct Consoles {
     pub(super) boots: Arc<Semaphore>,
     pub(super) histories: Arc<Semaphore>,
     pub(super) readers: Semaphore,
+    /// The file descriptors for connections to the TCP ports.
+    pub(super) files: Arc<Semaphore>,
 }
 
 impl Consoles {
@@ -49,6 +52,7 @@ impl Consoles {
             boots: Arc::new(Semaphore::new(BOOTS_MAX)),
             histories: Arc::new(Semaphore::new(options.consoles_max.into())),
             readers: Semaphore::new(READERS_MAX),
+            files: Arc::new(Semaphore::new(FileShares::of_process().consoles)),
             options,
             env,
             lease,

@@ -8,6 +8,7 @@ mod attention;
 mod auth;
 mod baselines;
 mod bmcs;
+mod body;
 mod bulk;
 mod cache;
 mod cluster;
@@ -51,11 +52,13 @@ use self::select::Selector;
 use crate::audit::{AuditLog, AuditedCall};
 use crate::cluster::changes::Changes;
 use crate::cluster::scan::blocking;
+use crate::http::budget::{Account, Budget};
 use crate::http::ident::parse_uuid;
 use crate::http::identity::Identity;
 use crate::http::policy::{Action, Policy};
 use crate::http::request_id;
 use crate::http::service::PublicApi;
+use crate::options::response_bytes_max;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, State};
@@ -77,7 +80,6 @@ use baton_model::port::work::WorkRules;
 use baton_model::state::StateView;
 use bytes::Bytes;
 use error::AdminError;
-use http_body_util::{BodyExt, Limited};
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::registry::Registry;
 use std::error::Error;
@@ -201,6 +203,8 @@ pub struct AdminApi {
     router: Router,
     gate: Arc<AdminToken>,
     admin: Arc<Admin>,
+    requests: Budget,
+    responses: Budget,
 }
 
 impl AdminApi {
@@ -240,6 +244,8 @@ impl AdminApi {
             router,
             gate,
             admin,
+            requests: Budget::default(),
+            responses: Budget::new(response_bytes_max()),
         }
     }
 
@@ -292,11 +298,11 @@ impl AdminApi {
             rollouts::PATH => rollouts::create::BODY_BYTES_MAX,
             _ => BODY_BYTES_MAX,
         };
-        let Ok(body) = Box::pin(Limited::new(body, limit)).collect().await else {
-            let text = "The request body is too large.";
-            return AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, text).into_response();
+        let (account, method) = (Account::Project(None), parts.method.clone());
+        let body = match body::read(body, limit, self.requests.reservation(account.clone())).await {
+            Ok(body) => body,
+            Err(refused) => return refused.into_response(),
         };
-        let body = body.to_bytes();
         let identity = parts.extensions.get().cloned();
         let audited = AuditedCall {
             identity: identity.unwrap_or(Identity::Admin(None)),
@@ -304,7 +310,9 @@ impl AdminApi {
             body: if has_file { Bytes::new() } else { body.clone() },
         };
         let request = Request::from_parts(parts, Body::from(body));
-        let Ok(mut response) = self.router.clone().oneshot(request).await;
+        let Ok(response) = self.router.clone().oneshot(request).await;
+        let charged = self.responses.charge(account, &method, response).await;
+        let mut response = charged.map_err(AdminError::from).into_response();
         response.extensions_mut().insert(audited);
         response
     }

@@ -42,6 +42,7 @@ use resolver::Resolver;
 use std::fmt::Display;
 use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -49,6 +50,9 @@ use uuid::Uuid;
 /// another change succeeded, so this many conflicts in a row indicate a client that changes one
 /// record incessantly.
 const ATTEMPTS_MAX: u32 = 16;
+
+/// Maximum of lists that are built at a time. A long one takes a thread and up to 32 MiB.
+const LISTS_MAX: usize = 8;
 
 /// A warning about a caller without a login is repeated after this time.
 const WARN_AGAIN_AFTER: Duration = Duration::from_secs(3600);
@@ -99,6 +103,7 @@ pub(crate) struct Cluster {
     locks: Locks,
     pub(crate) boot_reporter: BootReporter,
     pub(crate) resolver: Resolver,
+    pub(crate) lists: Semaphore,
     warnings: Throttle<String>,
 }
 
@@ -128,6 +133,7 @@ impl Cluster {
             locks: Locks::new(deps.state.clone(), deps.changes),
             boot_reporter: BootReporter::new(Arc::clone(&deps.nodes), Arc::clone(&deps.env.clock)),
             resolver: Resolver::default(),
+            lists: Semaphore::new(LISTS_MAX),
             warnings: Throttle::new(WARN_AGAIN_AFTER, WARNINGS_MAX),
             env: deps.env,
             notifier: deps.notifier,
@@ -197,6 +203,8 @@ impl Cluster {
                 change.needs_lock(&state)
             };
             if needs_lock && self.locks.is_held(&change.nodes) {
+                // The command can be large, and many requests can wait.
+                drop(change.command);
                 self.locks.until_free(&change.nodes, deadline).await?;
                 continue;
             }

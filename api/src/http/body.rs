@@ -26,7 +26,7 @@ const LARGE_BODY_BYTES_MAX: usize = 64 << 20;
 /// that output.
 const INSPECTION_VALUES_MAX: usize = 10 * VALUES_MAX;
 /// Timeout for receiving a body. A config drive of 64 MiB over 10 Mbit/s takes 54 s.
-const BODY_READ_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const BODY_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// While the body of a refused request is being discarded, the connection is closed if the client
 /// sends nothing for this long. TCP retransmits a lost packet in less time.
@@ -164,21 +164,7 @@ impl RequestBody {
         if is_utf16 {
             reserve(text.len(), &Size::of(&text))?;
         }
-        Ok(Bytes::from_owner(Reserved {
-            text,
-            _reservation: reservation,
-        }))
-    }
-}
-
-struct Reserved {
-    text: Bytes,
-    _reservation: Reservation,
-}
-
-impl AsRef<[u8]> for Reserved {
-    fn as_ref(&self) -> &[u8] {
-        &self.text
+        Ok(reservation.attach(text))
     }
 }
 

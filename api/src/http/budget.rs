@@ -1,9 +1,14 @@
-//! Limits the memory that all request bodies together use, and each caller's share of it.
+//! Limits the memory that the bodies of requests or of responses use, and each caller's share.
 //!
 //! Both the text of a body and its parsed JSON values count towards the limits. A handler makes a
 //! few copies of both, which are not counted, so the process can need up to five times the limits.
 
 use super::error::{ApiError, RETRY_AFTER_S};
+use axum::body::Body;
+use axum::http::Method;
+use axum::response::Response;
+use bytes::Bytes;
+use hyper::body::Body as _;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -13,13 +18,10 @@ const FREE_BYTES: usize = 64 << 10;
 /// The limit for one `Account`. It is enough for one body of the maximum size with the maximum
 /// number of JSON values, or for a hundred typical config drives.
 const ACCOUNT_BYTES_MAX: usize = 128 << 20;
-/// The limit for all projects together. It is 64 MiB more than one account can use, so another
-/// project still has room for a body of the maximum size.
-const PROJECTS_BYTES_MAX: usize = 192 << 20;
 
 /// The account that a body is charged to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Account {
+pub(crate) enum Account {
     /// All callers of the paths that need no login.
     Anonymous,
     /// Authenticated callers of one project; `None` is shared by all callers without a project.
@@ -27,12 +29,61 @@ pub(super) enum Account {
 }
 
 /// The bytes in use, by account.
-#[derive(Clone, Default)]
-pub(super) struct Budget(Arc<Mutex<BTreeMap<Account, usize>>>);
+#[derive(Clone)]
+pub(crate) struct Budget {
+    used: Arc<Mutex<BTreeMap<Account, usize>>>,
+    /// The limit for one account. All projects together can use half as much again, so that one of
+    /// them leaves room for the others.
+    account_max: usize,
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self::new(ACCOUNT_BYTES_MAX)
+    }
+}
 
 impl Budget {
+    pub(crate) fn new(account_max: usize) -> Self {
+        let used = Arc::default();
+        Self { used, account_max }
+    }
+
+    /// Charges `response` until its client has read it, or fails with 503. Streams are not
+    /// charged, because they are produced as they are read.
+    pub(crate) async fn charge(
+        &self,
+        account: Account,
+        method: &Method,
+        response: Response,
+    ) -> Result<Response, ApiError> {
+        let bytes = response.body().size_hint().exact().unwrap_or(0);
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        if bytes <= FREE_BYTES {
+            return Ok(response);
+        }
+        let mut reservation = self.reservation(account);
+        let text = if method.is_safe() {
+            // Leave room for the responses to changes, which a client cannot simply repeat.
+            reservation.budget.account_max -= self.account_max / 4;
+            "Too many large responses are being sent; please retry."
+        } else {
+            "The request was processed, but its response was dropped: too many large responses are being sent."
+        };
+        let (parts, body) = response.into_parts();
+        if reservation.grow_to(bytes.min(self.account_max / 2)).is_ok()
+            && let Ok(body) = axum::body::to_bytes(body, bytes).await
+        {
+            return Ok(Response::from_parts(
+                parts,
+                Body::from(reservation.attach(body)),
+            ));
+        }
+        Err(ApiError::unavailable(text, RETRY_AFTER_S))
+    }
+
     /// An empty reservation.
-    pub(super) fn reservation(&self, account: Account) -> Reservation {
+    pub(crate) fn reservation(&self, account: Account) -> Reservation {
         Reservation {
             budget: self.clone(),
             account,
@@ -42,24 +93,48 @@ impl Budget {
 }
 
 /// The part of the budget that one request uses. Dropping the reservation frees that part.
-pub(super) struct Reservation {
+pub(crate) struct Reservation {
     budget: Budget,
     account: Account,
     bytes: usize,
 }
 
+struct Reserved {
+    bytes: Bytes,
+    _reservation: Reservation,
+}
+
+impl AsRef<[u8]> for Reserved {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
 impl Reservation {
+    /// Keeps the reservation until the last clone of the result is dropped.
+    pub(crate) fn attach(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(Reserved {
+            bytes,
+            _reservation: self,
+        })
+    }
+
     /// Grows to this size, or fails with 503.
-    pub(super) fn grow_to(&mut self, bytes: usize) -> Result<(), ApiError> {
+    pub(crate) fn grow_to(&mut self, bytes: usize) -> Result<(), ApiError> {
         let more = bytes.saturating_sub(FREE_BYTES + self.bytes);
         if more == 0 {
             return Ok(());
         }
-        let mut used = self.budget.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut used = self
+            .budget
+            .used
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let of = |account: &Account| used.get(account).copied().unwrap_or(0);
         let of_projects = used.values().sum::<usize>() - of(&Account::Anonymous);
-        if of(&self.account) + more > ACCOUNT_BYTES_MAX
-            || self.account != Account::Anonymous && of_projects + more > PROJECTS_BYTES_MAX
+        let max = self.budget.account_max;
+        if of(&self.account) + more > max
+            || self.account != Account::Anonymous && of_projects + more > max + max / 2
         {
             let text = "Too many concurrent large requests; please retry.";
             return Err(ApiError::unavailable(text, RETRY_AFTER_S));
@@ -73,7 +148,11 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         if self.bytes > 0 {
-            let mut used = self.budget.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut used = self
+                .budget
+                .used
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
             let left = used.remove(&self.account).unwrap_or(0) - self.bytes;
             used.extend((left > 0).then(|| (self.account.clone(), left)));
         }
@@ -101,6 +180,6 @@ mod tests {
         let blue = take(project("blue"), 64).expect("the rest");
         assert!(take(project("green"), 1).is_none());
         drop((anonymous, red, blue));
-        assert!(budget.0.lock().expect("not poisoned").is_empty());
+        assert!(budget.used.lock().expect("not poisoned").is_empty());
     }
 }

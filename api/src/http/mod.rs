@@ -1,7 +1,7 @@
 //! Generic request handling, independent of any resource: identity, version, body, routing, errors.
 
 pub(crate) mod body;
-mod budget;
+pub(crate) mod budget;
 pub(crate) mod call;
 pub(crate) mod csrf;
 pub(crate) mod error;

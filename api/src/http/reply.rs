@@ -71,7 +71,10 @@ impl IntoResponse for Reply {
         if let Some(location) = self.location {
             headers.insert(header::LOCATION, location);
         }
-        let mut response = Response::new(self.body.map_or_else(Body::empty, Body::from));
+        // Spare capacity would stay allocated for as long as a slow client reads.
+        let mut body = self.body.unwrap_or_default();
+        body.shrink_to_fit();
+        let mut response = Response::new(Body::from(body));
         *response.status_mut() = self.status;
         *response.headers_mut() = headers;
         response

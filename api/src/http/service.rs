@@ -56,6 +56,7 @@ struct Inner {
     policy: Policy,
     metrics: Metrics,
     budget: Budget,
+    responses: Budget,
     is_stopping: AtomicBool,
 }
 
@@ -73,6 +74,7 @@ impl PublicApi {
             router,
             table: Arc::new(table),
             auth: AuthStrategy::new(&options.get().auth, seed),
+            responses: Budget::new(options.get().response_bytes_max),
             policy,
             options,
             entropy,
@@ -253,7 +255,7 @@ impl Inner {
         }
         let public = base.split('/').nth(2).unwrap_or_default();
         refuse_foreign_page(&parts, &[name_of(&parts), public])?;
-        let reservation = self.budget.reservation(account);
+        let reservation = self.budget.reservation(account.clone());
         let body = Arc::new(RequestBody::new(parts.uri.path(), body, reservation)?);
         if !body.is_deferred() {
             body.read().await?;
@@ -268,9 +270,10 @@ impl Inner {
             policy: self.policy.clone(),
             options: self.options.get(),
         });
+        let method = parts.method.clone();
         let response = self.route(parts).await;
         audited.body = body.text();
-        Ok(response)
+        self.responses.charge(account, &method, response).await
     }
 
     async fn route(&self, parts: Parts) -> Response {

@@ -3,12 +3,14 @@
 use super::tls::Certificate;
 use crate::http::identity::Peer;
 use axum::response::Response;
+use baton_config::resources::{FileShares, memory_bytes};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::GracefulShutdown;
+use socket2::SockRef;
 use std::convert::Infallible;
 use std::error::Error;
 use std::future::Future;
@@ -31,6 +33,8 @@ pub struct ServeOptions {
     /// How long a client may take to send a request's head, so that idle half-open clients do not
     /// pile up.
     pub header_timeout: Duration,
+    /// How long a client may leave a response unread before its connection is cut.
+    pub send_timeout: Option<Duration>,
     /// How long running requests may take to end at shutdown before their connections are cut.
     pub drain: Duration,
 }
@@ -43,10 +47,51 @@ impl Default for ServeOptions {
             // connection costs about 20 KiB.
             connections_max: 4096,
             header_timeout: Duration::from_secs(30),
+            send_timeout: None,
             drain: Duration::from_secs(10),
         }
     }
 }
+
+impl ServeOptions {
+    pub(crate) fn api(tls: Option<Arc<Certificate>>) -> Self {
+        Self {
+            send_timeout: Some(SEND_TIMEOUT),
+            ..Self::with_files(tls, FileShares::of_process().api)
+        }
+    }
+
+    pub(crate) fn admin(tls: Option<Arc<Certificate>>) -> Self {
+        Self::with_files(tls, FileShares::of_process().admin)
+    }
+
+    /// The limits for one of the two deploy listeners.
+    pub(crate) fn deploy(tls: Option<Arc<Certificate>>) -> Self {
+        Self::with_files(tls, FileShares::of_process().deploy / 2)
+    }
+
+    fn with_files(tls: Option<Arc<Certificate>>, files: usize) -> Self {
+        let default = Self::default();
+        let by_memory =
+            usize::try_from(memory_bytes() / MEMORY_PER_CONNECTION).unwrap_or(usize::MAX);
+        Self {
+            tls,
+            connections_max: default.connections_max.min(files).min(by_memory),
+            ..default
+        }
+    }
+}
+
+/// A listener gets one connection for this much memory of the process. The buffers and the small
+/// bodies of a connection, which no budget counts, can take a quarter of it.
+const MEMORY_PER_CONNECTION: u64 = 1 << 20;
+
+/// An unread response keeps its part of the budget for as long as a stalled request body does.
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Length of the accept queue, in which a connection needs no file descriptor: the most that Linux
+/// allows by default.
+const BACKLOG: i32 = 4096;
 
 /// Pause after a failed `accept`, which mostly means that file descriptors ran out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -65,6 +110,9 @@ where
     A: Future<Output = Response> + Send + 'static,
     S: Future<Output = ()> + Send,
 {
+    if let Err(error) = SockRef::from(&listener).listen(BACKLOG) {
+        tracing::debug!(%error, "could not lengthen the accept queue");
+    }
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
@@ -90,8 +138,9 @@ where
                 continue;
             }
         };
-        if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, "could not set TCP_NODELAY");
+        let limited = SockRef::from(&stream).set_tcp_user_timeout(options.send_timeout);
+        if let Err(error) = limited.and(stream.set_nodelay(true)) {
+            tracing::debug!(%error, "could not set the options of a socket");
         }
         let handler = handler.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {

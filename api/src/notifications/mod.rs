@@ -20,7 +20,7 @@ use baton_model::env::Env;
 use baton_model::ids::{LogIndex, WallMs};
 use baton_model::machine::Sensor;
 use baton_model::node::record::NodeRecord;
-use baton_model::notification::Notification;
+use baton_model::notification::{Notification, Subject};
 use baton_model::port::broker::{Broker, Message, SensorSink};
 use baton_model::port::cluster::ChangeSink;
 use baton_model::state::Change;
@@ -32,11 +32,16 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver, UnboundedSender};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// Capacity of the inbox, which holds notifications not yet converted to messages. A conductor can
 /// have 4096 Raft proposals in flight, and this allows four notifications for each proposal.
 const INBOX_MAX: usize = 16_384;
+
+/// Capacity of the inbox in bytes, because a notification keeps an old version of its record in
+/// memory. It is enough for a thousand deployments with config drives.
+const INBOX_BYTES_MAX: usize = 128 << 20;
 
 /// Maximum number of messages in a batch. The sender waits for the broker's publisher confirms of a
 /// whole batch together. After a lost connection the batch is sent again, so its messages can be
@@ -71,7 +76,8 @@ pub struct Notifications {
     topics: u64,
     /// The queue to the sending task. A `None` item ends the task, after the task has sent all
     /// earlier notifications.
-    inbox: Sender<Option<Notification>>,
+    inbox: Sender<Option<(Notification, OwnedSemaphorePermit)>>,
+    inbox_bytes: Arc<Semaphore>,
     /// The number of topics for sensor readings. 0: no readings are sent.
     sensor_topics: u64,
     readings: Sender<SensorData>,
@@ -115,6 +121,7 @@ impl Notifications {
             level,
             topics: topics.len() as u64,
             inbox,
+            inbox_bytes: Arc::new(Semaphore::new(INBOX_BYTES_MAX)),
             sensor_topics,
             readings,
             metrics,
@@ -155,8 +162,39 @@ impl ChangeSink for Notifications {
         let is_wanted = self
             .level
             .is_some_and(|least| level(notification).0 >= least);
-        if is_wanted && self.inbox.try_send(Some(notification.clone())).is_err() {
+        if !is_wanted {
+            return;
+        }
+        let bytes = u32::try_from(free_form_bytes(&notification.subject)).unwrap_or(u32::MAX);
+        if let Ok(permit) = self.inbox_bytes.clone().try_acquire_many_owned(bytes)
+            && let Ok(slot) = self.inbox.try_reserve()
+        {
+            slot.send(Some((notification.clone(), permit)));
+        } else {
             self.metrics.dropped.inc_by(self.topics);
+        }
+    }
+}
+
+/// Returns the size of the fields that users can make large.
+fn free_form_bytes(subject: &Subject) -> usize {
+    match subject {
+        Subject::Object(object) => object.body.as_str().len(),
+        Subject::Node(node) => {
+            let own = [
+                &node.driver_info,
+                &node.driver_internal_info,
+                &node.properties,
+                &node.instance_info,
+                &node.target_raid_config,
+            ];
+            let kept =
+                ["extra", "network_data"].map(|name| node.kept.get(name).unwrap_or_default());
+            own.iter()
+                .map(|json| json.as_str())
+                .chain(kept)
+                .map(str::len)
+                .sum()
         }
     }
 }
@@ -188,7 +226,7 @@ struct Backlog {
 impl Backlog {
     async fn run(
         self,
-        mut inbox: Receiver<Option<Notification>>,
+        mut inbox: Receiver<Option<(Notification, OwnedSemaphorePermit)>>,
         readings: Receiver<SensorData>,
         broker: impl Broker,
     ) {
@@ -206,10 +244,10 @@ impl Backlog {
 
     async fn fill(
         &self,
-        inbox: &mut Receiver<Option<Notification>>,
+        inbox: &mut Receiver<Option<(Notification, OwnedSemaphorePermit)>>,
         backlog: UnboundedSender<Message>,
     ) {
-        while let Some(Some(notification)) = inbox.recv().await {
+        while let Some(Some((notification, _permit))) = inbox.recv().await {
             for message in self.envelope.messages(&notification) {
                 let bytes = message.body.len();
                 if bytes <= self.free_bytes.load(Relaxed).min(MESSAGE_BYTES_MAX)

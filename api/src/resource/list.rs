@@ -43,6 +43,7 @@ pub(crate) async fn list<T: Item>(
     let page = Page::read(call, cluster.options().max_limit)?;
     let sort = sort_field(call, resource)?;
     cluster.fresh().await?;
+    let _permit = cluster.lists.acquire().await;
     let state = &cluster.copy();
     filters.read(state, call, resource.filters)?;
     let marker = call.query.get("marker");

@@ -73,6 +73,27 @@ async fn the_number_of_values_is_limited() {
 }
 
 #[tokio::test]
+async fn unread_responses_are_limited_and_leave_room_for_small_ones_and_for_changes() {
+    let world = World::new();
+    let node = json!({"driver": "fake-hardware", "extra": {"a": "x".repeat(1_000_000)}});
+    world.post("/v1/nodes", node.clone()).await.expect(201);
+    let mut unread = Vec::new();
+    loop {
+        let request = Request::get("/v1/nodes/detail").body(Body::empty());
+        let response = world.api.handle(request.expect("valid")).await;
+        if response.status() == 503 {
+            break;
+        }
+        unread.push(response);
+        assert!(unread.len() < 64);
+    }
+    world.get("/v1/nodes").await.expect(200);
+    world.post("/v1/nodes", node).await.expect(201);
+    drop(unread);
+    world.get("/v1/nodes/detail").await.expect(200);
+}
+
+#[tokio::test]
 async fn responses_are_bounded() {
     let world = World::new();
     let long = "x".repeat(1_000_000);

@@ -3,7 +3,6 @@
 use baton_config::Config;
 use baton_config::sections::RedfishSection;
 use baton_model::driver::redfish::{RedfishAuth, TlsMinimum};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -109,21 +108,6 @@ impl From<&RedfishSection> for RedfishConfig {
     }
 }
 
-/// Raises the process's limit of open files as far as the operating system allows, and returns half
-/// of that limit as the maximum number of connections. The other half is left for the conductor's
-/// database and its API. A conductor whose database cannot open a file has to stop.
-pub(super) fn connections_allowed() -> usize {
-    let limit = getrlimit(Resource::Nofile);
-    let all = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    let files = setrlimit(Resource::Nofile, all).map_or(limit.current, |()| limit.maximum);
-    files.map_or(usize::MAX, |files| {
-        usize::try_from(files / 2).unwrap_or(usize::MAX)
-    })
-}
-
 /// A duration, stored in whole milliseconds, that a configuration reload can change while the
 /// client runs.
 pub(super) struct Period(AtomicU64);
@@ -148,15 +132,6 @@ impl Period {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn connections_leave_files_for_the_store() {
-        let allowed = connections_allowed();
-        let limit = getrlimit(Resource::Nofile);
-        assert_eq!(limit.current, limit.maximum);
-        let files = limit.current.unwrap_or(u64::MAX);
-        assert!(u64::try_from(allowed).expect("it fits") <= files / 2 || files == u64::MAX);
-    }
 
     #[test]
     fn connections_outlive_a_missed_read_within_reason() {

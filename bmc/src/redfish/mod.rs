@@ -70,13 +70,14 @@ pub use config::RedfishConfig;
 pub use reset_type::{ResetSet, ResetType};
 pub use stats::RedfishStats;
 
-use self::config::{Period, connections_allowed};
+use self::config::Period;
 use self::conversation::Conversation;
 use self::multipart::Uploads;
 use self::pool::{Limits, Link, Pool, Retired};
 use self::stats::Counters;
 use self::stream::Endpoint;
 use self::tls::TlsConfigs;
+use baton_config::resources::FileShares;
 use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
 use baton_model::machine::{BmcError, Call, CallResponse, PowerReading};
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -149,7 +150,7 @@ impl RedfishClient {
     /// Creates a client without connections or sessions.
     #[must_use]
     pub fn new(config: RedfishConfig) -> Self {
-        let allowed = connections_allowed();
+        let allowed = FileShares::of_process().bmcs;
         if allowed < config.connections_max {
             tracing::info!(
                 allowed,

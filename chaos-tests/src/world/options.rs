@@ -42,6 +42,7 @@ pub(super) fn options(net: &Net, hosts: &[Host], host: Host, name: &str, disk: M
             join_timeout: JOIN_TIMEOUT,
         },
         timing: Timing::default(),
+        quota_bytes: 1 << 30,
         compaction: Compaction {
             snapshot_every: settings::SNAPSHOT_EVERY,
             keep: settings::LOGS_KEPT,

@@ -1,12 +1,14 @@
 //! Commands, replies and the records of the replicated state as bytes.
 
 use super::raft::{LogIdRec, StoredMembershipRec};
-use super::{CodecError, Schema, decode, decode_run, encode};
+use super::{CodecError, PAYLOAD_MAX, Schema, decode, decode_run, encode, options};
 use crate::raft::types::{LogId, StoredMembership};
 use baton_model::command::{Proposal, Reply};
 use baton_model::ids::{ConductorId, Position};
+use baton_model::level::{LEVEL, in_frame};
 use baton_model::object::Kind;
 use baton_model::state::{Change, ClusterState, Replied, Stored};
+use bincode::Options as _;
 use serde::{Deserialize, Serialize};
 
 /// The metadata of the state tree, the key-value tree that stores the replicated state. The
@@ -63,6 +65,13 @@ pub fn decode_meta(bytes: &[u8]) -> Result<StateMeta, CodecError> {
 /// [`CodecError::TooLarge`].
 pub fn encode_stored(record: &Stored) -> Result<Vec<u8>, CodecError> {
     encode(Schema::STATE_RECORD, record)
+}
+
+/// Returns the size of a record or a part of it in the newest layout, without encoding it.
+pub(crate) fn encoded_len<T: Serialize>(value: &T) -> usize {
+    let (size, _) = in_frame(LEVEL, || options().serialized_size(value));
+    let size = size.ok().and_then(|size| usize::try_from(size).ok());
+    size.unwrap_or(PAYLOAD_MAX)
 }
 
 /// Reads a record of the state.

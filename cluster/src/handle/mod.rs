@@ -10,6 +10,7 @@
 
 mod barrier;
 mod proposals;
+mod quota;
 mod sessions;
 mod window;
 
@@ -17,7 +18,7 @@ pub(crate) use self::barrier::WAITING_MAX as READERS_MAX;
 pub(crate) use self::proposals::WAITING_MAX as PROPOSALS_MAX;
 
 use self::barrier::Reader;
-use self::proposals::{ProposalCaller, QueuedProposal};
+use self::proposals::{ProposalBudget, ProposalCaller, QueuedProposal};
 use self::window::Window;
 use crate::codec::level_of;
 use crate::codec::peer::{LeaderError, MembershipChange, Purpose, Request, Response};
@@ -30,12 +31,14 @@ use crate::peer::link::LinkError;
 use crate::peer::transport::Transport;
 use crate::peer_service::PeerService;
 use crate::raft::core::{Raft, address_of};
+use crate::raft::log_limit::LogLimit;
 use crate::raft::network::Peers;
 use crate::raft::types::{Member, RaftId};
+use crate::raft::usage::Usage;
 use crate::sessions::SessionBook;
 use crate::storage::LockedStorage;
 use crate::watch;
-use baton_model::command::{Command, Proposal, ProposalId, Reply};
+use baton_model::command::{Command, Proposal, ProposalId, Refusal, Reply};
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, StartCount};
 use baton_model::planted::planted;
@@ -97,6 +100,10 @@ pub(crate) struct Inner {
     pub(crate) window: Window,
     pub(crate) readers: mpsc::Sender<Reader>,
     pub(crate) proposals: mpsc::Sender<QueuedProposal>,
+    pub(crate) proposal_budget: ProposalBudget,
+    pub(crate) log_limit: LogLimit,
+    pub(crate) usage: Arc<Usage>,
+    pub(crate) quota_bytes: u64,
     pub(crate) vault: Arc<LockedStorage>,
     pub(crate) vitals: Vitals,
     /// Whether an operator wants this conductor to leave the cluster.
@@ -335,6 +342,9 @@ impl Cluster {
     ) -> Attempt {
         let inner = &*self.0;
         let response = if leader == inner.local.id {
+            if let Some(Response::NotDone(full)) = inner.log_limit.refusal(Purpose::Call, request) {
+                return attempt_from_error(full);
+            }
             let handled = inner.service.handle_local(request.clone());
             timeout_at(deadline, handled)
                 .await
@@ -397,12 +407,23 @@ impl Cluster {
                 frame.len()
             )));
         }
+        let reservations = inner.proposal_budget.reserve(frame.len(), deadline).await?;
+        let (used, quota) = (inner.usage.bytes(), inner.quota_bytes);
+        let record_bytes = match quota::check(&inner.view, &proposal.command, used, quota) {
+            Ok(bytes) => bytes,
+            Err(refused) => return Ok(Reply::Refused(Refusal::Rule(refused))),
+        };
         let stopping = "this conductor is stopping";
         let (outcome, receiver) = oneshot::channel();
         let waiting = QueuedProposal {
             frame,
+            record_bytes,
             deadline,
-            caller: ProposalCaller { outcome, slot },
+            caller: ProposalCaller {
+                outcome,
+                slot,
+                reservations,
+            },
         };
         inner
             .proposals

@@ -8,9 +8,11 @@
 use super::window::WindowSlot;
 use super::{Cluster, Failure, Inner};
 use super::{unavailable, unknown};
+use crate::budget::{ByteBudget, Reservation, SMALL_BYTES_MAX};
 use crate::codec::blob::Blob;
 use crate::codec::peer::{Request, Response};
 use crate::codec::state::decode_replies_of;
+use crate::kv::BATCH_BYTES_MAX;
 use baton_model::command::Reply;
 use baton_model::ids::Position;
 use baton_model::port::cluster::ProposeError;
@@ -32,9 +34,51 @@ const ENTRIES_IN_FLIGHT: usize = 2;
 /// small proposal does not wait long behind a large entry.
 const ENTRY_BYTES: usize = 64 << 10;
 
+/// Maximum bytes of large proposals in the queue. A small one waits behind at most that much.
+const LARGE_QUEUED_BYTES_MAX: u32 = 2 << 20;
+
+/// Maximum bytes of large proposals, with those that wait for room in the queue: the config drives
+/// of a thousand deployments. [`WAITING_MAX`] small proposals take at most the same.
+const LARGE_BYTES_MAX: u32 = 64 << 20;
+
+/// Limits the bytes of large proposals.
+pub(crate) struct ProposalBudget {
+    admitted: ByteBudget,
+    queued: ByteBudget,
+}
+
+impl Default for ProposalBudget {
+    fn default() -> Self {
+        Self {
+            admitted: ByteBudget::new(LARGE_BYTES_MAX),
+            queued: ByteBudget::new(LARGE_QUEUED_BYTES_MAX),
+        }
+    }
+}
+
+impl ProposalBudget {
+    /// Waits until a proposal of this size may be queued. Fails if too many are waiting.
+    pub(super) async fn reserve(
+        &self,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<Vec<Reservation>, ProposeError> {
+        if bytes <= SMALL_BYTES_MAX {
+            return Ok(Vec::new());
+        }
+        let busy = || unavailable("too many large changes in progress");
+        let admitted = self.admitted.try_reserve(bytes).ok_or_else(busy)?;
+        let queued = tokio::time::timeout_at(deadline, self.queued.reserve(bytes)).await;
+        Ok(vec![admitted, queued.map_err(|_| busy())?])
+    }
+}
+
 /// An encoded proposal in the queue, with its caller.
 pub(crate) struct QueuedProposal {
     pub(crate) frame: Vec<u8>,
+    /// The size of the record that it changes. All records that an entry changes are written in one
+    /// batch.
+    pub(crate) record_bytes: usize,
     pub(crate) deadline: Instant,
     pub(crate) caller: ProposalCaller,
 }
@@ -44,6 +88,7 @@ pub(crate) struct QueuedProposal {
 pub(crate) struct ProposalCaller {
     pub(crate) outcome: oneshot::Sender<Outcome>,
     pub(crate) slot: WindowSlot,
+    pub(crate) reservations: Vec<Reservation>,
 }
 
 impl ProposalCaller {
@@ -52,7 +97,7 @@ impl ProposalCaller {
     fn complete(self, outcome: Outcome) {
         // The caller may have stopped waiting.
         drop(self.outcome.send(outcome));
-        drop(self.slot);
+        drop((self.slot, self.reservations));
     }
 }
 
@@ -62,6 +107,7 @@ pub(crate) type Outcome = Result<(u64, Reply), ProposeError>;
 /// Proposals that become one entry.
 struct Batch {
     bytes: Vec<u8>,
+    record_bytes: usize,
     deadline: Instant,
     callers: Vec<ProposalCaller>,
 }
@@ -70,6 +116,7 @@ impl Batch {
     fn new(first: QueuedProposal) -> Self {
         Self {
             bytes: first.frame,
+            record_bytes: first.record_bytes,
             deadline: first.deadline,
             callers: vec![first.caller],
         }
@@ -79,10 +126,12 @@ impl Batch {
     fn add(&mut self, next: QueuedProposal) -> Result<(), QueuedProposal> {
         if self.callers.len() >= Position::PLACES
             || self.bytes.len() + next.frame.len() > ENTRY_BYTES
+            || self.record_bytes + next.record_bytes > BATCH_BYTES_MAX
         {
             return Err(next);
         }
         self.bytes.extend(next.frame);
+        self.record_bytes += next.record_bytes;
         self.deadline = self.deadline.max(next.deadline);
         self.callers.push(next.caller);
         Ok(())

@@ -1,8 +1,7 @@
 //! Splits large values into chunks for the storage engine, and joins them again when loading.
 //!
 //! sled allocates its data file in units called segments. It puts any page larger than a quarter of
-//! a segment into a separate file, which it never fsyncs. So values larger than [`CHUNK_MAX`] must
-//! not reach sled.
+//! a segment into a separate file, which it never fsyncs. So large values must not reach sled.
 //!
 //! The key of a chunk is the caller's key followed by a two-byte chunk number. The first chunk ends
 //! with the number of chunks. Chunks have no checksums of their own, because the joined value is a
@@ -11,14 +10,14 @@
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use std::collections::BTreeMap;
 
-/// Maximum chunk size: 64 KiB including the two-byte chunk count. With 8 MiB segments, a sled page
-/// must stay under 2 MiB, which it does with values of up to about 120 KiB. The limit is about half
-/// of that, to leave space for the keys.
-pub const CHUNK_MAX: usize = (64 << 10) - 2;
+/// Maximum chunk size: 8 KiB including the two-byte chunk count. sled keeps about a thousand pages
+/// of up to 16 values in memory, whatever their size and the size of its cache. Older versions of
+/// baton write chunks of 64 KiB; every version reads chunks of any size.
+pub const CHUNK_MAX: usize = (8 << 10) - 2;
 
-/// Maximum number of chunks per value: 256 chunks of 64 KiB for the largest payload (16 MiB), plus
-/// one more for the frame's header.
-const CHUNKS_MAX: usize = 257;
+/// Maximum number of chunks per value: 2048 for the largest payload (16 MiB), plus one more for the
+/// frame's header.
+const CHUNKS_MAX: usize = 2049;
 
 /// An engine that takes values of any size up to 16 MiB.
 pub struct Chunked<E> {

@@ -7,6 +7,7 @@
 //! encrypts values. All these layers treat values as opaque bytes.
 
 pub mod chunk;
+mod journal;
 pub mod mem;
 pub(crate) mod safety_copy;
 mod sealed;
@@ -60,6 +61,31 @@ impl Op {
             Self::Remove { key, .. } => key.len(),
         }
     }
+}
+
+/// Maximum size of a batch that could be divided. sled needs a few times as much memory for it.
+pub(crate) const BATCH_BYTES_MAX: usize = 4 << 20;
+
+/// Maximum of operations in such a batch. They delay new log entries by about 20 ms.
+const BATCH_OPS_MAX: usize = 2000;
+
+/// Divides a long series of operations into batches. Each operation comes with the size of the
+/// value that it writes or removes, because sled loads a value to remove it.
+pub(crate) fn batches<T>(
+    ops: impl IntoIterator<Item = (T, usize)>,
+) -> impl Iterator<Item = Vec<T>> {
+    let mut ops = ops.into_iter().fuse();
+    std::iter::from_fn(move || {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while batch.len() < BATCH_OPS_MAX
+            && bytes < BATCH_BYTES_MAX
+            && let Some((op, size)) = ops.next()
+        {
+            batch.push(op);
+            bytes += size;
+        }
+        (!batch.is_empty()).then_some(batch)
+    })
 }
 
 /// Whether a write must survive a power cut before the call returns.

@@ -1,10 +1,7 @@
 //! Encrypts the values that are written to a storage engine, and decrypts them when loading.
 
-use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
+use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit, batches};
 use crate::keys::{KeyError, Keys};
-
-/// The number of values that are re-encrypted in one write, after the encryption key was rotated.
-const BATCH: usize = 1000;
 
 /// An engine whose values are encrypted, if encryption keys are configured.
 pub(crate) struct Sealed<E> {
@@ -44,14 +41,12 @@ impl<E: Engine> Sealed<E> {
                 if !keys.is_current(bytes) {
                     let value = keys.open(key, bytes)?.into_owned();
                     let key = key.to_vec();
-                    old.push(Op::Put { tree, key, value });
+                    old.push((Op::Put { tree, key, value }, bytes.len()));
                 }
                 Ok(())
             })?;
-            while !old.is_empty() {
-                let rest = old.split_off(old.len().min(BATCH));
-                self.write(old, Durability::Synced)?;
-                old = rest;
+            for batch in batches(old) {
+                self.write(batch, Durability::Synced)?;
             }
         }
         tracing::info!("the data of this conductor is now encrypted with the first encryption key");

@@ -5,7 +5,7 @@
 //!   synced after each flush.
 //! - sled allocates its data file in segments, and keeps the values in pages. It stores a page
 //!   larger than a quarter of a segment as a separate file in `blobs/`, and never syncs that file.
-//!   So segments are 8 MiB, values are capped at 64 KiB by [`super::Chunked`], and `blobs/` must
+//!   So segments are 8 MiB, large values are split by [`super::Chunked`], and `blobs/` must
 //!   stay empty.
 //! - The segment size of a store can never change; it is recorded in the `FORMAT` file and checked
 //!   before opening.
@@ -14,7 +14,8 @@
 //!   the store has been read ([`super::safety_copy`]).
 //! - If a crash interrupts sled while it writes one of its own snapshot files, sled would later use
 //!   the incomplete file as the newest snapshot. So such a file is removed before opening.
-//! - A batch is atomic within one tree only.
+//! - A batch is atomic within one tree only, and not after a panic or an error (`super::journal`).
+//! - If the write of a batch's marker fails, sled does not wake the thread that waits in `flush()`.
 //! - sled frees replaced pages only now and then, and a limited number each time. With large
 //!   batches it falls behind by gigabytes, so each write frees what the earlier ones left.
 //! - Only baton's writer thread flushes; sled's periodic flush is off.
@@ -23,13 +24,17 @@
 //!   the counter is also written to the `MARK` file, without syncing that file. If a store opens
 //!   with a lower counter than `MARK` has, the store has lost acknowledged writes.
 
+use super::journal::{Journal, Position};
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
+use rustix::fs::Dir;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// The size of a segment of sled's data file: sixteen times the default. sled keeps values in
@@ -62,9 +67,14 @@ const BLOBS: &str = "blobs";
 /// The file that holds the write counter as of the last sync, and a checksum of the counter.
 const MARK_FILE: &str = "MARK";
 const COUNT_KEY: &[u8] = b"count";
+/// The key of the [`Position`] after the last write without a sync.
+const BUFFERED_KEY: &[u8] = b"buffered";
 
-/// Largest stored value: one chunk plus the two-byte chunk count.
-const VALUE_MAX: usize = super::chunk::CHUNK_MAX + 2;
+/// How long a write error can stay unnoticed: less than a takeover takes.
+const ERROR_CHECK_EVERY: Duration = Duration::from_millis(250);
+
+/// Largest stored value. A page stays under 2 MiB with values of up to about 120 KiB.
+const VALUE_MAX: usize = 64 << 10;
 
 /// A store in a directory.
 pub struct SledEngine {
@@ -73,12 +83,32 @@ pub struct SledEngine {
     log: ::sled::Tree,
     state: ::sled::Tree,
     count_tree: ::sled::Tree,
-    /// Synced writes so far.
-    count: u64,
+    position: Position,
+    journal: Journal,
     mark: File,
     /// Our own handle on sled's data file, for the fsync that sled leaves out.
     file: File,
+    /// Kept open, so that a write never needs a new file descriptor.
+    blobs: Dir,
     until_blob_check: u32,
+    /// See [`watch_errors`].
+    watchdog: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
+}
+
+/// Starts a thread that wakes the writer after one of sled's own threads has failed to write. It
+/// ends when the sender is dropped.
+fn watch_errors(db: ::sled::Db) -> io::Result<(mpsc::Sender<()>, JoinHandle<()>)> {
+    let (sender, stop) = mpsc::channel();
+    let watch = move || {
+        while stop.recv_timeout(ERROR_CHECK_EVERY) == Err(RecvTimeoutError::Timeout) {
+            if db.context.global_error().is_err() {
+                // This fails at once, and so does then every flush that is waiting.
+                drop(db.flush());
+            }
+        }
+    };
+    let thread = std::thread::Builder::new().name("baton-watchdog".to_owned());
+    Ok((sender, thread.spawn(watch)?))
 }
 
 fn failed(attempt: &'static str) -> impl FnOnce(io::Error) -> KvError {
@@ -153,19 +183,25 @@ impl SledEngine {
             .write(true)
             .open(dir.join(MARK_FILE))
             .map_err(failed("open its MARK file"))?;
+        let blobs = fs::create_dir_all(dir.join(BLOBS))
+            .and_then(|()| Ok(Dir::new(File::open(dir.join(BLOBS))?)?))
+            .map_err(failed("open its directory of large pages"))?;
         let mut engine = Self {
+            journal: Journal::open(dir).map_err(failed("open its journal"))?,
+            watchdog: Some(watch_errors(db.clone()).map_err(failed("start a thread"))?),
+            blobs,
             dir: dir.to_owned(),
             db,
             log,
             state,
             count_tree,
-            count: 0,
+            position: Position::default(),
             mark,
             file,
             until_blob_check: 0,
         };
         engine.check_mark()?;
-        engine.sync()?;
+        guarded(|| engine.replay())?;
         sync_dir(dir)?;
         if let Some(parent) = dir.parent() {
             sync_dir(parent)?;
@@ -183,7 +219,7 @@ impl SledEngine {
     /// Loads the write counter, and fails if it is lower than the counter in the `MARK` file.
     fn check_mark(&mut self) -> Result<(), KvError> {
         let stored = guarded(|| self.count_tree.get(COUNT_KEY).map_err(from_sled("read")))?;
-        self.count = match stored {
+        self.position.synced = match stored {
             None => 0,
             Some(bytes) => <[u8; 8]>::try_from(&*bytes)
                 .map(u64::from_be_bytes)
@@ -203,27 +239,44 @@ impl SledEngine {
             )));
         }
         let noted = u64::from_be_bytes(count);
-        if self.count < noted {
+        if self.position.synced < noted {
             return Err(KvError::damaged(format!(
                 "it holds {} synced writes, {noted} were made: its newest writes are lost",
-                self.count
+                self.position.synced
             )));
         }
         Ok(())
     }
 
+    /// Completes the batch that the last process was writing, if any.
+    fn replay(&mut self) -> Result<(), KvError> {
+        let stored = self
+            .count_tree
+            .get(BUFFERED_KEY)
+            .map_err(from_sled("read"))?;
+        let position = stored
+            .and_then(|bytes| Position::decode(&mut &*bytes))
+            .filter(|stored| stored.synced == self.position.synced)
+            .unwrap_or(self.position);
+        let ops = self.journal.read(position);
+        self.apply(ops.map_err(failed("read its journal"))?)?;
+        self.sync()?;
+        self.journal.clear().map_err(failed("clear its journal"))
+    }
+
     /// Makes everything written so far durable.
     fn sync(&mut self) -> Result<(), KvError> {
-        self.count += 1;
+        self.position.synced += 1;
+        self.position.buffered = 0;
         self.count_tree
-            .insert(COUNT_KEY, &self.count.to_be_bytes())
+            .insert(COUNT_KEY, &self.position.synced.to_be_bytes())
             .map_err(from_sled("count a write"))?;
         self.db.flush().map_err(from_sled("flush"))?;
         self.file
             .sync_data()
             .map_err(failed("sync its data file"))?;
         self.mark
-            .write_all_at(&mark(self.count), 0)
+            .write_all_at(&mark(self.position.synced), 0)
             .map_err(failed("write its MARK file"))?;
         if self.until_blob_check == 0 {
             self.until_blob_check = BLOB_CHECK_EVERY;
@@ -233,13 +286,10 @@ impl SledEngine {
         Ok(())
     }
 
-    fn assert_no_blobs(&self) -> Result<(), KvError> {
-        let mut blobs = match fs::read_dir(self.dir.join(BLOBS)) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(failed("list its directory of large pages")(error)),
-        };
-        if blobs.next().is_some() {
+    fn assert_no_blobs(&mut self) -> Result<(), KvError> {
+        self.blobs.rewind();
+        let mut entries = self.blobs.by_ref().map_while(Result::ok);
+        if entries.any(|entry| ![c".", c".."].contains(&entry.file_name())) {
             return Err(KvError::Rule {
                 detail: "a page became too large to be synced; its directory of large pages is not empty"
                     .to_owned(),
@@ -249,52 +299,54 @@ impl SledEngine {
     }
 
     fn write_inner(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError> {
-        let mut batches = [::sled::Batch::default(), ::sled::Batch::default()];
-        let mut used = [false, false];
+        for op in &ops {
+            if let Op::Put { tree, value, .. } = op
+                && value.len() > VALUE_MAX
+            {
+                let detail = format!("a value of {} bytes in the {tree:?} tree", value.len());
+                return Err(KvError::Rule { detail });
+            }
+        }
+        self.journal
+            .write(self.position, &ops)
+            .map_err(failed("write its journal"))?;
+        self.apply(ops)?;
+        if durability == Durability::Synced {
+            return self.sync();
+        }
+        self.position.buffered += 1;
+        let counted = self.count_tree.insert(BUFFERED_KEY, self.position.encode());
+        counted.map(drop).map_err(from_sled("count a write"))
+    }
+
+    fn apply(&self, ops: Vec<Op>) -> Result<(), KvError> {
+        let mut batches: [Option<::sled::Batch>; 2] = [None, None];
         free_replaced_pages(ops.len());
         for op in ops {
-            let (tree, place) = match &op {
-                Op::Put { tree, .. } | Op::Remove { tree, .. } => match tree {
-                    Tree::Log => (*tree, 0),
-                    Tree::State => (*tree, 1),
-                },
-            };
-            used[place] = true;
+            let (Op::Put { tree, .. } | Op::Remove { tree, .. }) = op;
+            let batch = batches[usize::from(tree == Tree::State)].get_or_insert_default();
             match op {
-                Op::Put { key, value, .. } => {
-                    if value.len() > VALUE_MAX {
-                        return Err(KvError::Rule {
-                            detail: format!(
-                                "a value of {} bytes in the {tree:?} tree",
-                                value.len()
-                            ),
-                        });
-                    }
-                    batches[place].insert(key, value);
-                }
-                Op::Remove { key, .. } => batches[place].remove(key),
+                Op::Put { key, value, .. } => batch.insert(key, value),
+                Op::Remove { key, .. } => batch.remove(key),
             }
         }
         // Write the log tree first, so that the state on disk never contains the effect of a Raft
         // log entry that is not on disk.
-        for ((tree, batch), used) in [Tree::Log, Tree::State].into_iter().zip(batches).zip(used) {
-            if used {
+        for (tree, batch) in [Tree::Log, Tree::State].into_iter().zip(batches) {
+            if let Some(batch) = batch {
                 self.tree(tree)
                     .apply_batch(batch)
                     .map_err(from_sled("write a batch"))?;
             }
         }
-        match durability {
-            Durability::Synced => self.sync(),
-            Durability::Buffered => Ok(()),
-        }
+        Ok(())
     }
 }
 
 /// Frees the memory that about this many earlier operations have left behind. One round frees up to
 /// 512 objects, and an operation leaves only a few.
 fn free_replaced_pages(ops: usize) {
-    for _ in 0..ops / 32 {
+    for _ in 0..=ops / 32 {
         crossbeam_epoch::pin().flush();
     }
 }
@@ -409,6 +461,10 @@ impl Drop for SledEngine {
         // If this sync fails, `MARK` may keep an older counter. The next start then might miss lost
         // writes, but it never reports a loss that did not happen.
         self.mark.sync_data().ok();
+        if let Some((stop, thread)) = self.watchdog.take() {
+            drop(stop);
+            drop(thread.join());
+        }
     }
 }
 
@@ -425,7 +481,14 @@ impl Engine for SledEngine {
     }
 
     fn write(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError> {
-        guarded(|| self.write_inner(ops, durability))
+        let written = catch_unwind(AssertUnwindSafe(|| self.write_inner(ops, durability)));
+        // A panic is no sign of damage here: sled also panics if it cannot allocate memory.
+        let written = written.unwrap_or_else(|panic| {
+            Err(failed("write")(io::Error::other(panic_text(
+                panic.as_ref(),
+            ))))
+        });
+        written.inspect_err(|_| drop(self.journal.sync()))
     }
 
     fn gauge(&self) -> Gauge {

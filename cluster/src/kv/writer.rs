@@ -273,6 +273,11 @@ impl Store {
         self.0.queue.send(job).await.map_err(|_| stopped())
     }
 
+    /// Whether submitters are waiting for room in the queue.
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.queue.capacity() == 0 || self.0.budget.is_exhausted()
+    }
+
     /// Returns how slow the disk is: the duration of the last synced write, or the age of the write
     /// in progress if that is longer. A completed write counts for ten seconds.
     #[must_use]

@@ -3,17 +3,20 @@
 
 use super::frame::{self, Message};
 use super::transport::{BoxStream, Listener, Transport};
+use crate::budget::{ByteBudget, Reservation, SMALL_BYTES_MAX};
 use crate::codec::peer::{
     Hello, HelloResponse, PROTOCOL, Purpose, Refusal, Request, Response, decode_message,
     encode_message,
 };
 use crate::raft::types::RaftId;
+use baton_config::resources::FileShares;
 use baton_model::port::BoxFuture;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -25,6 +28,18 @@ const CONNECTIONS_MAX: usize = 1024;
 /// Maximum of concurrent requests on one connection. At the limit, the server stops reading from
 /// that connection.
 const IN_FLIGHT_MAX: usize = 1024;
+
+/// Maximum bytes of the messages in one budget of [`Budgets`]: four of the largest size.
+const IN_FLIGHT_BYTES_MAX: u32 = 64 << 20;
+
+/// What a message counts in addition to its size, for the task that handles it.
+const MESSAGE_OVERHEAD: usize = 4 << 10;
+
+/// Maximum of responses in the send queue of a connection. Further ones stay in their budget.
+const RESPONSES_MAX: usize = 16;
+
+/// Maximum size of a greeting, which has a host name and a few numbers.
+const GREETING_BYTES_MAX: u64 = 64 << 10;
 
 /// Timeout of the handshake. A caller that takes longer is gone, or is not a conductor.
 const GREETING_LIMIT: Duration = Duration::from_secs(5);
@@ -74,11 +89,37 @@ pub struct Server {
 /// The minimum time between two log lines for the same refusal.
 const REFUSAL_EVERY: Duration = Duration::from_secs(60);
 
+/// Limits the messages of all connections together, because a request outlives its connection: it
+/// stays for as long as the disk hangs. Each kind of traffic has a budget for small messages, and
+/// one for large messages.
+#[derive(Clone, Default)]
+struct Budgets(Arc<Mutex<BTreeMap<(Purpose, bool), ByteBudget>>>);
+
+impl Budgets {
+    fn reserve(&self, purpose: Purpose, body: &[u8]) -> Option<Reservation> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.entry((purpose, body.len() <= SMALL_BYTES_MAX))
+            .or_insert_with(|| ByteBudget::new(IN_FLIGHT_BYTES_MAX))
+            .try_reserve(body.len() + MESSAGE_OVERHEAD)
+    }
+}
+
+fn overloaded(number: u64) -> Message {
+    let response = Response::Failed("the conductor has too many requests in progress".to_owned());
+    let body = encode_message(&response).unwrap_or_default();
+    Message { number, body }
+}
+
 impl Server {
     /// Accepts connections until `stop` is cancelled, and then returns the listener.
     pub async fn run(self, mut listener: Box<dyn Listener>) -> Box<dyn Listener> {
         let server = Arc::new(self);
         let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let budgets = Budgets::default();
+        // Dropping a sender ends its handshake. The oldest one makes room for a new connection, so
+        // that idle connections can neither take all file descriptors nor keep conductors out.
+        let mut handshakes: VecDeque<oneshot::Sender<()>> = VecDeque::new();
+        let handshakes_max = FileShares::of_process().handshakes.min(CONNECTIONS_MAX / 2);
         loop {
             let accepted = tokio::select! {
                 biased;
@@ -94,12 +135,19 @@ impl Server {
                         );
                         continue;
                     };
-                    let serving = server.clone();
+                    handshakes.retain(|handshake| !handshake.is_closed());
+                    if handshakes.len() >= handshakes_max {
+                        handshakes.pop_front();
+                        tokio::task::yield_now().await;
+                    }
+                    let (handshake, evicted) = oneshot::channel();
+                    handshakes.push_back(handshake);
+                    let (serving, budgets) = (server.clone(), budgets.clone());
                     server.tasks.spawn(async move {
                         let served = tokio::select! {
                             biased;
                             () = serving.stop.cancelled() => Ok(()),
-                            served = serving.serve(&from, stream) => served,
+                            served = serving.serve(&from, stream, evicted, budgets) => served,
                         };
                         if let Err(error) = served {
                             tracing::debug!(from, %error, "a connection from another conductor ended");
@@ -115,32 +163,51 @@ impl Server {
         }
     }
 
-    async fn serve(&self, from: &str, stream: BoxStream) -> io::Result<()> {
-        let greeted = tokio::time::timeout(GREETING_LIMIT, self.greet(from, stream)).await;
+    async fn serve(
+        &self,
+        from: &str,
+        stream: BoxStream,
+        evicted: oneshot::Receiver<()>,
+        budgets: Budgets,
+    ) -> io::Result<()> {
+        let greeted = tokio::select! {
+            biased;
+            greeted = tokio::time::timeout(GREETING_LIMIT, self.greet(from, stream)) => greeted,
+            _ = evicted => return Err(io::ErrorKind::ConnectionAborted.into()),
+        };
         let (stream, caller) = greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         let (reader, writer) = tokio::io::split(stream);
         let mut reader = BufReader::with_capacity(BUFFER, reader);
         let mut writer = BufWriter::with_capacity(BUFFER, writer);
-        let (responses, mut queue) = mpsc::channel::<Message>(IN_FLIGHT_MAX);
+        let (responses, mut queue) = mpsc::channel::<Message>(RESPONSES_MAX);
         let in_work = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
         let incoming = async {
             loop {
                 let message = frame::read(&mut reader).await?;
+                let number = message.number;
+                let Some(reservation) = budgets.reserve(caller.purpose, &message.body) else {
+                    drop(responses.send(overloaded(number)).await);
+                    continue;
+                };
                 let request: Request = decode_message(&message.body)?;
                 let Ok(permit) = in_work.clone().acquire_owned().await else {
                     return Ok(());
                 };
                 let handler = self.handler.clone();
-                let responses = responses.clone();
+                let (responses, budgets) = (responses.clone(), budgets.clone());
                 self.tasks.spawn(async move {
                     let response = handler.handle(caller, request).await;
                     let body = encode_message(&response)
                         .or_else(|error| encode_message(&Response::Failed(error.to_string())))
                         .unwrap_or_default();
-                    let number = message.number;
+                    drop((response, reservation));
+                    let reservation = budgets.reserve(caller.purpose, &body);
+                    let message = Some(Message { number, body })
+                        .filter(|_| reservation.is_some())
+                        .unwrap_or_else(|| overloaded(number));
                     // The caller may be gone.
-                    drop(responses.send(Message { number, body }).await);
-                    drop(permit);
+                    drop(responses.send(message).await);
+                    drop((permit, reservation));
                 });
             }
         };
@@ -165,7 +232,7 @@ impl Server {
 
     async fn greet(&self, from: &str, stream: BoxStream) -> io::Result<(BoxStream, Caller)> {
         let (mut stream, proof) = self.transport.admit(from, stream).await?;
-        let message = frame::read(&mut stream).await?;
+        let message = frame::read(&mut (&mut stream).take(GREETING_BYTES_MAX)).await?;
         let hello: Hello = decode_message(&message.body)?;
         let welcome = if let Err(reason) = proof.check(&hello.host) {
             HelloResponse::Refused {

@@ -1,6 +1,6 @@
 //! Stores the Raft log, the vote, and the last committed and last purged log ids.
 //!
-//! The unpurged log, a few thousand entries, is kept in memory; the disk is read only at startup.
+//! The unpurged log (see `super::log_limit`) is kept in memory; the disk is read only at start.
 //! Votes and entries go to the store's single writer thread in the order in which openraft issues
 //! them. The order matters: if a vote reached the disk before an entry that was issued earlier, a
 //! crash could lose a committed entry.
@@ -10,7 +10,7 @@ use crate::codec::raft::{
     decode_entry, decode_log_id, decode_vote, encode_entry, encode_log_id, encode_vote,
 };
 use crate::kv::writer::Opening;
-use crate::kv::{KvError, Op, Store, Tree};
+use crate::kv::{KvError, Op, Store, Tree, batches};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend};
@@ -25,10 +25,6 @@ const VOTE_KEY: &[u8] = &[0x01];
 const PURGED_KEY: &[u8] = &[0x02];
 const COMMITTED_KEY: &[u8] = &[0x03];
 const ENTRY_PREFIX: u8 = 0x10;
-
-/// Maximum of log entries removed in one batch. A batch blocks the writer thread; removing 2000
-/// entries takes about 20 ms.
-const REMOVE_CHUNK: usize = 2000;
 
 /// Maximum bytes of entries in one message to a follower, unless a single entry is larger. This is
 /// well under the limit of 16 MiB for an encoded message.
@@ -76,6 +72,16 @@ struct Content {
     committed_moved: bool,
     purged: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
+    /// The size of `entries`.
+    bytes: usize,
+}
+
+impl Content {
+    fn insert(&mut self, entry: Entry) {
+        self.bytes += size(&entry);
+        let replaced = self.entries.insert(entry.log_id.index, entry);
+        self.bytes -= replaced.as_ref().map_or(0, size);
+    }
 }
 
 /// The content of the log tree, loaded at startup.
@@ -127,12 +133,9 @@ pub fn load(opening: &mut Opening) -> Result<LoadedLog, KvError> {
                     .purged
                     .is_some_and(|purged| entry.log_id.index <= purged.index)
                 {
-                    left_over.push(Op::Remove {
-                        tree: Tree::Log,
-                        key: key.to_vec(),
-                    });
+                    left_over.push(removal(entry));
                 } else {
-                    content.entries.insert(entry.log_id.index, entry);
+                    content.insert(entry);
                 }
             }
             _ => {
@@ -147,7 +150,7 @@ pub fn load(opening: &mut Opening) -> Result<LoadedLog, KvError> {
             return Err(KvError::damaged(format!("log entry {expected} is missing")));
         }
     }
-    opening.clean(left_over)?;
+    batches(left_over).try_for_each(|batch| opening.clean(batch))?;
     Ok(LoadedLog { content, anchor })
 }
 
@@ -208,21 +211,55 @@ impl LogStore {
         self.content.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn remove(&self, keys: Vec<Vec<u8>>) -> io::Result<()> {
-        let mut keys = keys.into_iter().peekable();
-        while keys.peek().is_some() {
-            let ops = keys
-                .by_ref()
-                .take(REMOVE_CHUNK)
-                .map(|key| Op::Remove {
-                    tree: Tree::Log,
-                    key,
-                })
-                .collect();
-            self.store.write(ops).await?;
+    /// The size of all entries.
+    pub(super) fn bytes(&self) -> usize {
+        self.read().bytes
+    }
+
+    pub(super) fn committed_bytes(&self) -> usize {
+        let content = self.read();
+        let end = content.committed.map_or(0, |id| id.index + 1);
+        content
+            .entries
+            .range(..end)
+            .map(|(_, entry)| size(entry))
+            .sum()
+    }
+
+    /// Returns the index of the last entry that begins within the first `bytes` of the log.
+    pub(super) fn index_at(&self, bytes: usize) -> u64 {
+        let (mut last, mut sum) = (0, 0);
+        for (index, entry) in &self.read().entries {
+            (last, sum) = (*index, sum + size(entry));
+            if sum >= bytes {
+                break;
+            }
+        }
+        last
+    }
+
+    pub(super) fn waits_for_disk(&self) -> bool {
+        self.store.is_full()
+    }
+
+    /// Removes entries from the disk that were taken out of `Content::entries`.
+    async fn remove(&self, removals: Vec<(Op, usize)>) -> io::Result<()> {
+        self.write().bytes -= removals.iter().map(|(_, bytes)| bytes).sum::<usize>();
+        for (number, batch) in batches(removals).enumerate() {
+            if number == 0 {
+                self.store.write(batch).await?;
+            } else {
+                // The sync keeps the writer from joining the batches again.
+                self.store.write_after_sync(batch).await?;
+            }
         }
         Ok(())
     }
+}
+
+fn removal(entry: Entry) -> (Op, usize) {
+    let (tree, key) = (Tree::Log, entry_key(entry.log_id.index));
+    (Op::Remove { tree, key }, size(&entry))
 }
 
 fn size(entry: &Entry) -> usize {
@@ -326,9 +363,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 let value = encode_log_id(content.committed)?;
                 ops.push(put(COMMITTED_KEY.to_vec(), value));
             }
-            content
-                .entries
-                .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+            entries.into_iter().for_each(|entry| content.insert(entry));
         }
         self.store
             .write_then(ops, Box::new(|outcome| callback.io_completed(outcome)))
@@ -340,7 +375,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let removed = self.write().entries.split_off(&from);
         // Remove the entries from the end backward, so that a crash between two batches leaves no
         // hole in the log.
-        self.remove(removed.into_keys().rev().map(entry_key).collect())
+        self.remove(removed.into_values().rev().map(removal).collect())
             .await
     }
 
@@ -358,7 +393,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.store
             .write_after_sync(vec![put(PURGED_KEY.to_vec(), value)])
             .await?;
-        self.remove(removed.into_keys().map(entry_key).collect())
+        self.remove(removed.into_values().map(removal).collect())
             .await
     }
 }

@@ -2,9 +2,11 @@
 //! network. openraft is not exposed outside this crate.
 
 pub mod core;
+pub(crate) mod log_limit;
 pub mod log_store;
 pub mod network;
 pub mod runtime;
 pub mod snapshot;
 pub mod state_machine;
 pub mod types;
+pub(crate) mod usage;

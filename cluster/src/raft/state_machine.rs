@@ -4,7 +4,7 @@
 //! A log entry holds one or more proposals, which are requested changes of the state. Applying the
 //! entry changes the state in memory and marks the changed records as dirty. The dirty records and
 //! the id of the last applied entry are written to the store's state tree in one atomic batch. That
-//! happens whenever there are [`DIRTY_MAX`] dirty records, and before every snapshot. Until then
+//! happens at [`DIRTY_MAX`] dirty records or 4 MiB, and before every snapshot. Until then
 //! the dirty records can be rebuilt from the log, because the log is never purged beyond the last
 //! applied entry that is on disk.
 
@@ -15,10 +15,11 @@ use crate::codec::state::{
     encode_meta, encode_replies, encode_stored, record_key,
 };
 use crate::kv::writer::{FatalSender, Opening};
-use crate::kv::{KvError, Op, Store, Tree};
+use crate::kv::{BATCH_BYTES_MAX, KvError, Op, Store, Tree, batches};
 use crate::raft::log_store::unreadable;
 use crate::raft::snapshot::{Image, Snapshot};
 use crate::raft::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::raft::usage::{RecordSizes, Usage};
 use crate::watch;
 use baton_model::apply::apply;
 use baton_model::command::{Proposal, Refusal, Reply};
@@ -31,9 +32,10 @@ use baton_model::state::{Change, ClusterState, StateView, Stored};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
 const META_KEY: &[u8] = &[0x00];
@@ -44,9 +46,6 @@ const RECORD_PREFIX: u8 = 0x01;
 /// write. With 30,000 nodes, a limit of 6000 doubled the longest wait, and a limit of 64 lowered
 /// the rate of writes by a tenth.
 const DIRTY_MAX: usize = 256;
-
-/// The number of records written per batch while a snapshot is installed.
-const INSTALL_CHUNK: usize = 512;
 
 fn stored_key(generation: u32, change: Change) -> Vec<u8> {
     let mut key = vec![RECORD_PREFIX];
@@ -99,10 +98,25 @@ impl<'a> RecordWriter<'a> {
     }
 }
 
+/// Returns the writes of all records of `state`, in batches, and notes their sizes.
+fn all_batches<'a>(
+    state: &'a ClusterState,
+    generation: u32,
+    sizes: &'a mut RecordSizes,
+) -> impl Iterator<Item = Result<Vec<Op>, CodecError>> + Send + 'a {
+    let mut writing = RecordWriter::new(state, generation);
+    let ops = state.all_stored().filter_map(move |record| {
+        let bytes = sizes.update(record.key(), Some(&record));
+        Some((writing.op(record.key()).transpose()?, bytes))
+    });
+    batches(ops).map(|batch| batch.into_iter().collect())
+}
+
 /// The content of the state tree, loaded at startup.
 pub struct LoadedState {
     meta: StateMeta,
     state: ClusterState,
+    sizes: RecordSizes,
 }
 
 impl LoadedState {
@@ -121,6 +135,7 @@ impl LoadedState {
 pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
     let mut meta: Option<StateMeta> = None;
     let mut state = ClusterState::default();
+    let mut sizes = RecordSizes::default();
     let mut left_over = Vec::new();
     // The metadata has the smallest key, so it is visited first.
     opening.load(Tree::State, &mut |key, value| {
@@ -138,13 +153,12 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
                             .into_iter()
                             .for_each(|one| state.load(Stored::Reply(one)));
                     } else {
-                        state.load(decode_stored(value).map_err(unreadable)?);
+                        let record = decode_stored(value).map_err(unreadable)?;
+                        sizes.update(record.key(), Some(&record));
+                        state.load(record);
                     }
                 } else {
-                    left_over.push(Op::Remove {
-                        tree: Tree::State,
-                        key: key.to_vec(),
-                    });
+                    left_over.push((remove(key.to_vec()), value.len()));
                 }
             }
             _ => {
@@ -156,10 +170,11 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
         Ok(())
     })?;
     check_level(&state)?;
-    opening.clean(left_over)?;
+    batches(left_over).try_for_each(|batch| opening.clean(batch))?;
     Ok(LoadedState {
         meta: meta.unwrap_or_default(),
         state,
+        sizes,
     })
 }
 
@@ -189,19 +204,8 @@ pub fn first_ops(
         membership,
         generation: 0,
     };
-    let mut writing = RecordWriter::new(state, meta.generation);
-    let mut batches = vec![Vec::new()];
-    for record in state.all_stored() {
-        if batches
-            .last()
-            .is_some_and(|batch| batch.len() >= INSTALL_CHUNK)
-        {
-            batches.push(Vec::new());
-        }
-        if let (Some(op), Some(batch)) = (writing.op(record.key())?, batches.last_mut()) {
-            batch.push(op);
-        }
-    }
+    let mut batches = all_batches(state, meta.generation, &mut RecordSizes::default())
+        .collect::<Result<Vec<_>, _>>()?;
     batches.push(vec![put(META_KEY.to_vec(), encode_meta(&meta)?)]);
     Ok(batches)
 }
@@ -210,7 +214,11 @@ pub fn first_ops(
 pub struct StateMachine {
     view: StateView,
     meta: StateMeta,
-    dirty: BTreeSet<Change>,
+    /// The records that are not written yet, each with its largest size since the last write.
+    dirty: BTreeMap<Change, usize>,
+    dirty_bytes: usize,
+    sizes: RecordSizes,
+    usage: Arc<Usage>,
     /// Whether entries were applied since the last `persist`.
     behind: bool,
     store: Store,
@@ -232,7 +240,13 @@ impl StateMachine {
         Self {
             view: StateView::new(loaded.state),
             meta: loaded.meta,
-            dirty: BTreeSet::new(),
+            dirty: BTreeMap::new(),
+            dirty_bytes: 0,
+            usage: Arc::new(Usage {
+                total: loaded.sizes.total.into(),
+                changed: 0.into(),
+            }),
+            sizes: loaded.sizes,
             behind: false,
             fatal: store.fatal(),
             store,
@@ -258,6 +272,10 @@ impl StateMachine {
         self.view.clone()
     }
 
+    pub(crate) fn usage(&self) -> Arc<Usage> {
+        self.usage.clone()
+    }
+
     /// Returns a receiver for the index of the last applied entry.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
@@ -276,11 +294,12 @@ impl StateMachine {
         {
             let state = self.view.read();
             let mut writing = RecordWriter::new(&state, self.meta.generation);
-            for change in std::mem::take(&mut self.dirty) {
+            for change in std::mem::take(&mut self.dirty).into_keys() {
                 ops.extend(writing.op(change)?);
             }
         }
         ops.push(put(META_KEY.to_vec(), encode_meta(&self.meta)?));
+        self.dirty_bytes = 0;
         self.behind = false;
         self.store.write(ops).await
     }
@@ -330,8 +349,21 @@ impl StateMachine {
             sink.applied(index, &applied.changes);
             notifications.iter().for_each(|one| sink.notify(one));
         }
-        self.dirty.extend(applied.changes);
+        self.mark_dirty(applied.changes);
         applied.reply
+    }
+
+    fn mark_dirty(&mut self, changes: Vec<Change>) {
+        let state = self.view.read();
+        for change in changes {
+            let bytes = self.sizes.update(change, state.stored(change).as_ref());
+            let counted = self.dirty.entry(change).or_default();
+            let more = bytes.saturating_sub(*counted);
+            *counted += more;
+            self.dirty_bytes += more;
+            self.usage.changed.fetch_add(more, Relaxed);
+        }
+        self.usage.total.store(self.sizes.total, Relaxed);
     }
 
     async fn apply_entry(
@@ -349,7 +381,7 @@ impl StateMachine {
         };
         self.meta.last_applied = Some(entry.log_id);
         self.behind = true;
-        if self.dirty.len() >= DIRTY_MAX {
+        if self.dirty.len() >= DIRTY_MAX || self.dirty_bytes >= BATCH_BYTES_MAX {
             self.persist().await?;
         }
         // Store the new index without waking the receivers of the `applied` channel. They are woken
@@ -378,15 +410,14 @@ impl StateMachine {
 
     async fn install(&mut self, meta: &SnapshotMeta, image: &Image) -> io::Result<()> {
         let generation = self.meta.generation.wrapping_add(1);
-        let mut ops = Vec::with_capacity(INSTALL_CHUNK);
-        let mut writing = RecordWriter::new(&image.0, generation);
-        for record in image.0.all_stored() {
-            ops.extend(writing.op(record.key())?);
-            if ops.len() >= INSTALL_CHUNK {
-                self.write_chunk(&mut ops).await?;
-            }
+        // After this, the disk has the same records as the old state in memory.
+        self.persist().await?;
+        let mut sizes = RecordSizes::default();
+        for batch in all_batches(&image.0, generation, &mut sizes) {
+            self.store.write(batch?).await?;
+            // Encoding all records takes long, so let the other tasks of this thread run.
+            tokio::task::yield_now().await;
         }
-        self.store.write(std::mem::take(&mut ops)).await?;
         let old_generation = self.meta.generation;
         self.meta = StateMeta {
             last_applied: meta.last_log_id,
@@ -401,31 +432,18 @@ impl StateMachine {
             .write_durably(vec![put(META_KEY.to_vec(), encode_meta(&self.meta)?)])
             .await?;
         let old = std::mem::replace(&mut *self.view.write(), image.0.clone());
-        let mut last = Vec::new();
-        for record in old.all_stored() {
-            let key = stored_key(old_generation, record.key());
-            // Consecutive replies of one group share a storage key, so remove that key only once.
-            if key != last {
-                ops.push(remove(key.clone()));
-                last = key;
-            }
-            if ops.len() >= INSTALL_CHUNK {
-                self.write_chunk(&mut ops).await?;
-            }
+        self.usage.total.store(sizes.total, Relaxed);
+        self.usage.changed.store(0, Relaxed);
+        let old_sizes = std::mem::replace(&mut self.sizes, sizes);
+        let removals = old.all_stored().map(move |record| {
+            let key = record.key();
+            (remove(stored_key(old_generation, key)), old_sizes.get(key))
+        });
+        for batch in batches(removals) {
+            // The sync keeps the writer from joining the batches again.
+            self.store.write_after_sync(batch).await?;
+            tokio::task::yield_now().await;
         }
-        let gone = std::mem::take(&mut self.dirty);
-        ops.extend(
-            gone.into_iter()
-                .map(|change| remove(stored_key(old_generation, change))),
-        );
-        self.behind = false;
-        self.store.write(ops).await
-    }
-
-    /// Queues a part of a long series of writes, and lets the other tasks of this thread run.
-    async fn write_chunk(&self, ops: &mut Vec<Op>) -> io::Result<()> {
-        self.store.write(std::mem::take(ops)).await?;
-        tokio::task::yield_now().await;
         Ok(())
     }
 
@@ -505,6 +523,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // before the purge. An error can be ignored here: the store itself reports it as fatal, and
         // then fails the purge too.
         drop(self.persist().await);
+        self.usage.changed.store(0, Relaxed);
         Builder {
             image: self.image(),
             current: self.current.clone(),

@@ -48,8 +48,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, ()> for InMemory {
     }
 }
 
-async fn seeded<F: Future>(test: F) -> F::Output {
-    Runtime::scope(7, test).await
+fn seeded<F: Future>(test: F) -> impl Future<Output = F::Output> {
+    Runtime::scope(7, Box::pin(test))
 }
 
 #[tokio::test]

@@ -57,7 +57,12 @@ section! {
     /// writes pause for longer while old entries are deleted.
     snapshot_logs: u64 = 2000, ours, range(100, 20_000);
     /// Number of Raft log entries that are kept after a snapshot, for members that are behind.
+    /// Fewer are kept if the log would exceed an eighth of `quota_mib`, or 256 MiB.
     snapshot_logs_kept: u64 = 1000, ours, range(0, 20_000);
+    /// Size of all records, in MiB, from which this conductor refuses requests that add data.
+    /// Deletions, power changes and running work continue. 0 means a third of the memory that the
+    /// process can use. With more than that, the conductor can run out of memory.
+    quota_mib: u64 = 0, ours, range(0, 16_777_216);
     /// File with the keys that encrypt the data directory and backups, which contain the passwords
     /// of BMCs. `baton cluster key` prints a new key. The file has one key per line. baton encrypts
     /// with the first key, and can decrypt with any of them. If systemd provides the file with

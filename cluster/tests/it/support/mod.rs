@@ -32,6 +32,9 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 /// A TTL for conductor sessions (a conductor's right to manage nodes) that is longer than any test.
 pub(crate) const ENDLESS: Duration = Duration::from_secs(3600);
 
+/// The quota of all members. It limits their logs to 4 MiB.
+pub(crate) const QUOTA_BYTES: u64 = 32 << 20;
+
 /// A clock whose monotonic time advances and whose wall time is constant.
 struct Ticking(tokio::time::Instant);
 
@@ -111,6 +114,7 @@ pub(crate) fn options(host: &str, storage: Storage, address: &str) -> Options {
         },
         timing: Timing::default(),
         compaction: Compaction::default(),
+        quota_bytes: QUOTA_BYTES,
         sessions: SessionPeriods { ttl: ENDLESS },
         request_timeout: Duration::from_secs(20),
         keys: Keys::default(),

@@ -1,0 +1,117 @@
+//! Refuses requests that add data when the records would no longer fit into memory.
+//!
+//! The proposer decides, not `apply`, because conductors can have different amounts of memory.
+//! Whatever running work has to record is always accepted.
+
+use crate::budget::SMALL_BYTES_MAX;
+use crate::codec::PAYLOAD_MAX;
+use crate::codec::state::encoded_len;
+use baton_model::command::{Command, NodeChange};
+use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use baton_model::object::ObjectCommand;
+use baton_model::rollout::RolloutCommand;
+use baton_model::state::{Change, StateView, Stored};
+
+/// The size from which requests cannot add to a record. The rest of what the codec allows is left
+/// for proposals in flight, and for running work.
+const RECORD_BYTES_MAX: usize = PAYLOAD_MAX / 2;
+
+/// The size up to which the edits that operate a machine always pass: enough for a maintenance
+/// reason, or for the address and password of a BMC.
+const OPERATING_EDIT_BYTES_MAX: usize = 1024;
+
+/// Checks `command` while the records take `used` of `quota` bytes. Returns the size of the record
+/// that it changes.
+pub(super) fn check(
+    view: &StateView,
+    command: &Command,
+    used: u64,
+    quota: u64,
+) -> Result<usize, Refused> {
+    let record = target(command).and_then(|key| view.read().stored(key));
+    let bytes = record.as_ref().map_or(0, encoded_len);
+    if (used < quota && bytes < RECORD_BYTES_MAX) || !adds_data(command, record.as_ref()) {
+        Ok(bytes)
+    } else if used < quota {
+        let text = format!(
+            "The node has reached its size limit of {} MiB. Remove data from its fields first.",
+            RECORD_BYTES_MAX >> 20
+        );
+        Err(Refused::new(413, text))
+    } else {
+        let text = format!(
+            "The records have reached their quota of {} MiB, and this request would add data. Delete data, or give the \
+             conductors more memory; see `[cluster] quota_mib`.",
+            quota >> 20
+        );
+        Err(Refused::new(507, text))
+    }
+}
+
+fn target(command: &Command) -> Option<Change> {
+    Some(match command {
+        Command::NodeEdit(edit) => Change::Node(edit.node),
+        Command::NodeAct(act) => Change::Node(act.node),
+        Command::NodeDelete(delete) => Change::Node(delete.node),
+        Command::Object(ObjectCommand::Replace { object, .. }) => {
+            Change::Object(object.kind, object.id)
+        }
+        Command::Object(ObjectCommand::Delete { kind, id }) => Change::Object(*kind, *id),
+        _ => return None,
+    })
+}
+
+fn adds_data(command: &Command, target: Option<&Stored>) -> bool {
+    match (command, target) {
+        (
+            Command::NodeCreate(_)
+            | Command::NodeDiscover(_)
+            | Command::Object(ObjectCommand::Create(_) | ObjectCommand::Allocate(_))
+            | Command::Rollout(RolloutCommand::Create(..)),
+            _,
+        ) => true,
+        (Command::Object(ObjectCommand::Replace { object, .. }), Some(Stored::Object(old))) => {
+            object.body.as_str().len() > old.body.as_str().len()
+        }
+        (Command::NodeEdit(edit), Some(Stored::Node(node))) => edits_add_data(&edit.edits, node),
+        (Command::NodeAct(act), Some(Stored::Node(node))) => work_adds_data(&act.changes, node),
+        _ => false,
+    }
+}
+
+fn edits_add_data(edits: &[NodeEdit], node: &NodeRecord) -> bool {
+    let mut edited = node.clone();
+    for edit in edits {
+        let is_operating = matches!(
+            edit,
+            NodeEdit::Maintenance { .. }
+                | NodeEdit::DriverInfo(_)
+                | NodeEdit::Pin(_)
+                | NodeEdit::TokenGiven
+        );
+        if !is_operating || encoded_len(edit) > OPERATING_EDIT_BYTES_MAX {
+            edit.clone().apply(&mut edited);
+        }
+    }
+    encoded_len(&edited) > encoded_len(node)
+}
+
+/// Whether `changes` start an inspection, or work with large arguments such as a config drive.
+fn work_adds_data(changes: &[NodeChange], node: &NodeRecord) -> bool {
+    let (mut is_request, mut is_inspection, mut replaced) = (false, false, 0);
+    for change in changes {
+        match change {
+            NodeChange::Asked { .. } => is_request = true,
+            NodeChange::Provision {
+                verb: Verb::Inspect,
+                ..
+            } => is_inspection = true,
+            NodeChange::InternalInfo(_) => replaced += node.driver_internal_info.as_str().len(),
+            NodeChange::InstanceInfo(_) => replaced += node.instance_info.as_str().len(),
+            _ => {}
+        }
+    }
+    is_request && (is_inspection || encoded_len(&changes) > replaced + SMALL_BYTES_MAX)
+}

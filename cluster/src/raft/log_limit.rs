@@ -1,0 +1,117 @@
+//! Limits the Raft log in bytes; openraft counts only entries.
+//!
+//! Above the limit, the oldest entries are purged. That is impossible while they are not applied,
+//! or are being sent to a slow follower. So from twice the limit, new entries have to wait.
+
+use super::core::Raft;
+use super::log_store::LogStore;
+use super::usage::Usage;
+use crate::budget::SMALL_BYTES_MAX;
+use crate::codec::peer::{Hello, HelloResponse, LeaderError, Purpose, Request, Response};
+use crate::kv::BATCH_BYTES_MAX;
+use crate::peer::server::{Caller, RequestHandler};
+use crate::watch;
+use baton_model::port::BoxFuture;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+/// The lowest limit: four entries of the largest size.
+const LIMIT_MIN: usize = 4 << 20;
+
+/// The highest limit: with the default options, the log of small proposals stays below it.
+const LIMIT_MAX: usize = 256 << 20;
+
+/// Pause between two purges, in which new entries are written. It allows 400 MiB/s.
+const PAUSE: Duration = Duration::from_millis(10);
+
+#[derive(Clone)]
+pub(crate) struct LogLimit {
+    log: LogStore,
+    limit: usize,
+}
+
+impl LogLimit {
+    pub(crate) fn new(log: LogStore, quota_bytes: u64) -> Self {
+        let limit = usize::try_from(quota_bytes / 8).unwrap_or(LIMIT_MAX);
+        let limit = limit.clamp(LIMIT_MIN, LIMIT_MAX);
+        Self { log, limit }
+    }
+
+    /// Returns the response to a request for which the log has no room. Its sender retries.
+    pub(crate) fn refusal(&self, caller: Purpose, request: &Request) -> Option<Response> {
+        let reason = || "the log is full, because a conductor or its disk is slow".to_owned();
+        match request {
+            Request::Propose(bytes) if !self.admits_proposal(bytes.0.len()) => {
+                Some(Response::NotDone(LeaderError::Wait(reason())))
+            }
+            Request::Append(_) if caller != Purpose::Heartbeat && !self.admits_append() => {
+                Some(Response::Failed(reason()))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the leader may add an entry of this size now. Small entries have more room.
+    fn admits_proposal(&self, bytes: usize) -> bool {
+        if bytes <= SMALL_BYTES_MAX {
+            self.log.bytes() < 3 * self.limit
+        } else {
+            self.log.bytes() < 2 * self.limit && !self.log.waits_for_disk()
+        }
+    }
+
+    /// Whether a follower may accept entries now. Uncommitted entries do not count, because it can
+    /// take further entries to commit them.
+    fn admits_append(&self) -> bool {
+        self.log.bytes() < 3 * self.limit || self.log.committed_bytes() < 3 * self.limit
+    }
+
+    /// Takes snapshots and purges the log as needed, until Raft stops.
+    pub(crate) async fn compact(
+        self,
+        raft: Raft,
+        usage: Arc<Usage>,
+        mut applied: watch::Receiver<u64>,
+    ) {
+        loop {
+            let oldest = (self.log.bytes() > self.limit)
+                .then(|| self.log.index_at(BATCH_BYTES_MAX.min(self.limit / 2)));
+            let is_snapshot_stale = usage.changed.load(Relaxed) > self.limit;
+            if oldest.is_none() && !is_snapshot_stale {
+                if applied.changed().await.is_err() {
+                    return;
+                }
+                continue;
+            }
+            let upto = oldest.map(|index| index.min(*applied.borrow()));
+            let snapshot = raft.metrics().borrow().snapshot.map(|id| id.index);
+            let triggered = match upto {
+                Some(index) if upto <= snapshot && !is_snapshot_stale => {
+                    raft.trigger().purge_log(index).await
+                }
+                _ => raft.trigger().snapshot().await,
+            };
+            if triggered.is_err() {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Passes on the requests of other conductors for which the log has room.
+pub(crate) struct LimitedHandler(pub(crate) LogLimit, pub(crate) Arc<dyn RequestHandler>);
+
+impl RequestHandler for LimitedHandler {
+    fn greet<'a>(&'a self, hello: &'a Hello) -> BoxFuture<'a, HelloResponse> {
+        self.1.greet(hello)
+    }
+
+    fn handle(&self, caller: Caller, request: Request) -> BoxFuture<'_, Response> {
+        match self.0.refusal(caller.purpose, &request) {
+            Some(response) => Box::pin(std::future::ready(response)),
+            None => self.1.handle(caller, request),
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Tracks the size of the replicated state.
+
+use crate::codec::state::encoded_len;
+use baton_model::state::{Change, Stored};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+/// What each record counts in addition to its encoding, for its key and its entries in indexes.
+const RECORD_OVERHEAD: usize = 128;
+
+/// The size of each record.
+#[derive(Default)]
+pub(super) struct RecordSizes {
+    sizes: BTreeMap<Change, u32>,
+    pub(super) total: usize,
+}
+
+impl RecordSizes {
+    pub(super) fn get(&self, key: Change) -> usize {
+        self.sizes.get(&key).map_or(0, |size| *size as usize)
+    }
+
+    /// Notes that a record was changed or deleted, and returns the larger of its two sizes. Replies
+    /// do not count, because their number is fixed.
+    pub(super) fn update(&mut self, key: Change, record: Option<&Stored>) -> usize {
+        let (old, new) = match record {
+            None | Some(Stored::Reply(_)) => (self.sizes.remove(&key), 0),
+            Some(record) => {
+                let new = u32::try_from(encoded_len(record) + RECORD_OVERHEAD).unwrap_or(u32::MAX);
+                (self.sizes.insert(key, new), new as usize)
+            }
+        };
+        let old = old.unwrap_or(0) as usize;
+        self.total = self.total + new - old;
+        old.max(new)
+    }
+}
+
+/// The figures that the state machine publishes.
+#[derive(Default)]
+pub(crate) struct Usage {
+    pub(super) total: AtomicUsize,
+    /// The bytes of the records that changed since the last snapshot, which keeps their old
+    /// versions in memory.
+    pub(super) changed: AtomicUsize,
+}
+
+impl Usage {
+    /// The size of all records.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.total.load(Relaxed) as u64
+    }
+}
