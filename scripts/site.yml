@@ -143,3 +143,4 @@ nav:
           - adr/0048-read-the-power-state-at-each-redfish-event.md
           - adr/0049-share-the-state-between-its-copies.md
           - adr/0053-journal-each-batch-and-limit-records-by-a-quota.md
+          - adr/0055-commit-a-power-off-without-a-majority-afterwards.md

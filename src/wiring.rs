@@ -8,7 +8,7 @@ use crate::state_report::Sources;
 use anyhow::Context as _;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
-use baton_actors::{Conductor, Feeds, Parts, Settings};
+use baton_actors::{Conductor, EmergencySetup, Feeds, Parts, Settings};
 use baton_api::{
     ApiOptions, ApiPorts, Changes, Listeners, MachineFiles, Notifications, Probes, Startup,
     export_traces,
@@ -69,6 +69,7 @@ impl Process {
         let (member, state, vitals) =
             (Arc::new(cluster.clone()), cluster.state(), cluster.vitals());
         let lease = Arc::new(Lease::new(env.clone(), state.clone(), cluster.conductor()));
+        let emergency = EmergencySetup::load(config, &lease);
         let parts = Parts {
             env: env.clone(),
             state: state.clone(),
@@ -90,6 +91,12 @@ impl Process {
             bmc_runtime: runtimes.bmc().clone(),
         };
         let conductor = Conductor::start(parts, Settings::from(config));
+        let power_off = emergency.start(
+            &conductor,
+            member.clone(),
+            &cluster.vitals(),
+            runtimes.bmc(),
+        );
         let (nodes, runtime) = (conductor.nodes(), io.clone());
         let deployments = Deployments::open(
             config,
@@ -130,6 +137,8 @@ impl Process {
             notifier: conductor.notifier(),
             power: conductor.power(),
             machines: bmc,
+            records: Arc::new(cluster.clone()),
+            power_off,
             drives: Arc::new(drives),
             images,
             rules: &EngineRules,

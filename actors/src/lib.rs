@@ -7,11 +7,14 @@
 
 pub mod conductor;
 mod console;
+mod direct_calls;
+mod emergency;
 mod feed;
 #[cfg(feature = "testkit")]
 mod held_writes;
 pub mod node;
 pub mod notifier;
+mod pending_offs;
 mod power_reports;
 mod probe;
 mod router;
@@ -22,5 +25,6 @@ pub mod sync_pool;
 pub mod testkit;
 mod vital;
 
+pub use emergency::EmergencySetup;
 pub use feed::ChangeFeed;
 pub use start::{Conductor, Feeds, Parts, Settings};

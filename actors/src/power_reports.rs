@@ -68,6 +68,7 @@ impl PowerReporter {
                 freshness,
                 pool: stats.into(),
                 problems: self.problems(),
+                has_pending_offs: self.shared.lease.has_pending_offs(),
             }),
             Err(error) => Err(format!("its sync pool did not respond: {error}").into()),
         }

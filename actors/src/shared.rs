@@ -2,6 +2,7 @@
 //! reach other components), options, session and lease.
 
 use crate::console::Consoles;
+use crate::pending_offs::{PendingOffs, Suspension};
 use crate::sync_pool::SyncPoolActor;
 use actix::Addr;
 use baton_engine::boot_times::BootTimes;
@@ -11,7 +12,7 @@ use baton_model::endpoint::BlockPrefix;
 use baton_model::env::{Env, Mono};
 use baton_model::freshness::Freshness;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
-use baton_model::machine::{Call, SensorCounts, SensorDigest};
+use baton_model::machine::{BmcCommand, Call, PowerAction, SensorCounts, SensorDigest};
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
@@ -42,18 +43,22 @@ pub struct Lease {
     me: ConductorId,
     incarnation: AtomicU64,
     until: AtomicU64,
+    pub(crate) pending_offs: PendingOffs,
+    pub(crate) suspension: Suspension,
 }
 
 impl Lease {
     /// Creates an expired lease without a session.
     #[must_use]
-    pub const fn new(env: Env, state: StateView, me: ConductorId) -> Self {
+    pub fn new(env: Env, state: StateView, me: ConductorId) -> Self {
         Self {
             env,
             state,
             me,
             incarnation: AtomicU64::new(0),
             until: AtomicU64::new(0),
+            pending_offs: PendingOffs::default(),
+            suspension: Suspension::default(),
         }
     }
 
@@ -76,7 +81,17 @@ impl Lease {
     /// Returns the deadline until which this conductor is allowed to act.
     #[must_use]
     pub fn until(&self) -> Mono {
-        Mono(self.until.load(Ordering::Acquire))
+        let until = self.until.load(Ordering::Acquire);
+        Mono(if self.suspension.is_active() {
+            0
+        } else {
+            until
+        })
+    }
+
+    /// Whether this conductor has emergency power-offs to commit.
+    pub(crate) fn has_pending_offs(&self) -> bool {
+        !self.pending_offs.lock().is_empty()
     }
 
     /// Starts a new session. The lease is expired until the first renewal.
@@ -87,6 +102,7 @@ impl Lease {
 
     /// Extends the lease after a successful renewal.
     pub fn extend(&self, until: Mono) {
+        self.suspension.on_renewal(until);
         self.until.fetch_max(until.0, Ordering::AcqRel);
     }
 
@@ -106,6 +122,12 @@ impl LeaseCheck for Lease {
     fn may_send(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool {
         if !call.needs_lease() {
             return true;
+        }
+        // Once an emergency power-off is committed, the node's conductor sends it, with the lock.
+        if let Call::Send { command, .. } = call
+            && self.pending_offs.lock().contains_key(&node)
+        {
+            return *command == BmcCommand::Power(PowerAction::Off);
         }
         if self.env.clock.now() >= self.until() {
             return false;

@@ -150,7 +150,7 @@ impl From<&Config> for Settings {
 /// A running conductor. Clones refer to the same conductor.
 #[derive(Clone)]
 pub struct Conductor {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     registry: Arc<Registry>,
     router: Arc<Router>,
     power: Arc<PowerReporter>,

@@ -64,6 +64,10 @@ pub struct PowerArgs {
     /// after failures.
     #[arg(long, conflicts_with_all = ["at_once", "failures"])]
     emergency: bool,
+    /// With `--emergency`: if the conductor cannot reach a majority, switch the machines off from
+    /// its local records.
+    #[arg(long, requires = "emergency")]
+    without_majority: bool,
     /// Skip the confirmation prompt, which appears for more than one machine. There is no prompt if
     /// standard input is not a terminal, as in a pipe or with `ssh HOST baton power`.
     #[arg(long, short)]
@@ -189,12 +193,16 @@ impl AdminClient {
         // matters only if a person has confirmed the list, so the digest is sent only then. An
         // emergency power-off never sends it, because a changed list must not prevent that action.
         let is_confirmed = !args.yes && !args.emergency && std::io::stdin().is_terminal();
-        let body = json!({
+        let mut body = json!({
             "select": args.selector(),
             "digest": is_confirmed.then_some(&preview["digest"]),
             "at_once": args.at_once,
             "failures": args.failures,
         });
+        // Earlier versions refuse a request that has this field.
+        if args.without_majority {
+            body["without_majority"] = true.into();
+        }
         Outcome::of(&self.follow_bulk(&path, &body, print).await?).report(print)
     }
 }

@@ -195,6 +195,7 @@ pub(crate) async fn assemble(
         refused: Mutex::default(),
     };
     let usage = state_machine.usage();
+    let log = log_store.clone();
     let core = Raft::new(local.id, config, peers.clone(), log_store, state_machine);
     // All randomness in openraft derives from this seed.
     let started = Runtime::scope(env.entropy.next_u64(), core).await;
@@ -234,6 +235,7 @@ pub(crate) async fn assemble(
             host_name,
             member,
             view,
+            log,
             applied,
             service: answers,
             peers,

@@ -12,6 +12,7 @@
 //! `baton_actors` then performs.
 
 pub mod boot_times;
+pub mod emergency;
 mod event_log;
 pub mod interface;
 pub mod login;

@@ -91,6 +91,7 @@ pub fn apply(
 mod bios_registry;
 mod conductors;
 mod corrections;
+mod emergency;
 mod events;
 mod logins;
 mod rollouts;
@@ -142,6 +143,7 @@ impl Entry<'_> {
             Command::NodeReport((node, collected)) => self.put_report(node, &collected),
             Command::Corrections(command) => Ok(self.decide_corrections(command)),
             Command::Rollout(command) => self.change_rollouts(command),
+            Command::EmergencyOff(off) => self.emergency_off(off),
             #[cfg(feature = "next-version")]
             Command::NextVersion(text) => {
                 self.state.set_next_version(text);
@@ -329,6 +331,7 @@ impl Entry<'_> {
             record.acted = Some(actor);
             record.epoch = record.epoch.next();
         }
+        self.note_power_request(&mut record, &act.changes);
         self.change_all(record, act.fence.session, act.changes)
     }
 

@@ -134,6 +134,9 @@ pub enum Command {
     /// Creates or changes a rollout, which runs a baseline on many machines.
     #[serde(serialize_with = "Since::<3>::variant")]
     Rollout(RolloutCommand),
+    /// Records an emergency power-off that a conductor has made without a majority.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    EmergencyOff(EmergencyOff),
     /// Simulates a command that a future version of baton adds, for upgrade tests.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -165,6 +168,7 @@ impl Command {
             Self::NodeReport(_) => "node-report",
             Self::Corrections(_) => "corrections",
             Self::Rollout(_) => "rollout",
+            Self::EmergencyOff(_) => "emergency-off",
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => "next-version",
         }
@@ -593,6 +597,21 @@ impl BreakLock {
         let (purpose, reason) = (work.purpose(), &self.reason);
         format!("An administrator broke the lock of {host} ({purpose}): {reason}")
     }
+}
+
+/// See [`Command::EmergencyOff`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct EmergencyOff {
+    /// The node, which must not be locked.
+    pub node: NodeId,
+    /// The revision that the proposer read. The command is refused if the record has changed since.
+    pub expect: Revision,
+    /// When the power-off was requested.
+    pub at: WallMs,
+    /// The changes that end suspended work.
+    pub changes: Vec<NodeChange>,
+    /// Whether the node's conductor switches the machine off if it is on.
+    pub repeats: bool,
 }
 
 /// The result of one command.

@@ -146,6 +146,7 @@ fn subject(state: &ClusterState, command: &Command) -> Option<Subject> {
         Command::NodeEdit(edit) => node(edit.node),
         Command::NodeDelete(delete) => node(delete.node),
         Command::NodeAct(act) => node(act.node),
+        Command::EmergencyOff(off) => node(off.node),
         Command::LockBreak(command) => node(command.node),
         Command::Object(command) => match command {
             ObjectCommand::Create(new) | ObjectCommand::Replace { object: new, .. } => {
@@ -196,7 +197,7 @@ impl Collector {
                 self.whole(Subject::Node(Arc::clone(new)), action);
             }
             Command::NodeAct(act) => self.act(&act.changes, old, new),
-            Command::LockBreak(_) => {
+            Command::LockBreak(_) | Command::EmergencyOff(_) => {
                 if let Some(action) = old.intent.as_deref().and_then(power_set) {
                     self.about(new, action, Status::Error);
                 }

@@ -160,6 +160,9 @@ fn allowed(logs: &str) -> BTreeMap<String, Allowed> {
             all.entry(node.to_owned())
                 .or_default()
                 .allow_request(request);
+        } else if line.contains("a user requested a power-off without a majority") {
+            let node = all.entry(node.to_owned()).or_default();
+            node.allow_request("power off");
         } else if line.contains("switching it to the recorded state") {
             let recorded = field(line, "recorded", "\n").expect("the recorded state");
             all.entry(node.to_owned()).or_default().force(recorded);

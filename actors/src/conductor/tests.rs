@@ -27,6 +27,7 @@ use tokio::runtime::Handle;
 use tokio::task::LocalSet;
 use uuid::Uuid;
 
+mod emergency;
 mod life;
 mod passwords;
 mod relatives;

@@ -111,16 +111,17 @@ pub(super) fn attention_level(node: &NodeRecord) -> u8 {
 /// number of nodes, matching or not, and a warning about the selector. Call it in [`blocking`].
 fn each_selected(
     admin: &Admin,
+    state: &ClusterState,
     select: &str,
     mut visit: impl FnMut(&ClusterState, &Arc<NodeRecord>),
 ) -> Result<(usize, Option<String>), AdminError> {
     let selector = Selector::parse(select).map_err(AdminError::of_select)?;
     let now = admin.ports.env.clock.wall();
-    let (state, mut expected) = (admin.ports.state.copy(), selector.expected());
-    for node in selector.candidates(&state) {
-        expected.observe(&state, node);
-        if selector.matches(&state, node, now) {
-            visit(&state, node);
+    let mut expected = selector.expected();
+    for node in selector.candidates(state) {
+        expected.observe(state, node);
+        if selector.matches(state, node, now) {
+            visit(state, node);
         }
     }
     if let Some(text) = expected.ambiguity() {
@@ -138,6 +139,15 @@ pub(super) fn selected(
     admin: &Admin,
     select: &str,
 ) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
+    selected_in(admin, &admin.ports.state.copy(), select)
+}
+
+/// Like [`selected`], in a copy of the state that the caller has.
+pub(super) fn selected_in(
+    admin: &Admin,
+    state: &ClusterState,
+    select: &str,
+) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
     if select.trim().is_empty() {
         // An unset variable in a script must not select all nodes.
         let text = "the selector is empty; `*` selects all nodes";
@@ -145,7 +155,8 @@ pub(super) fn selected(
     }
     blocking(|| {
         let mut nodes = Vec::new();
-        let (_, warning) = each_selected(admin, select, |_, node| nodes.push(Arc::clone(node)))?;
+        let (_, warning) =
+            each_selected(admin, state, select, |_, node| nodes.push(Arc::clone(node)))?;
         nodes.sort_by_cached_key(|node| name(node));
         Ok((nodes, warning))
     })
@@ -162,7 +173,8 @@ pub(super) async fn list(
 fn columns(admin: &Admin, query: &SelectQuery) -> Result<Fleet, AdminError> {
     let mut fleet = Fleet::default();
     let [mut states, mut conductors, mut groups, mut racks] = <[StringTable; 4]>::default();
-    let (total, warning) = each_selected(admin, &query.select, |state, node| {
+    let state = admin.ports.state.copy();
+    let (total, warning) = each_selected(admin, &state, &query.select, |state, node| {
         fleet.matching += 1;
         if query.limit.is_some_and(|limit| fleet.matching > limit) {
             return;

@@ -65,14 +65,6 @@ impl RunningStep {
     }
 }
 
-/// Whether the BMC might be running a firmware or RAID job, or the deploy agent might be running a
-/// firmware step.
-pub(super) fn may_write_firmware(node: &NodeRecord) -> bool {
-    let is_in_band = |name: &str| name.starts_with("deploy.") && name.contains("firmware");
-    node.unfinished.job
-        || RunningStep::of(node).is_some_and(|step| step.writes || is_in_band(&step.name))
-}
-
 /// Renders a lock as JSON for operators.
 pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now: WallMs) -> Value {
     let age_ms = now.0.saturating_sub(intent.since.0);

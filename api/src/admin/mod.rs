@@ -71,6 +71,7 @@ use baton_model::ids::{NodeId, RequestId};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::{ClusterStatus, Departure, Members, Proposer};
 use baton_model::port::compute::Notifier;
+use baton_model::port::emergency::{LocalPowerOff, LocalRecords};
 use baton_model::port::lease::OwnLease;
 use baton_model::port::machine::Machines;
 use baton_model::port::node::{NodeError, NodeGateway, NodeRequest, NodeResponse};
@@ -117,6 +118,10 @@ pub struct ApiPorts {
     pub power: Arc<dyn PowerReports>,
     /// Calls BMCs directly, for BMCs that are not enrolled as a node.
     pub machines: Arc<dyn Machines>,
+    /// The records for an emergency power-off.
+    pub records: Arc<dyn LocalRecords>,
+    /// Switches machines off without a majority.
+    pub power_off: Arc<dyn LocalPowerOff>,
     /// Validates config drives.
     pub drives: Arc<dyn Drives>,
     /// Checks disk images; `None` if this conductor does not deploy.

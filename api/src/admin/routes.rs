@@ -157,7 +157,7 @@ fn of_nodes(routes: Routes) -> Routes {
             bulk::preview)
         .post("/admin/v1/bulk/{action}", "Runs a bulk action, and reports each node in a line of JSON.",
             json!({
-                "select": "text", "digest?": "text?", "reason?": "text?", "at_once?": "int", "failures?": "int",
+                "select": "text", "digest?": "text?", "reason?": "text?", "at_once?": "int", "failures?": "int", "without_majority?": "flag",
                 "deploy?": {"image": "text", "checksum?": "text?", "ssh_keys": ["text"], "first_boot?": "text?", "overwrite?": "flag", "dry_run?": "flag"},
             }),
             json!("application/x-ndjson"), bulk::run)

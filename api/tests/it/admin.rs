@@ -84,6 +84,7 @@ impl PowerReports for Reports {
                 ..PoolReport::default()
             },
             problems: Vec::new(),
+            has_pending_offs: false,
         };
         let silent = Err("no answer came".into());
         Box::pin(async { vec![(ConductorId(1), Ok(report)), (ConductorId(2), silent)] })
@@ -313,6 +314,8 @@ fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken)
         notifier,
         power,
         machines: Arc::new(SameBmc),
+        records: world.cluster.clone(),
+        power_off: world.owner.clone(),
         changes: Arc::clone(&world.cluster.changes),
         env: env(),
         drives: Arc::new(FakeDrives),

@@ -31,5 +31,6 @@ mod resources;
 mod rollouts;
 mod tenants;
 mod versions;
+mod without_majority;
 mod work;
 mod world;

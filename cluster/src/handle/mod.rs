@@ -9,6 +9,7 @@
 //! and as `Unknown` otherwise.
 
 mod barrier;
+mod local_records;
 mod proposals;
 mod quota;
 mod sessions;
@@ -32,6 +33,7 @@ use crate::peer::transport::Transport;
 use crate::peer_service::PeerService;
 use crate::raft::core::{Raft, address_of};
 use crate::raft::log_limit::LogLimit;
+use crate::raft::log_store::LogStore;
 use crate::raft::network::Peers;
 use crate::raft::types::{Member, RaftId};
 use crate::raft::usage::Usage;
@@ -88,6 +90,7 @@ pub(crate) struct Inner {
     pub(crate) host_name: String,
     pub(crate) member: Member,
     pub(crate) view: StateView,
+    pub(crate) log: LogStore,
     pub(crate) applied: watch::Receiver<u64>,
     pub(crate) service: Arc<PeerService>,
     pub(crate) peers: Peers,

@@ -9,6 +9,7 @@ mod corrections;
 mod credentials;
 mod deployment;
 mod drivers;
+mod emergency;
 mod events;
 mod fencing;
 mod flash_guard;

@@ -232,6 +232,18 @@ pub(super) fn aborted(node: &NodeRecord, environment: Environment) -> Vec<NodeCh
     end_early(node, Cause::Abort, &error, environment)
 }
 
+/// Assumes that the network, volume and switch services are all configured, because only the
+/// conductor that manages a node knows which of them are.
+pub(crate) fn with_all_services(level: u32) -> Environment {
+    let provided = Provided {
+        networks: true,
+        volumes: true,
+        switches: true,
+        ..Provided::default()
+    };
+    Environment { level, provided }
+}
+
 /// Returns the command that breaks (forcibly releases) the lock of a node and ends its work; `None`
 /// if the node is not locked.
 #[must_use]
@@ -244,24 +256,16 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
         reason: reason.into(),
         outcome: None,
     };
-    // Assume that the network, volume and switch services are all configured, because only the
-    // conductor that manages the node knows which of them are.
-    let provided = Provided {
-        networks: true,
-        volumes: true,
-        switches: true,
-        ..Provided::default()
-    };
+    let environment = with_all_services(level);
     let mut left = node.unfinished;
     let changes = match &intent.kind {
         _ if level < unfinished::LEVEL => return Some(command),
         IntentKind::Provision { .. } => {
             let error = command.error(&state.host_of(intent.holder), &intent.kind);
-            let environment = Environment { level, provided };
             end_early(node, Cause::BrokenLock, &error, environment)
         }
         IntentKind::Connect(reason) => {
-            left.late_requests |= provided.connects(node);
+            left.late_requests |= environment.provided.connects(node);
             // Cancel the clean-up's pending power change: the administrator who breaks the lock
             // decides about the power now.
             let was_switching = *reason == Rewiring::CleanUp && left.power.take().is_some();

@@ -6,6 +6,7 @@ pub mod capabilities;
 pub mod cleanup;
 pub mod detour;
 pub mod edit;
+pub mod emergency;
 pub mod flash_guard;
 pub mod held;
 pub mod hold_rules;

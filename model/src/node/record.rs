@@ -201,6 +201,10 @@ pub struct NodeRecord {
     /// The conductors that cannot reach its BMC.
     #[serde(default, with = "Since::<3>")]
     pub detour: Option<Box<Detour>>,
+    /// When the last power request or provision request was accepted; 0 if unknown. An emergency
+    /// power-off that is committed late does not override a newer request.
+    #[serde(default, with = "Since::<4>")]
+    pub power_requested_at: WallMs,
 
     /// `name`
     pub name: Option<Box<str>>,

@@ -24,6 +24,8 @@ pub trait OwnLease: Send + Sync {
 /// - `epoch` is the node's current epoch (its fencing number).
 /// - This conductor holds the node's lock.
 /// - If the call is a command, it is the one that was recorded in the lock beforehand.
+///
+/// The exception is the command of an emergency power-off without a majority.
 pub trait LeaseCheck: Send + Sync {
     /// Whether `call` may be sent to the machine of `node` under `epoch` now.
     fn may_send(&self, node: NodeId, epoch: Epoch, call: &Call) -> bool;

@@ -7,6 +7,7 @@ pub mod cluster;
 pub mod compute;
 pub mod console;
 pub mod dry_run;
+pub mod emergency;
 pub mod lease;
 pub mod machine;
 pub mod network;

@@ -19,6 +19,9 @@ pub struct PowerReport {
     /// The first few hundred of its nodes with a problem, each with the time when it began.
     #[serde(with = "Since::<3>")]
     pub problems: Vec<(NodeId, WallMs, LiveProblem)>,
+    /// Whether it has switched machines off without a majority, and has not committed that yet.
+    #[serde(with = "Since::<4>")]
+    pub has_pending_offs: bool,
 }
 
 /// A problem that only the conductor of a node knows, with its cause and what to check.

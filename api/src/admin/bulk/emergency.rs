@@ -4,11 +4,12 @@
 //! The power-off request also cancels a queued power-on, and the power change that a pending
 //! clean-up would make. Power sync then keeps the machine off.
 
-use super::super::locks::{break_current, may_write_firmware};
+use super::super::locks::break_current;
 use super::forward::{Forwarder, Refusal};
 use super::{Admin, power};
 use axum::http::{Method, StatusCode};
 use baton_model::ids::NodeId;
+use baton_model::node::emergency::obstacle;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::ProvisionState;
@@ -59,17 +60,6 @@ async fn request(
         if let Ok(response) = timeout(RETRY_AFTER, &mut sent).await {
             return Ok(response);
         }
-    }
-}
-
-/// Returns the reason why a power-off could do lasting damage, if any.
-fn obstacle(node: &NodeRecord) -> Option<&'static str> {
-    if node.disable_power_off {
-        Some("disable_power_off is set: its BMC may not be able to switch it on again")
-    } else if may_write_firmware(node) {
-        Some("a firmware update or RAID job may be running: a power-off can damage the machine")
-    } else {
-        None
     }
 }
 

@@ -3,7 +3,7 @@
 //! checks and audit logging apply as if the caller had sent each request directly. Rollouts send
 //! their requests the same way.
 
-use crate::audit::AuditLog;
+use crate::audit::{AuditLog, AuditedCall};
 use crate::cluster::{Paced, node_tenancy};
 use crate::http::identity::Identity;
 use crate::http::policy::{Access, Action, Policy};
@@ -11,7 +11,7 @@ use crate::http::service::PublicApi;
 use crate::http::version;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, Request, StatusCode, header};
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use baton_http::error_text;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::node::record::NodeRecord;
@@ -95,6 +95,27 @@ impl Forwarder {
             log.after(line, &response);
         }
         response
+    }
+
+    pub(super) fn identity(&self) -> Identity {
+        let identity = self.head.extensions.get().cloned();
+        identity.unwrap_or(Identity::Anonymous)
+    }
+
+    /// Writes the result for one node to the audit log, if the Bare Metal API was not involved.
+    pub(super) fn audit(&self, node: NodeId, status: StatusCode) {
+        let request = Request::from_parts(Parts::clone(&self.head), ());
+        if let Some(log) = self.head.extensions.get::<Arc<AuditLog>>()
+            && let Some(mut line) = log.before(&request)
+        {
+            line.insert("node".to_owned(), node.to_string().into());
+            let mut response = status.into_response();
+            response.extensions_mut().insert(AuditedCall {
+                identity: self.identity(),
+                body: Bytes::new(),
+            });
+            log.after(line, &response);
+        }
     }
 
     /// Whether the caller is authenticated and is allowed this action on this node.

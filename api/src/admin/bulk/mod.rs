@@ -13,23 +13,25 @@ pub(super) mod lines;
 pub(super) mod passwords;
 mod power;
 pub(super) mod wait;
+mod without_majority;
 
 pub(crate) use forward::Forwarder;
 
 use super::error::{AdminError, AdminResult};
-use super::fleet::{SelectQuery, name, selected};
+use super::fleet::{SelectQuery, name, selected_in};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
 use crate::http::reply::Reply;
 use crate::options::ApiOptions;
 use axum::Extension;
 use axum::extract::{Path, Query, State};
-use axum::http::Method;
+use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use baton_model::ids::NodeId;
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
+use baton_model::state::ClusterState;
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use lines::{AT_ONCE_MAX, Item, Limits};
@@ -38,6 +40,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::HashSet;
 use std::sync::Arc;
+use without_majority::{NO_MAJORITY, has_majority, until_lost};
 
 /// Maximum number of bulk actions that a conductor runs at once. It suffices for a few operators
 /// whose scripts run one `baton power` per machine of a rack. An emergency power-off is never
@@ -68,6 +71,14 @@ const ACTIONS: [(&str, Action); 10] = [
 ];
 
 impl Action {
+    /// Returns the records in which the action selects its nodes.
+    async fn records(self, admin: &Admin) -> ClusterState {
+        match self {
+            Self::EmergencyOff => admin.ports.records.newest().await,
+            _ => admin.ports.state.copy(),
+        }
+    }
+
     fn parse(word: &str) -> Result<Self, AdminError> {
         let found = ACTIONS.iter().find(|(name, _)| *name == word);
         found.map(|(_, action)| *action).ok_or_else(|| {
@@ -97,8 +108,13 @@ impl Plan {
     /// Selects the nodes for `action`. A power action skips nodes in maintenance, because a
     /// technician might be working inside the machine. Such a node is included only if the selector
     /// names it explicitly, or in an emergency power-off.
-    fn new(admin: &Admin, action: Action, select: &str) -> Result<Self, AdminError> {
-        let (mut nodes, warning) = selected(admin, select)?;
+    fn new(
+        admin: &Admin,
+        records: &ClusterState,
+        action: Action,
+        select: &str,
+    ) -> Result<Self, AdminError> {
+        let (mut nodes, warning) = selected_in(admin, records, select)?;
         let all = nodes.len();
         if matches!(action, Action::Power(_)) {
             let words: HashSet<&str> = select.split_whitespace().collect();
@@ -128,11 +144,17 @@ pub(super) async fn preview(
     Query(query): Query<SelectQuery>,
 ) -> AdminResult {
     let action = Action::parse(&action)?;
-    blocking(|| describe(&admin, action, &query))
+    let records = action.records(&admin).await;
+    blocking(|| describe(&admin, &records, action, &query))
 }
 
-fn describe(admin: &Admin, action: Action, query: &SelectQuery) -> AdminResult {
-    let plan = Plan::new(admin, action, &query.select)?;
+fn describe(
+    admin: &Admin,
+    records: &ClusterState,
+    action: Action,
+    query: &SelectQuery,
+) -> AdminResult {
+    let plan = Plan::new(admin, records, action, &query.select)?;
     let listed = plan.nodes.iter().take(query.limit.unwrap_or(usize::MAX));
     let is_active: fn(&NodeRecord) -> bool = match action {
         Action::Deploy => deploy::has_instance,
@@ -163,6 +185,9 @@ struct BulkRequest {
     digest: Option<String>,
     /// For `set-maintenance`.
     reason: Option<String>,
+    /// For `emergency-off`: if no majority responds, use the records of this conductor.
+    #[serde(default)]
+    without_majority: bool,
     /// For `deploy`.
     deploy: Option<deploy::Request>,
     #[serde(default = "default_at_once")]
@@ -199,7 +224,10 @@ impl Run {
         match self.action {
             Action::Power(request) => power::switch(&self.admin, &self.api, node, request).await,
             Action::EmergencyOff => {
-                let result = emergency::switch_off(&self.admin, &self.api, node.id).await;
+                let result = tokio::select! {
+                    result = emergency::switch_off(&self.admin, &self.api, node.id) => result,
+                    () = until_lost(&self.admin) => Err(NO_MAJORITY.to_owned()),
+                };
                 result.inspect_err(|error| {
                     let node = name(node);
                     tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
@@ -222,10 +250,11 @@ impl Run {
 /// Returns the machines of a request, if they are still those of its preview.
 fn items(
     admin: &Admin,
+    records: &ClusterState,
     action: Action,
     request: &BulkRequest,
 ) -> Result<Vec<Item<Arc<NodeRecord>>>, AdminError> {
-    let plan = Plan::new(admin, action, &request.select)?;
+    let plan = Plan::new(admin, records, action, &request.select)?;
     if let Some(digest) = &request.digest
         && *digest != plan.digest()
     {
@@ -251,7 +280,19 @@ pub(super) async fn run(
     let request: BulkRequest = AdminError::parse(&body, r#"{"select": "<selector>"}"#)?;
     let action = Action::parse(&action)?;
     let Extension(api) = api.ok_or_else(AdminError::no_api)?;
-    let items = blocking(|| items(&admin, action, &request))?;
+    if request.without_majority && action != Action::EmergencyOff {
+        let text = "Only emergency-off works without a majority.";
+        return Err(AdminError::bad(text));
+    }
+    let lacks_majority = action == Action::EmergencyOff && !has_majority(&admin).await;
+    if lacks_majority && !request.without_majority {
+        return Err(AdminError::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            NO_MAJORITY,
+        ));
+    }
+    let records = action.records(&admin).await;
+    let items = blocking(|| items(&admin, &records, action, &request))?;
     let limits = match action {
         Action::EmergencyOff => Limits {
             is_emergency: true,
@@ -259,6 +300,9 @@ pub(super) async fn run(
         },
         _ => Limits::new(request.at_once, request.failures),
     };
+    if lacks_majority {
+        return blocking(|| without_majority::start(&admin, api, limits, records, items));
+    }
     if action == Action::Deploy {
         let provided = options.map(|options| options.provided).unwrap_or_default();
         return deploy::start(&admin, api, provided, limits, items, request.deploy);

@@ -385,6 +385,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
             | Command::NodeReport(_)
             | Command::Corrections(_)
             | Command::Rollout(_)
+            | Command::EmergencyOff(_)
             | Command::NodeDiscover(_) => command.name(),
             #[cfg(feature = "next-version")]
             Command::NextVersion(_) => command.name(),

@@ -1,0 +1,63 @@
+//! The file that keeps pending power-offs through a restart. It exists only while there are any.
+
+use crate::pending_offs::PendingOffs;
+use baton_engine::emergency::PendingOff;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+const NAME: &str = "emergency-off.json";
+
+/// How long a power-off waits for the disk. A working disk needs milliseconds.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) struct PendingFile {
+    /// The lock orders the writes, and lets a hung disk block only one thread.
+    directory: Arc<Mutex<PathBuf>>,
+}
+
+impl PendingFile {
+    /// Adds the content of the file to `pending`. An unreadable file does not prevent the start,
+    /// because the cluster may need this conductor's vote.
+    pub(super) fn load(directory: &Path, pending: &PendingOffs) -> Self {
+        let path = directory.join(NAME);
+        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Ok(offs) => pending.add(offs),
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => tracing::error!(
+                %error,
+                file = %path.display(),
+                "could not read which machines were switched off without a majority; power sync may start them"
+            ),
+        }
+        let directory = Arc::new(Mutex::new(directory.to_owned()));
+        Self { directory }
+    }
+
+    /// Replaces the file atomically and durably.
+    pub(super) async fn save(&self, pending: &PendingOffs) -> io::Result<()> {
+        let saved = async {
+            let directory = self.directory.clone().lock_owned().await;
+            let offs = pending.list();
+            tokio::task::spawn_blocking(move || write(&directory, &offs)).await?
+        };
+        tokio::time::timeout(SAVE_TIMEOUT, saved).await?
+    }
+}
+
+fn write(directory: &Path, offs: &[PendingOff]) -> io::Result<()> {
+    let path = directory.join(NAME);
+    if !offs.is_empty() {
+        let draft = path.with_extension("json.new");
+        let mut file = File::create(&draft)?;
+        file.write_all(&serde_json::to_vec(offs)?)?;
+        file.sync_all()?;
+        fs::rename(draft, path)?;
+    } else if path.exists() {
+        fs::remove_file(path)?;
+    }
+    File::open(directory)?.sync_all()
+}

@@ -1,0 +1,61 @@
+//! Switches one machine off without the node's lock, and reads the result back.
+
+use crate::direct_calls::DirectCalls;
+use crate::shared::Shared;
+use baton_engine::pool::{Failure, Priority};
+use baton_model::hardware::PowerDriver;
+use baton_model::machine::{
+    BmcCommand, BmcSession, Call, CallResponse, ErrorClass, PowerAction, PowerReading,
+};
+use baton_model::node::power::{FAILED, PowerRequest};
+use baton_model::node::record::NodeRecord;
+use baton_model::state::ClusterState;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The pause between two reads. A machine needs a few seconds to go off.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) async fn switch_off(
+    shared: &Shared,
+    records: &ClusterState,
+    node: &NodeRecord,
+) -> Result<(), String> {
+    let failed = |error: String| format!("{FAILED} to '{}': {error}", PowerRequest::Off);
+    match PowerDriver::of(node) {
+        PowerDriver::Fake => Ok(()),
+        PowerDriver::None => Err(failed("its power interface cannot do that".to_owned())),
+        PowerDriver::Ipmi | PowerDriver::Redfish => {
+            let bmc = DirectCalls::new(shared, records, node, Priority::User).map_err(failed)?;
+            let result = until_off(&bmc, shared.settings().change_timeout).await;
+            bmc.close();
+            result.map_err(failed)
+        }
+    }
+}
+
+/// Repeats the command until the BMC accepts it, and the read until the machine is off.
+async fn until_off(bmc: &DirectCalls<'_>, limit: Duration) -> Result<(), String> {
+    let (deadline, mut is_accepted) = (Instant::now() + limit, false);
+    loop {
+        let failure: Option<Failure> = match bmc.call(Call::ReadPower).await {
+            Ok(CallResponse::Power(read)) if read.power == PowerReading::Off => return Ok(()),
+            Ok(CallResponse::Power(read)) if !is_accepted => {
+                let command = BmcCommand::Power(PowerAction::Off);
+                let session = read.session.unwrap_or(BmcSession::Unbound);
+                let sent = bmc.call(Call::Send { command, session }).await;
+                is_accepted = sent.is_ok();
+                sent.err()
+            }
+            other => other.err(),
+        };
+        let is_late = Instant::now() >= deadline;
+        match failure {
+            Some(failure) if is_late || failure.class() == ErrorClass::NeedsOperator => {
+                return Err(failure.to_string());
+            }
+            None if is_late => return Err(format!("it is not off after {} s", limit.as_secs())),
+            _ => sleep(POLL_INTERVAL).await,
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! The emergency power-off without a majority (ADR 55). The conductor stores the request in a file,
+//! calls the BMCs, and commits the request when the majority is back. `baton_engine::emergency` has
+//! the decisions.
+
+mod file;
+mod machine;
+pub(crate) mod recovery;
+
+use self::file::PendingFile;
+use crate::shared::{Lease, Shared};
+use crate::start::Conductor;
+use baton_config::Config;
+use baton_engine::emergency::{PendingOff, obstacle};
+use baton_engine::relatives::dependents;
+use baton_model::ids::NodeId;
+use baton_model::node::emergency::LEVEL;
+use baton_model::port::BoxFuture;
+use baton_model::port::cluster::{ClusterStatus, MemberRole};
+use baton_model::port::emergency::{LocalPowerOff, PowerOffResult};
+use baton_model::port::vital::Vitals;
+use baton_model::state::ClusterState;
+use futures_util::future::join_all;
+use futures_util::{FutureExt as _, StreamExt as _, stream};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::{OnceCell, oneshot};
+
+/// The shortest wait for a majority: several elections with the default timers.
+const MAJORITY_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+
+/// Number of machines in progress at a time, as in an ordinary emergency power-off.
+const AT_ONCE_MAX: usize = 1024;
+
+/// The part that must exist before the conductor starts, because it restricts the lease.
+pub struct EmergencySetup {
+    file: Arc<PendingFile>,
+    majority_timeout: Duration,
+}
+
+impl EmergencySetup {
+    /// Loads the pending power-offs. The lease is not valid before [`Self::start`].
+    #[must_use]
+    pub fn load(config: &Config, lease: &Lease) -> Self {
+        let majority_timeout = MAJORITY_TIMEOUT_MIN
+            .max(4 * config.cluster.election_timeout_max_ms)
+            .max(2 * config.session_periods().ttl);
+        // Every conductor notices an outage that is long enough for a power-off.
+        lease.suspension.gap.get_or_init(|| majority_timeout / 2);
+        let file = PendingFile::load(&config.cluster.data_dir, &lease.pending_offs);
+        Self {
+            file: Arc::new(file),
+            majority_timeout,
+        }
+    }
+
+    /// Starts the background tasks. `runtime` should not be that of the API, whose threads write
+    /// the audit log, and so can hang with the disk.
+    pub fn start(
+        self,
+        conductor: &Conductor,
+        cluster: Arc<dyn ClusterStatus>,
+        vitals: &Vitals,
+        runtime: &Handle,
+    ) -> Arc<dyn LocalPowerOff> {
+        let shared = conductor.shared.clone();
+        let commits = recovery::commit_pending(shared.clone(), self.file.clone());
+        runtime.spawn(vitals.keep("the commit of emergency power-offs", commits));
+        let checks = recovery::resume_lease(shared.clone(), move || {
+            let members = cluster.report().members.into_iter();
+            members
+                .map(|member| (member.id, member.role != MemberRole::Learner))
+                .collect()
+        });
+        runtime.spawn(vitals.keep("the check for emergency power-offs", checks));
+        Arc::new(Emergency {
+            setup: self,
+            shared,
+            runtime: runtime.clone(),
+        })
+    }
+}
+
+struct Emergency {
+    setup: EmergencySetup,
+    shared: Arc<Shared>,
+    runtime: Handle,
+}
+
+impl LocalPowerOff for Emergency {
+    fn majority_timeout(&self) -> Duration {
+        self.setup.majority_timeout
+    }
+
+    fn start(
+        &self,
+        records: ClusterState,
+        nodes: &[NodeId],
+    ) -> Vec<BoxFuture<'static, PowerOffResult>> {
+        let (mut accepted, mut results) = (Vec::new(), Vec::new());
+        for id in nodes {
+            let (sender, result) = oneshot::channel();
+            match records.node(*id).and_then(|node| obstacle(&records, node)) {
+                Some(reason) => drop(sender.send(Err(reason))),
+                None => accepted.push((*id, sender)),
+            }
+            let stopping = |_| Err("the conductor is stopping".to_owned());
+            results.push(async move { result.await.unwrap_or_else(stopping) }.boxed());
+        }
+        let machines = accepted
+            .iter()
+            .flat_map(|(id, _)| dependents(&records, *id).chain([*id]));
+        let run = Run {
+            machines: machines.map(|id| (id, OnceCell::new())).collect(),
+            shared: self.shared.clone(),
+            file: self.setup.file.clone(),
+            records,
+        };
+        self.runtime.spawn(run.all(accepted));
+        results
+    }
+}
+
+/// One request.
+struct Run {
+    shared: Arc<Shared>,
+    file: Arc<PendingFile>,
+    records: ClusterState,
+    /// The results of the selected nodes, and of the children that they supply with power.
+    machines: BTreeMap<NodeId, OnceCell<Result<(), String>>>,
+}
+
+impl Run {
+    async fn all(self, selected: Vec<(NodeId, oneshot::Sender<PowerOffResult>)>) {
+        let (run, warning) = (&self, &self.store().await.err());
+        stream::iter(selected)
+            .for_each_concurrent(AT_ONCE_MAX, |(id, sender)| async move {
+                // Children go first, while their BMCs have power. One that fails goes off with its
+                // parent.
+                let children: Vec<NodeId> = dependents(&run.records, id).collect();
+                join_all(children.into_iter().map(|child| run.one(child))).await;
+                drop(sender.send(run.one(id).await.map(|()| warning.clone())));
+            })
+            .await;
+    }
+
+    /// Makes the power-offs pending. The error says why the machines might not stay off.
+    async fn store(&self) -> Result<(), String> {
+        let (pending, now) = (
+            &self.shared.lease.pending_offs,
+            self.shared.env.clock.wall(),
+        );
+        let of = |id: &NodeId| Some(PendingOff::new(self.records.node(*id)?, now));
+        pending.add(self.machines.keys().filter_map(of).collect());
+        if self.records.level() < LEVEL {
+            return Err(format!(
+                "the cluster is below feature level {LEVEL}, so baton may start it when the \
+                 majority is back; repeat the command then"
+            ));
+        }
+        self.file.save(pending).await.map_err(|error| {
+            format!(
+                "the conductor could not store this on its disk ({error}), so baton may start it \
+                 when the majority is back; repeat the command then"
+            )
+        })
+    }
+
+    async fn one(&self, id: NodeId) -> Result<(), String> {
+        let node = self.records.node(id).ok_or("the node was deleted")?;
+        let switch = || Box::pin(machine::switch_off(&self.shared, &self.records, node));
+        self.machines[&id].get_or_init(switch).await.clone()
+    }
+}

@@ -1,0 +1,94 @@
+//! The emergency power-off when no majority of the conductors responds. The Bare Metal API is not
+//! available then, so this module checks the policy and writes the audit log for each node.
+
+use super::Admin;
+use super::forward::Forwarder;
+use super::lines::{self, Item, Limits};
+use crate::admin::error::AdminError;
+use axum::http::StatusCode;
+use axum::response::Response;
+use baton_model::node::record::NodeRecord;
+use baton_model::state::ClusterState;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// The error of an emergency power-off that needs a majority.
+pub(super) const NO_MAJORITY: &str = "This conductor cannot reach a majority of the conductors. To \
+    switch the machines off from its local records, run `baton power off --emergency \
+    --without-majority SELECTOR` on its host.";
+
+const POLICY: &str = "baremetal:node:set_power_state";
+
+/// The pause between two checks for a majority: about the time of an election.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whether a majority confirms the records of this conductor, at once or after an election.
+pub(super) async fn has_majority(admin: &Admin) -> bool {
+    let confirmed = async {
+        while admin.ports.proposer.barrier().await.is_err() {
+            sleep(CHECK_INTERVAL).await;
+        }
+    };
+    let limit = admin.ports.power_off.majority_timeout();
+    timeout(limit, confirmed).await.is_ok()
+}
+
+/// Returns when the majority is lost.
+pub(super) async fn until_lost(admin: &Admin) {
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        if !has_majority(admin).await {
+            return;
+        }
+    }
+}
+
+/// Switches off those of `items` that the caller may switch.
+pub(super) fn start(
+    admin: &Admin,
+    api: Forwarder,
+    limits: Limits,
+    records: ClusterState,
+    items: Vec<Item<Arc<NodeRecord>>>,
+) -> Result<Response, AdminError> {
+    let (allowed, forbidden): (Vec<_>, Vec<_>) = items
+        .into_iter()
+        .partition(|item| api.may(&admin.ports.policy, POLICY, &item.value));
+    let nodes: Vec<_> = allowed.iter().map(|item| item.value.id).collect();
+    let mut results = admin.ports.power_off.start(records, &nodes).into_iter();
+    let user = api.identity().user();
+    for node in nodes {
+        tracing::warn!(%node, user = user.as_deref(), "a user requested a power-off without a majority");
+    }
+    let items = allowed.into_iter().chain(forbidden).map(|item| Item {
+        name: item.name,
+        place: None,
+        value: (item.value.id, results.next()),
+    });
+    lines::stream(
+        admin,
+        limits,
+        items.collect(),
+        move |(node, result), progress| {
+            let api = api.clone();
+            async move {
+                let Some(result) = result else {
+                    api.audit(node, StatusCode::FORBIDDEN);
+                    return Err(format!("\"{POLICY}\" is disallowed by policy").into());
+                };
+                let warning = result.await.inspect_err(|error| {
+                api.audit(node, StatusCode::CONFLICT);
+                tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
+            })?;
+                api.audit(node, StatusCode::OK);
+                let warning = warning.map(|text| format!(", but {text}"));
+                progress.report(&format!(
+                    "off without a majority{}",
+                    warning.unwrap_or_default()
+                ));
+                Ok(())
+            }
+        },
+    )
+}

@@ -1,0 +1,115 @@
+//! The decisions of an emergency power-off without a majority: which machines it takes, and what is
+//! committed when the majority is back (ADR 55).
+
+use crate::relatives::dependents;
+use crate::work::early_end::{Cause, break_lock, end_early, with_all_services};
+use baton_model::command::{Command, EmergencyOff};
+use baton_model::ids::{NodeId, WallMs};
+use baton_model::node::emergency::{self, LEVEL};
+use baton_model::node::flash_guard::relative_flashes;
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+use baton_model::state::ClusterState;
+use serde::{Deserialize, Serialize};
+
+/// A power-off that is committed within this time is repeated if the machine is on. After an hour,
+/// a running machine is more likely back in service than overlooked: its conductor may return from
+/// a repair weeks later.
+const REPEAT_WITHIN_MS: u64 = 3_600_000;
+
+/// The reason given in `last_error` of an interrupted operation.
+const REASON: &str = "emergency power-off without a majority";
+
+/// Returns the reason why the machine must stay on, if any. In an ordinary power-off, the locks of
+/// the parent and the children enforce the rules about them.
+pub fn obstacle(state: &ClusterState, node: &NodeRecord) -> Option<String> {
+    if let Some(reason) = emergency::obstacle(node) {
+        return Some(reason.to_owned());
+    }
+    if relative_flashes(state, node) {
+        return Some("its parent or a child has a firmware update".to_owned());
+    }
+    dependents(state, node.id).find_map(|child| {
+        let reason = emergency::obstacle(state.node(child)?)?;
+        Some(format!("it supplies power to node {child}, where {reason}"))
+    })
+}
+
+/// A power-off that is not in the Raft log yet. It is stored as JSON, so a new field needs
+/// `#[serde(default)]`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PendingOff {
+    /// The node.
+    pub node: NodeId,
+    /// When the power-off was requested.
+    pub at: WallMs,
+}
+
+impl PendingOff {
+    /// Creates a power-off that is newer than every request in the record, whatever the clock says.
+    pub fn new(node: &NodeRecord, now: WallMs) -> Self {
+        let at = WallMs(now.0.max(node.power_requested_at.0.saturating_add(1)));
+        Self { node: node.id, at }
+    }
+
+    /// Returns the next command that commits this power-off, or `None` if it is committed.
+    ///
+    /// # Errors
+    /// The reason to discard the power-off.
+    pub fn next_command(
+        self,
+        state: &ClusterState,
+        now: WallMs,
+    ) -> Result<Option<Command>, String> {
+        let node = state.node(self.node).ok_or("the node was deleted")?;
+        if node.power_requested_at == self.at {
+            return Ok(None);
+        }
+        if node.power_requested_at > self.at {
+            return Err("the node has a newer request".to_owned());
+        }
+        if state.level() < LEVEL {
+            return Err(format!("the cluster is below feature level {LEVEL}"));
+        }
+        if let Some(reason) = obstacle(state, node) {
+            return Err(reason);
+        }
+        if let Some(mut command) = break_lock(state, node, REASON) {
+            // The checks above hold only for this revision.
+            command.outcome.get_or_insert((node.revision, Vec::new()));
+            return Ok(Some(Command::LockBreak(command)));
+        }
+        // Suspended work could resume, and `clean wait` refuses power requests.
+        let has_work = node.unfinished.suspended.is_some()
+            || node.provision_state == ProvisionState::CleanWait;
+        let environment = with_all_services(state.level());
+        let changes = has_work.then(|| end_early(node, Cause::BrokenLock, REASON, environment));
+        Ok(Some(Command::EmergencyOff(EmergencyOff {
+            node: node.id,
+            expect: node.revision,
+            at: self.at,
+            changes: changes.unwrap_or_default(),
+            repeats: now.0.saturating_sub(self.at.0) < REPEAT_WITHIN_MS,
+        })))
+    }
+}
+
+/// What a member of the cluster has responded when asked for pending power-offs.
+#[derive(Clone, Copy, Debug)]
+pub struct MemberResponse {
+    /// Whether it has a vote.
+    pub is_voter: bool,
+    /// `None` if it has not responded.
+    pub has_pending: Option<bool>,
+}
+
+/// Whether a conductor may send commands again after a time without a majority. A member without
+/// which there is no majority is always among those that have responded.
+pub fn may_resume(members: &[MemberResponse]) -> bool {
+    let voters = || members.iter().filter(|member| member.is_voter);
+    let responded = voters().filter(|voter| voter.has_pending.is_some());
+    2 * responded.count() > voters().count()
+        && members
+            .iter()
+            .all(|member| member.has_pending != Some(true))
+}

@@ -1,0 +1,225 @@
+//! The emergency power-off through conductor 1 while the other two do not respond.
+
+#![expect(clippy::expect_used, reason = "helpers of tests")]
+
+use super::{ENDLESS, Node};
+use crate::support::{BATON, Dev, Running, eventually, exchange, get};
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const NAMES: [&str; 6] = [
+    "sim-00000",
+    "sim-00001",
+    "sim-00002",
+    "sim-00003",
+    "sim-00004",
+    "sim-00005",
+];
+const NO_PAUSE: (&str, &str) = ("BATON__IPMI__MIN_COMMAND_INTERVAL", "0");
+
+/// Three conductors, and the first two machines on. A queued start waits until its conductor is
+/// restarted.
+fn start(data: &Path) -> Dev {
+    let arguments = ["--sync-interval", "1", "--step-delay", ENDLESS];
+    let options = [
+        NO_PAUSE,
+        ("BATON__CONDUCTOR__POWER_ON_INTERVAL_MS", "60000"),
+    ];
+    let dev = Dev::start_configured(6, data, &arguments, &options);
+    eventually("the feature level", || {
+        let cluster = get(dev.admin(1), "/admin/v1/members")?;
+        (cluster["feature_level"].as_u64()? >= 4).then_some(())
+    });
+    for node in nodes(&dev) {
+        node.reaches("available");
+    }
+    for node in &nodes(&dev)[..2] {
+        node.switch("power on", "power on");
+    }
+    dev
+}
+
+fn nodes(dev: &Dev) -> [Node<'_>; 6] {
+    NAMES.map(|name| Node { dev, name })
+}
+
+fn restart(dev: &mut Dev, conductor: u8) {
+    let config = dev.config(conductor);
+    let audit = config.with_file_name("audit.log");
+    let options = [
+        (NO_PAUSE.0, Path::new(NO_PAUSE.1)),
+        ("BATON__LOG__AUDIT_FILE", &audit),
+    ];
+    dev.restart_with(
+        &format!("{BATON} run --config {}", config.display()),
+        &options,
+    );
+    eventually("the admin API", || {
+        get(dev.admin(conductor), "/admin/v1/locks")
+    });
+}
+
+fn power(dev: &Dev, arguments: &str) -> Command {
+    let mut command = Command::new(BATON);
+    command.arg("power").args(arguments.split(' '));
+    command.args(["--yes", "--config"]).arg(dev.config(1));
+    command
+}
+
+fn off(dev: &Dev, select: &str) -> Command {
+    power(dev, &format!("off --emergency --without-majority {select}"))
+}
+
+fn output(mut command: Command, exit_code: i32) -> String {
+    let output = command.output().expect("baton starts");
+    assert_eq!(output.status.code(), Some(exit_code), "{output:?}");
+    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+}
+
+fn file(dev: &Dev) -> PathBuf {
+    dev.config(1).with_file_name("data/emergency-off.json")
+}
+
+/// Returns the power changes of the first machines.
+fn edges(dev: &Dev, count: usize) -> Vec<Vec<Value>> {
+    let first = nodes(dev).into_iter().take(count);
+    first.map(|node| node.entries("journal", "edge")).collect()
+}
+
+/// Waits until the first nodes are recorded as off, and power sync has run since.
+fn await_recovery(dev: &Dev, count: usize) {
+    let nodes = nodes(dev);
+    for node in &nodes[..count] {
+        eventually("a record that says off", || {
+            let node = node.send("GET", "", &Value::Null)?;
+            (node["power_state"] == "power off" && node["target_power_state"].is_null())
+                .then_some(())
+        });
+    }
+    nodes[5].await_power_sync();
+}
+
+#[test]
+fn a_restarted_survivor_switches_machines_off_and_the_returning_cluster_starts_none() {
+    let data = tempfile::tempdir().expect("a directory");
+    let mut dev = start(data.path());
+    let [_, _, deployed, queued, protected, _] = nodes(&dev);
+    deployed.set_image();
+    deployed.provision("active");
+    protected.switch("power on", "power on");
+    deployed.waits_in("wait call-back", "write_image");
+    let _start = Running(power(&dev, "on sim-00003").spawn().expect("baton starts"));
+    eventually("a queued start", || {
+        (queued.record()["target_power_state"] == "power on").then_some(())
+    });
+    // After its restart, the conductor does not know that this last entry is committed.
+    protected.set("/disable_power_off", json!(true));
+    for conductor in 1..=3 {
+        dev.kill(conductor);
+    }
+    restart(&mut dev, 1);
+
+    let (plain, forced) = (
+        power(&dev, "off --emergency sim-00005"),
+        off(&dev, "sim-0000[0-4]"),
+    );
+    let refused = std::thread::spawn(|| output(plain, 1));
+    let printed = output(forced, 1);
+    assert!(
+        refused
+            .join()
+            .expect("it fails")
+            .contains("--without-majority")
+    );
+    assert!(
+        printed.contains("sim-00004: disable_power_off is set"),
+        "{printed}"
+    );
+    assert!(
+        printed.contains("4 of 5 machines succeeded") && !printed.contains(", but"),
+        "{printed}"
+    );
+    assert_eq!(
+        nodes(&dev).map(|node| node.is_on()),
+        [false, false, false, false, true, false]
+    );
+    let audit = std::fs::read_to_string(dev.config(1).with_file_name("audit.log")).expect("a log");
+    let of_nodes = audit.lines().filter(|line| line.contains(r#""node":"#));
+    assert_eq!(
+        of_nodes
+            .filter(|line| line.contains(r#""status":200"#))
+            .count(),
+        4,
+        "{audit}"
+    );
+
+    let before = edges(&dev, 5);
+    dev.signal_restarted("-KILL");
+    restart(&mut dev, 2);
+    restart(&mut dev, 1);
+    await_recovery(&dev, 4);
+    nodes(&dev)[2].await_unlocked_in("deploy failed");
+    assert_eq!(edges(&dev, 5), before);
+    eventually("the removal of the file", || {
+        (!file(&dev).exists()).then_some(())
+    });
+    dev.stop();
+}
+
+#[test]
+fn a_power_off_whose_conductor_was_killed_is_completed_unless_a_request_is_newer() {
+    let data = tempfile::tempdir().expect("a directory");
+    let mut dev = start(data.path());
+    dev.kill(2);
+    dev.kill(3);
+    let faults = "/v1/machines/sim-00000/faults";
+    exchange(dev.control(), "PUT", faults, r#"{"kind": "silent"}"#).expect("a fault");
+    let _off = Running(off(&dev, "sim-0000[0-1]").spawn().expect("baton starts"));
+    eventually("the first power-off", || {
+        (!nodes(&dev)[1].is_on()).then_some(())
+    });
+    dev.kill(1);
+    exchange(dev.control(), "DELETE", faults, "").expect("no fault");
+
+    // The others form a majority that knows nothing of the power-off.
+    restart(&mut dev, 2);
+    restart(&mut dev, 3);
+    eventually("a newer request", || {
+        let path = "/v1/nodes/sim-00001/states/power";
+        exchange(dev.api(2), "PUT", path, r#"{"target": "power on"}"#)
+    });
+    eventually("the start", || nodes(&dev)[1].is_on().then_some(()));
+    assert!(nodes(&dev)[0].is_on());
+    let before = edges(&dev, 2);
+
+    restart(&mut dev, 1);
+    await_recovery(&dev, 1);
+    assert!(!nodes(&dev)[0].is_on());
+    assert_eq!(edges(&dev, 2)[1], before[1]);
+    dev.stop();
+}
+
+#[test]
+fn machines_go_off_and_stay_off_although_the_file_cannot_be_written() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path());
+    // Opening a named pipe blocks, like a disk that hangs.
+    let mut mkfifo = Command::new("mkfifo");
+    mkfifo.arg(file(&dev).with_extension("json.new"));
+    output(mkfifo, 0);
+    dev.signal(2, "-STOP");
+    dev.signal(3, "-STOP");
+    let printed = output(off(&dev, "sim-0000[0-1]"), 0);
+    assert!(
+        printed.contains("could not store this on its disk"),
+        "{printed}"
+    );
+    assert!(nodes(&dev).iter().all(|node| !node.is_on()));
+    let before = edges(&dev, 2);
+    dev.signal(2, "-CONT");
+    dev.signal(3, "-CONT");
+    await_recovery(&dev, 2);
+    assert_eq!(edges(&dev, 2), before);
+    dev.stop();
+}
