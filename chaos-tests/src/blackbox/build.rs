@@ -1,5 +1,5 @@
 //! Builds the binaries for a run of the black-box tests: `baton` from this tree, a `baton` that
-//! simulates the next release, and the fault injection library.
+//! simulates the next release, the fault injection library, and the program that delays packets.
 //!
 //! The binaries are copied into the run's output directory, so that a later build does not affect a
 //! run in progress.
@@ -34,6 +34,7 @@ pub(super) fn built(out: &Path) -> Programs {
         baton: out.join("bin/baton"),
         next: next.exists().then_some(next),
         faults: out.join("bin/libfaults.so"),
+        delay: out.join("bin/delay"),
     }
 }
 
@@ -42,7 +43,13 @@ pub(super) fn programs(arguments: &Arguments, out: &Path) -> anyhow::Result<()> 
     let bin = out.join("bin");
     drop(std::fs::remove_dir_all(&bin));
     std::fs::create_dir_all(&bin).with_context(|| format!("could not make {}", bin.display()))?;
-    library(&bin)?;
+    let Programs { faults, delay, .. } = built(out);
+    compile(
+        include_str!("faults.c"),
+        &faults,
+        &["-shared", "-fPIC", "-ldl"],
+    )?;
+    compile(include_str!("delay.c"), &delay, &[])?;
     let put = |from: &Path, name: &str| {
         let copied = std::fs::copy(from, bin.join(name));
         copied.with_context(|| format!("could not copy {}", from.display()))
@@ -99,13 +106,14 @@ fn features() -> anyhow::Result<Vec<String>> {
     Ok(features.map_or_else(Vec::new, |all| all.keys().cloned().collect()))
 }
 
-/// Compiles the library that injects faults into processes.
-fn library(bin: &Path) -> anyhow::Result<()> {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/blackbox/faults.c");
+/// Compiles C code.
+fn compile(code: &str, output: &Path, options: &[&str]) -> anyhow::Result<()> {
+    let source = output.with_extension("c");
+    std::fs::write(&source, code)?;
     let status = Command::new("cc")
-        .args(["-shared", "-fPIC", "-O1", "-o"])
-        .args([&bin.join("libfaults.so"), &source])
-        .arg("-ldl")
+        .args(["-O1", "-o"])
+        .args([output, &source])
+        .args(options)
         .status()
         .context("could not run the C compiler, `cc`")?;
     if !status.success() {

@@ -72,6 +72,11 @@ pub(super) fn text(number: usize, plan: &Plan, data: &Path, certificates: &Path)
         let _infallible = write!(join, "\"{at}:6387\", ");
     }
     let [interfaces, conductor, sections] = for_flows(number, plan);
+    let snapshots = if plan.default_snapshots {
+        ""
+    } else {
+        "snapshot_logs = 200\nsnapshot_logs_kept = 50\n"
+    };
     let tls = certificates.display();
     format!(
         "[DEFAULT]\nhost = \"c{number}\"\n\
@@ -79,7 +84,7 @@ pub(super) fn text(number: usize, plan: &Plan, data: &Path, certificates: &Path)
          [conductor]\nsync_power_state_interval = {SYNC_S}\nautomated_clean = false\nrack = \"rack-{number}\"\n\
          {conductor}{sections}\
          [cluster]\nconductor_id = {number}\ndata_dir = \"{data}\"\nlisten = \"{listen}:6387\"\n\
-         peers = [{peers}]\njoin = [{join}]\nsnapshot_logs = 200\nsnapshot_logs_kept = 50\n\
+         peers = [{peers}]\njoin = [{join}]\n{snapshots}\
          ca_file = \"{tls}/ca.pem\"\ncert_file = \"{tls}/c{number}.pem\"\nkey_file = \"{tls}/c{number}.key\"\n\
          [admin]\ntoken = \"{token}\"\n\
          [nova]\nauth_type = \"password\"\nauth_url = \"http://{HUB}:{COMPUTE_PORT}/identity\"\nusername = \"baton\"\n\

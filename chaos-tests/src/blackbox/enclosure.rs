@@ -31,7 +31,8 @@ fn unshare() -> anyhow::Result<Command> {
 
 /// Returns the reason why this host cannot run the black-box tests, if there is one.
 pub(super) fn unsupported_reason() -> anyhow::Result<Option<String>> {
-    let needed = "ip -V && nft --version && nft add table inet try && mount -t tmpfs none /run";
+    let needed = "ip -V && nft --version && nft add table inet try && mount -t tmpfs none /run \
+                  && ip tuntap add try mode tun";
     let tried = unshare()?.args(["sh", "-c", needed]).output();
     Ok(match tried {
         Ok(output) if output.status.success() => None,

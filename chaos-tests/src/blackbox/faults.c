@@ -3,6 +3,7 @@
  * Files that appear in $BATON_FAULTS switch faults on:
  *
  *   fsync   every fsync and fdatasync fails with EIO
+ *   hang    every fsync and fdatasync blocks until the file is gone
  *   clock   the wall clock is off by as many seconds as the file says; the monotonic clock is not
  *
  * $BATON_FAULTS_CALL makes one file call fail: "eio 17" the 17th one below $BATON_FAULTS_DATA, counted from the start of the
@@ -129,26 +130,26 @@ int open64(const char *path, int flags, ...) {
     return fails_on_path(path) ? -1 : real(path, flags, mode);
 }
 
-/* --- Syncs that fail ---------------------------------------------------------------------------- */
+/* --- Syncs that hang or fail -------------------------------------------------------------------- */
+
+static int sync_fails(int fd) {
+    while (is_on("hang")) usleep(10000);
+    if (fails_on_file(fd)) return 1;
+    if (!is_on("fsync")) return 0;
+    errno = EIO;
+    return 1;
+}
 
 int fsync(int fd) {
     static int (*real)(int);
-    if (fails_on_file(fd)) return -1;
-    if (is_on("fsync")) {
-        errno = EIO;
-        return -1;
-    }
+    if (sync_fails(fd)) return -1;
     FIND("fsync");
     return real(fd);
 }
 
 int fdatasync(int fd) {
     static int (*real)(int);
-    if (fails_on_file(fd)) return -1;
-    if (is_on("fsync")) {
-        errno = EIO;
-        return -1;
-    }
+    if (sync_fails(fd)) return -1;
     FIND("fdatasync");
     return real(fd);
 }

@@ -23,7 +23,7 @@ pub(super) const HOLD: &str = "hold";
 pub(super) const NEEDS_OPERATOR: i32 = 78;
 /// The size of a member's disk. It is large enough for the database after hundreds of writes, and
 /// small enough for a test to fill quickly.
-const DISK: &str = "96m";
+pub(super) const DISK_MIB: u64 = 96;
 /// The timeout of the harness's own requests.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -80,7 +80,7 @@ impl Member {
                 .with_context(|| format!("could not make {}", dir.join(part).display()))?;
         }
         let data = dir.join("data").display().to_string();
-        shell::run(&format!("mount -t tmpfs -o size={DISK} baton {data}")).await?;
+        shell::run(&format!("mount -t tmpfs -o size={DISK_MIB}m baton {data}")).await?;
         Ok(Self {
             number,
             host: format!("c{number}"),
@@ -331,7 +331,23 @@ impl Member {
 
     /// Sends a POST request to the admin endpoint.
     pub(super) async fn admin_post(&self, path: &str, body: &Value) -> HttpResult {
-        http::request(self.at(1), "POST", path, body, Duration::from_secs(15)).await
+        self.admin_request("POST", path, body).await
+    }
+
+    pub(super) async fn admin_request(&self, method: &str, path: &str, body: &Value) -> HttpResult {
+        http::request(self.at(1), method, path, body, Duration::from_secs(15)).await
+    }
+
+    /// Runs `baton status` on the member's host, and returns the problems that it lists.
+    pub(super) async fn attention(&self) -> anyhow::Result<Vec<String>> {
+        let mut command = self.command(&self.process().program);
+        command
+            .args(["status", "--json", "--config"])
+            .arg(self.config());
+        let status: Value = serde_json::from_str(&shell::finish(command, "").await?)?;
+        let problems = status["attention"].as_array().context("no `attention`")?;
+        let what = |problem: &Value| problem["what"].as_str().unwrap_or_default().to_owned();
+        Ok(problems.iter().map(what).collect())
     }
 }
 

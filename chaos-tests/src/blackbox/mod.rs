@@ -17,6 +17,7 @@ mod http;
 mod member;
 mod nemesis;
 mod network;
+mod probes;
 mod report;
 mod round;
 mod services;
@@ -50,6 +51,9 @@ pub(super) struct Plan {
     pub(super) programs: Programs,
     pub(super) plant: Option<String>,
     pub(super) only: Vec<String>,
+    pub(super) once: bool,
+    pub(super) round_trip_ms: u8,
+    pub(super) default_snapshots: bool,
     /// The number of machines that run provisioning flows (deployment, cleaning and so on).
     pub(super) flow_machines: usize,
     pub(super) fast_track: bool,
@@ -71,6 +75,8 @@ pub(super) struct Programs {
     pub(super) next: Option<PathBuf>,
     /// The fault injection library.
     pub(super) faults: PathBuf,
+    /// The program that delays packets.
+    pub(super) delay: PathBuf,
 }
 
 /// The command-line options of a black box run.
@@ -91,6 +97,15 @@ pub struct Arguments {
     /// Inject only these faults, separated by commas.
     #[arg(long, value_delimiter = ',', value_parser = clap::builder::PossibleValuesParser::new(nemesis::names()))]
     only: Vec<String>,
+    /// Inject each fault of `--only` once, in that order, however long it takes.
+    #[arg(long, requires = "only")]
+    once: bool,
+    /// The round trip between two members, in milliseconds.
+    #[arg(long, default_value_t = 4)]
+    round_trip_ms: u8,
+    /// Compact the Raft log as in production, and not after every 200 entries.
+    #[arg(long)]
+    default_snapshots: bool,
     /// The number of machines that run provisioning flows; 0 for none. Six further machines are
     /// only powered on and off.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u8).range(0..=40))]
@@ -137,7 +152,7 @@ pub fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     }
     if let Some(reason) = enclosure::unsupported_reason()? {
         print(&format!(
-            "SKIPPED: the black box needs namespaces of its own and nftables: {reason}\n"
+            "SKIPPED: the black box needs namespaces of its own, nftables and TUN devices: {reason}\n"
         ))?;
         return Ok(SKIPPED.into());
     }
@@ -165,6 +180,9 @@ async fn rounds(arguments: &Arguments, out: PathBuf) -> anyhow::Result<ExitCode>
             programs: build::built(&out),
             plant: arguments.plant.clone(),
             only: arguments.only.clone(),
+            once: arguments.once,
+            round_trip_ms: arguments.round_trip_ms,
+            default_snapshots: arguments.default_snapshots,
             flow_machines: arguments.flow_machines.into(),
             fast_track: arguments.fast_track.unwrap_or(fast_track),
         };

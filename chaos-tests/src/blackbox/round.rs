@@ -7,7 +7,7 @@ use super::flows::{self, Fleet, is_flow_node};
 use super::history::{ClientRequest, ClientResult, INITIAL, Ms};
 use super::member::{Member, StartFaults};
 use super::nemesis;
-use super::services::{CARD, CHASSIS, Machine, Services, compute_control, instance};
+use super::services::{CARD, CHASSIS, MACHINES, Machine, Services, compute_control, instance};
 use super::world::{Final, Records, World, pause};
 use super::{Plan, config, network, shell, views, watch};
 use crate::rng::Rng;
@@ -138,7 +138,9 @@ async fn start_cluster(plan: &Plan) -> anyhow::Result<World> {
         certificates.display()
     ))
     .await?;
-    let services = Services::start(&programs.baton, &plan.dir).await?;
+    let services = Services::start(&programs.baton, &plan.dir, plan.members).await?;
+    let delay = network::Delay::start(&programs.delay)?;
+    delay.set_round_trip(plan.round_trip_ms)?;
     let fleet = Fleet::start(plan).await?;
     let mut members = Vec::new();
     for number in 1..=plan.members {
@@ -150,11 +152,11 @@ async fn start_cluster(plan: &Plan) -> anyhow::Result<World> {
         member.start(&StartFaults::default())?;
         members.push(member);
     }
-    Ok(World::new(members, services, fleet))
+    Ok(World::new(members, services, fleet, delay))
 }
 
 /// Enrolls all machines. Some machines are only powered on and off, and are never provisioned.
-/// Makes their nodes `available`, and returns the names of these nodes.
+/// Makes their nodes `available`, and returns the names of those that the clients use.
 async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
     while !world.all_up().await {
         if world.now() > START_LIMIT_MS {
@@ -167,11 +169,21 @@ async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
         let world = Arc::clone(world);
         tasks.spawn(async move { enroll_one(&world, &machine).await });
     }
-    let mut names = Vec::new();
-    while let Some(name) = tasks.join_next().await {
-        names.push(name??);
+    while let Some(enrolled) = tasks.join_next().await {
+        enrolled??;
     }
-    names.sort();
+    for (machine, member) in world.services.probed().zip(&world.members) {
+        let path = format!("/admin/v1/nodes/m{machine}/pin");
+        let body = json!({"conductor": member.host});
+        let pinned = member.admin_request("PUT", &path, &body).await;
+        if !matches!(pinned, Ok((200..=299, _))) {
+            bail!("could not pin m{machine}: {pinned:?}");
+        }
+    }
+    let created = clients::perform(world, 1, nemesis::EDITED_NODE, ClientRequest::Create).await;
+    if created != ClientResult::Done {
+        bail!("could not create a node: {created:?}");
+    }
     let card = format!("/v1/nodes/m{CARD}");
     let chassis = world
         .member(1)
@@ -183,10 +195,10 @@ async fn enroll(world: &Arc<World>) -> anyhow::Result<Vec<String>> {
     for node in &world.fleet.nodes {
         node.enroll(world).await?;
     }
-    Ok(names)
+    Ok((0..MACHINES).map(|number| format!("m{number}")).collect())
 }
 
-async fn enroll_one(world: &World, machine: &Machine) -> anyhow::Result<String> {
+async fn enroll_one(world: &World, machine: &Machine) -> anyhow::Result<()> {
     let name = format!("m{}", machine.number);
     let member = world.member(machine.number % world.members.len() + 1);
     let body = json!({
@@ -217,7 +229,7 @@ async fn enroll_one(world: &World, machine: &Machine) -> anyhow::Result<String> 
                 if let Some(instance) = instance(machine.number) {
                     set(member, &path, "instance_uuid", &instance).await?;
                 }
-                return Ok(name);
+                return Ok(());
             }
             _ => None,
         };
@@ -394,6 +406,7 @@ async fn end(world: &World) -> anyhow::Result<()> {
         shell::run(&format!("umount -l {}", data.display())).await?;
         std::fs::remove_dir(&data).with_context(|| format!("{}", data.display()))?;
     }
+    world.delay.stop().await?;
     network::heal(world.members.len()).await
 }
 

@@ -6,13 +6,14 @@ use super::network::{BMC_PORT, HUB, member_at};
 use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::Range;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
-/// The number of simulated machines that are only powered on and off, and are never provisioned.
-const MACHINES: usize = 6;
+/// The number of simulated machines that the clients power on and off. They are never provisioned.
+pub(super) const MACHINES: usize = 6;
 /// The machine that supplies power to `CARD`.
 pub(super) const CHASSIS: usize = MACHINES - 2;
 /// The machine that gets its power from [`CHASSIS`]. Its BMC responds even while the chassis is
@@ -24,8 +25,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a machine takes to change its power: long enough for a conductor to die meanwhile.
 const POWER_MS: u64 = 300;
 
-/// Identifies a machine's power supply by the lowest number of a machine that uses it. Only the
-/// last two machines share a supply: `CHASSIS`, and the `CARD` that is plugged into it.
+/// Identifies a machine's power supply by the lowest number of a machine that uses it. Only
+/// two machines share a supply: `CHASSIS`, and the `CARD` that is plugged into it.
 pub(super) const fn family(machine: usize) -> usize {
     if machine == CARD { CHASSIS } else { machine }
 }
@@ -99,12 +100,18 @@ pub(super) async fn start_bmcs(
 }
 
 impl Services {
-    /// Half of the machines speak IPMI, half Redfish.
-    pub(super) async fn start(baton: &Path, dir: &Path) -> anyhow::Result<Self> {
+    /// The numbers of the machines that only get probes: one for each member, in their order.
+    pub(super) const fn probed(&self) -> Range<usize> {
+        MACHINES..self.machines.len()
+    }
+
+    /// Half of the clients' machines speak IPMI. All others speak Redfish, which has no minimum
+    /// interval between commands.
+    pub(super) async fn start(baton: &Path, dir: &Path, members: usize) -> anyhow::Result<Self> {
         let ipmi = MACHINES / 2;
         let options = format!(
             "--ipmi {ipmi} --redfish {} --ipmi-port {BMC_PORT} --redfish-port {}",
-            MACHINES - ipmi,
+            MACHINES - ipmi + members,
             BMC_PORT + 100
         );
         let log = dir.join("bmc-sim.log");
@@ -160,6 +167,19 @@ async fn must(port: SocketAddr, method: &str, path: &str, body: &Value) -> anyho
 /// Sends a control request to the simulator of the machines that run no provisioning flows.
 pub(super) async fn control(method: &str, path: &str, body: &Value) -> anyhow::Result<Value> {
     control_at(CONTROL_PORT, method, path, body).await
+}
+
+/// Whether the machine runs, according to its simulator.
+pub(super) async fn is_on(machine: usize) -> anyhow::Result<bool> {
+    let shown = control("GET", &format!("/v1/machines/{machine}"), &Value::Null).await?;
+    Ok(shown["power"].as_str().context("no power state")? == "on")
+}
+
+/// Switches a machine `on` or `off`, bypassing baton.
+pub(super) async fn switch(machine: usize, state: &str) -> anyhow::Result<()> {
+    let path = format!("/v1/machines/{machine}/power");
+    control("PUT", &path, &json!({ "state": state })).await?;
+    Ok(())
 }
 
 /// Sends a control request to the BMC simulator that has its control endpoint on `port`.

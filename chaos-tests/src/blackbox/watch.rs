@@ -4,10 +4,10 @@
 //! that the simulated Nova has received.
 
 use super::history::Ms;
-use super::services::{CARD, CHASSIS, PowerActivity, compute_control, control, entry};
+use super::services::{CARD, CHASSIS, PowerActivity, compute_control, control, entry, switch};
 use super::views;
-use super::world::{PowerEvent, Sample, World, pause};
-use serde_json::{Value, json};
+use super::world::{Event, PowerEvent, Sample, World, pause};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The poll interval of the service manager.
@@ -29,7 +29,14 @@ pub(super) async fn supervise(world: &World) {
                 Ok(None) => {}
                 Ok(Some(ended)) => {
                     let text = format!("ended, {}: {}", ended.status, ended.last_line);
-                    world.record_event(member.number, text);
+                    let exit = Event {
+                        at: world.now(),
+                        member: member.number,
+                        text,
+                    };
+                    let mut records = world.records();
+                    records.exits.push(exit.clone());
+                    records.events.push(exit);
                 }
                 Err(error) => world.record_event(member.number, format!("{error:#}")),
             }
@@ -62,7 +69,7 @@ pub(super) async fn view(world: &World, number: usize) {
     }
 }
 
-async fn sample(world: &World, number: usize) -> Option<Sample> {
+pub(super) async fn sample(world: &World, number: usize) -> Option<Sample> {
     let member = world.member(number);
     let at = world.now();
     let view = member.admin("/admin/v1/members").await?;
@@ -144,8 +151,7 @@ impl ReadPosition {
                 {
                     // The machine `CARD` gets its power from the machine `CHASSIS`, so power it off
                     // too. Its BMC keeps running.
-                    let path = format!("/v1/machines/{CARD}/power");
-                    control("PUT", &path, &json!({"state": "off"})).await?;
+                    switch(CARD, "off").await?;
                 }
                 world.records().journal.push(entry);
             }

@@ -2,12 +2,14 @@
 //! members, the clock, and everything that was observed.
 
 use super::flows::{Fleet, Flow, NetworkChange};
-use super::history::{Call, Ms};
+use super::history::{Call, ClientResult, Ms};
 use super::member::Member;
+use super::network::Delay;
 use super::services::{Entry, Services};
 use super::views::View;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,6 +20,7 @@ pub(super) struct World {
     pub(super) members: Vec<Member>,
     pub(super) services: Services,
     pub(super) fleet: Fleet,
+    pub(super) delay: Delay,
     records: Mutex<Records>,
 }
 
@@ -42,6 +45,11 @@ pub(super) struct Records {
     pub(super) calls: Vec<Call>,
     pub(super) injections: Vec<Injection>,
     pub(super) events: Vec<Event>,
+    /// The events in which a member ended by itself.
+    pub(super) exits: Vec<Event>,
+    pub(super) probes: Vec<Probe>,
+    /// The times in which power corrections were on hold and no probe was sent.
+    pub(super) holds: Vec<Range<Ms>>,
     pub(super) samples: Vec<Sample>,
     pub(super) views: Vec<View>,
     pub(super) journal: Vec<Entry>,
@@ -49,6 +57,38 @@ pub(super) struct Records {
     pub(super) flows: Vec<Flow>,
     /// The provisioning requests that baton refused as bad requests, with their times.
     pub(super) refusals: Vec<(Ms, String)>,
+}
+
+impl Records {
+    /// The name of the fault that was being injected at this time.
+    pub(super) fn fault_at(&self, at: Ms) -> &'static str {
+        let mut all = self.injections.iter();
+        let found = all.find(|one| (one.start..=one.end).contains(&at));
+        found.map_or("no fault", |one| one.name)
+    }
+}
+
+/// A power request during a fault, repeated until it was accepted.
+#[derive(Clone, Debug)]
+pub(super) struct Probe {
+    pub(super) machine: usize,
+    /// The member that received the requests.
+    pub(super) member: usize,
+    pub(super) start: Ms,
+    /// Whether the fault left a majority of the members healthy.
+    pub(super) has_majority: bool,
+    /// The response to the last attempt.
+    pub(super) response: ClientResult,
+    pub(super) result: ProbeResult,
+}
+
+/// What the machine did after a probe.
+#[derive(Clone, Debug)]
+pub(super) enum ProbeResult {
+    ObeyedAfter(Ms),
+    /// It did not obey in time. Holds the problems that `baton status` then listed on the same
+    /// member, or the error of that command.
+    Failed(Result<Vec<String>, String>),
 }
 
 /// An event for the timeline of the report.
@@ -122,12 +162,32 @@ impl World {
         true
     }
 
-    pub(super) fn new(members: Vec<Member>, services: Services, fleet: Fleet) -> Self {
+    /// Waits until every member is up again; returns false after `limit`. Call this before
+    /// injecting a fault that destroys a member's data. If two members lost their data at the same
+    /// time, committed data could be lost without any bug in baton.
+    pub(super) async fn settled(&self, limit: Ms) -> bool {
+        let end = self.now() + limit;
+        while self.now() < end {
+            if self.all_up().await {
+                return true;
+            }
+            pause(300).await;
+        }
+        false
+    }
+
+    pub(super) fn new(
+        members: Vec<Member>,
+        services: Services,
+        fleet: Fleet,
+        delay: Delay,
+    ) -> Self {
         Self {
             began: Instant::now(),
             members,
             services,
             fleet,
+            delay,
             records: Mutex::default(),
         }
     }

@@ -3,14 +3,15 @@
 //!
 //! The normal test suite has rounds that only power machines on and off, and one short round with
 //! provisioning flows, all with fixed seeds. The nightly suite adds longer rounds and a random
-//! seed.
+//! seed. Rounds with grey failures inject each one once; some run a release that does not survive
+//! them, to show that the checks fire.
 //!
 //! The tests use the `baton` binary in the directory of `baton-chaos`. `cargo test` for the whole
 //! workspace builds that binary. To test this package alone, run `cargo build` first. Building the
 //! binary here would take longer than the test.
 
 use baton_chaos_tests::blackbox::SKIPPED;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::process::Command;
@@ -21,13 +22,24 @@ const POWER: &[&str] = &["--trouble-s", "30", "--flow-machines", "0"];
 /// four minutes.
 const LONG: &[&str] = &["--trouble-s", "120"];
 
-/// Runs a round, which must have no violations. Returns its summary, or `None` if the test cannot
-/// use namespaces and nftables on this host.
-fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
+/// The options of a round that injects each of the following faults once. Its seed is 1,
+/// which has three members.
+const ONCE: &[&str] = &["--flow-machines", "0", "--once", "--only"];
+/// The last release with the bugs that the grey failures are meant to find.
+const FAULTY_RELEASE: &str = "../released/fcc05a3/baton";
+
+/// Runs a round with `program`, a path from the directory of the harness. Returns its summary, or
+/// `None` if the test cannot use namespaces and nftables on this host.
+fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
     let out = format!("{}/blackbox-{name}", env!("CARGO_TARGET_TMPDIR"));
     let harness = Path::new(env!("CARGO_BIN_EXE_baton-chaos"));
-    let baton = harness.with_file_name("baton");
-    assert!(baton.exists(), "run `cargo build` first");
+    let baton = harness.with_file_name(program);
+    assert!(
+        baton.exists(),
+        "run `cargo build` and `scripts/released` first"
+    );
+    let summary = format!("{out}/summary.json");
+    drop(std::fs::remove_file(&summary));
     let output = Command::new(harness)
         .args(["blackbox", "--minutes", "0"])
         .args(options.concat())
@@ -42,15 +54,48 @@ fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
     // skip is a failure.
     let is_skipped = output.status.code() == Some(SKIPPED.into());
     let may_skip = std::env::vars_os().all(|(name, _)| name != "CI");
-    assert!(
-        output.status.success() || is_skipped && may_skip,
-        "seed {seed}: {stdout}"
-    );
-    (!is_skipped).then(|| {
-        let summary = std::fs::read(format!("{out}/summary.json")).expect("a summary");
-        let mut summary: Value = serde_json::from_slice(&summary).expect("JSON");
-        summary["rounds"][0].take()
-    })
+    if is_skipped && may_skip {
+        return None;
+    }
+    let summary = std::fs::read(summary).expect("the round comes to its end");
+    let mut summary: Value = serde_json::from_slice(&summary).expect("JSON");
+    let round = summary["rounds"][0].take();
+    assert_eq!(output.status.success(), round["violations_found"] == 0);
+    Some(round)
+}
+
+/// Runs a round, which must have no violations.
+fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
+    let round = run("baton", name, seed, options)?;
+    assert_eq!(round["violations"], json!([]), "seed {seed}");
+    Some(round)
+}
+
+/// Like `play`, with each of `faults` once. None may be skipped.
+fn play_once(name: &str, faults: &str, options: &[&str]) -> Option<Value> {
+    let round = play(name, 1, &[ONCE, &[faults], options])?;
+    assert_eq!(round["incomplete_faults"], json!([]));
+    Some(round)
+}
+
+/// Asserts that with the faulty release, each of `faults` violates each of `checks`.
+fn detects(name: &str, faults: &str, checks: &[&str]) {
+    // With a delay, that release may not even form a cluster on a loaded host.
+    let options = [faults, "--round-trip-ms", "0"];
+    let Some(round) = run(FAULTY_RELEASE, name, 1, &[ONCE, &options]) else {
+        return;
+    };
+    let violations = round["violations"].as_array().expect("a list");
+    for fault in faults.split(',') {
+        for check in checks {
+            let found = violations.iter().filter(|one| one["check"] == *check);
+            let mut texts = found.filter_map(|one| one["what"].as_str());
+            assert!(
+                texts.any(|text| text.starts_with(fault)),
+                "`{check}` missed `{fault}`: {round}"
+            );
+        }
+    }
 }
 
 #[test]
@@ -110,4 +155,23 @@ fn real_processes_long_flows_with_late_network_requests() {
 fn real_processes_fresh_seed() {
     let seed = RandomState::new().hash_one(0) % 1_000_000;
     play("fresh-seed", seed, &[&["--trouble-s", "60"]]);
+}
+
+#[test]
+fn real_processes_more_grey_failures_with_a_memory_limit() {
+    play_once(
+        "memory",
+        "memory limit,kill all",
+        &["--default-snapshots", "--members", "1"],
+    );
+}
+
+#[test]
+fn real_processes_checks_fire_for_a_closed_port() {
+    detects("fire-port", "closed follower port", &["obeyed", "reported"]);
+}
+
+#[test]
+fn real_processes_checks_fire_for_wrong_clocks() {
+    detects("fire-clocks", "clock ahead,clock behind", &["held"]);
 }

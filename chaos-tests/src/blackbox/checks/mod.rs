@@ -8,13 +8,17 @@ mod asked_for;
 mod at_rest;
 mod cleaned;
 mod ended;
+mod held;
 mod jobs;
 mod linearizable;
 mod networks;
 mod notified;
+mod obeyed;
 mod one_owner;
 mod ran;
+mod reported;
 mod stays_on;
+mod survived;
 mod taken_over;
 #[cfg(test)]
 mod tests;
@@ -48,6 +52,10 @@ pub(super) const CHECKS: &[(&str, Check)] = &[
     ("ended", |_, records, _| ended::check(records)),
     ("notified", notified::check),
     ("taken_over", |_, records, _| taken_over::check(records)),
+    ("obeyed", |_, records, _| obeyed::check(records)),
+    ("reported", |_, records, _| reported::check(records)),
+    ("held", |_, records, _| held::check(records)),
+    ("survived", |_, records, _| survived::check(records)),
     ("healed", |_, _, last| last.unhealed.clone()),
     ("ran", |world, records, _| ran::check(world, records)),
     ("cleaned", |_, records, _| {

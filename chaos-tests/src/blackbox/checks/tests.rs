@@ -1,10 +1,11 @@
-//! Tests of the checks of provisioning flows. Each check must accept a correct history of events,
-//! and must report a violation for an incorrect variant of that history.
+//! Tests of the checks of provisioning flows and grey failures. Each check must accept a correct
+//! history of events, and must report a violation for an incorrect variant of that history.
 
-use super::{active, at_rest, cleaned, jobs, networks, stays_on};
+use super::{active, at_rest, cleaned, held, jobs, networks, obeyed, reported, stays_on, survived};
 use crate::blackbox::flows::{Flow, Interruption, Journal, Kind, NetworkChange};
-use crate::blackbox::services::{Entry, PowerActivity};
-use crate::blackbox::world::Records;
+use crate::blackbox::history::ClientResult;
+use crate::blackbox::services::{Entry, MACHINES, PowerActivity};
+use crate::blackbox::world::{self, Injection, Outcome, Probe, ProbeResult, Records};
 use baton_bmc_sim::activity::{self, Device, Event, Harm};
 use serde_json::json;
 
@@ -189,4 +190,90 @@ fn a_flow_fails_only_for_a_reason() {
     assert_eq!(check(&failed), None);
     failed.is_token_valid = true;
     finds(check(&failed), "token");
+}
+
+/// Records with one fault, from 10 to 40 s.
+fn with_fault(name: &'static str) -> Records {
+    let injection = Injection {
+        start: 10_000,
+        end: 40_000,
+        name,
+        members: vec![2],
+        detail: String::new(),
+        outcome: Outcome::Installed,
+    };
+    Records {
+        injections: vec![injection],
+        ..Records::default()
+    }
+}
+
+/// Records with one probe that baton has accepted.
+fn with_probe(has_majority: bool, result: ProbeResult) -> Records {
+    let mut records = with_fault("delay");
+    records.probes.push(Probe {
+        machine: 7,
+        member: 1,
+        start: 11_000,
+        has_majority,
+        response: ClientResult::Done,
+        result,
+    });
+    records
+}
+
+#[test]
+fn only_a_lost_majority_excuses_a_machine_that_does_not_obey() {
+    let check = |has_majority, result| obeyed::check(&with_probe(has_majority, result)).pop();
+    let failed = || ProbeResult::Failed(Ok(vec!["no leader".to_owned()]));
+    assert_eq!(check(true, ProbeResult::ObeyedAfter(900)), None);
+    assert_eq!(check(false, failed()), None);
+    finds(check(true, failed()), "delay: m7 did not obey");
+}
+
+#[test]
+fn status_lists_a_problem_whenever_a_machine_does_not_obey() {
+    for has_majority in [true, false] {
+        let check = |result| reported::check(&with_probe(has_majority, result)).pop();
+        let failed = |status| check(ProbeResult::Failed(status));
+        assert_eq!(check(ProbeResult::ObeyedAfter(900)), None);
+        assert_eq!(failed(Ok(vec!["no leader".to_owned()])), None);
+        finds(failed(Ok(Vec::new())), "listed no problem");
+        finds(failed(Err("timeout".to_owned())), "failed: timeout");
+    }
+}
+
+#[test]
+fn no_conductor_corrects_a_machine_during_a_hold() {
+    let check = |machine, at, by| {
+        let mut records = with_fault("clock ahead");
+        records.holds.push(11_000..20_000);
+        let event = PowerActivity::Edge("on".to_owned());
+        records.journal.push(Entry {
+            machine,
+            number: 1,
+            at,
+            by,
+            event,
+        });
+        held::check(&records).pop()
+    };
+    finds(check(MACHINES, 12_000, Some(2)), "c2 switched m6 on");
+    assert_eq!(check(MACHINES, 12_000, None), None);
+    assert_eq!(check(MACHINES, 21_000, Some(2)), None);
+    assert_eq!(check(0, 12_000, Some(2)), None);
+}
+
+#[test]
+fn load_ends_no_conductor() {
+    let check = |fault, at| {
+        let mut records = with_fault(fault);
+        let (member, text) = (3, "ended".to_owned());
+        records.exits.push(world::Event { at, member, text });
+        survived::check(&records).pop()
+    };
+    finds(check("memory limit", 12_000), "c3 ended");
+    finds(check("large values", 12_000), "c3 ended");
+    assert_eq!(check("memory limit", 9000), None);
+    assert_eq!(check("full disk", 12_000), None);
 }

@@ -1,9 +1,10 @@
-//! Disk faults: full disks, failing file system calls and fsyncs, restored old copies of a disk,
-//! and flipped bits.
+//! Disk faults: full disks, failing file system calls, failing or hanging fsyncs, restored old
+//! copies of a disk, and flipped bits.
 
-use super::{Injected, Injector};
+use super::{GREY_MS, Injected, Injector};
 use crate::blackbox::member::StartFaults;
-use crate::blackbox::shell;
+use crate::blackbox::world::pause;
+use crate::blackbox::{probes, shell};
 use anyhow::Context as _;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
@@ -19,6 +20,10 @@ const CALLS_OF_A_START: u64 = 150;
 const CALLS_OF_A_ROUND: u64 = 10;
 /// The time limit for a member to rejoin the cluster after a fault has destroyed its data.
 const BACK_MS: u64 = 25_000;
+/// The file that makes every fsync hang; see `faults.c`.
+pub(super) const HANG: &str = "hang";
+/// More log entries than a member can queue for its disk. Until then it can work from memory.
+const EDITS_OF_A_FULL_QUEUE: u64 = 1300;
 
 /// Fills a disk to the last byte.
 fn fill(disk: &Path) -> anyhow::Result<()> {
@@ -76,7 +81,7 @@ impl Injector<'_> {
     /// that every call is covered.
     pub(super) async fn file_call(&mut self) -> anyhow::Result<Injected> {
         let victim = self.world.member(self.victim);
-        let turn = self.seed * CALLS_OF_A_ROUND + self.before;
+        let turn = self.plan.seed * CALLS_OF_A_ROUND + self.before;
         let hows = ["eio", "enospc", "kill"];
         let how = hows[usize::try_from((turn + turn / CALLS_OF_A_START) % 3)?];
         let call = (turn % CALLS_OF_A_START + 1, how);
@@ -98,9 +103,26 @@ impl Injector<'_> {
         Ok(Injected::Yes(String::new()))
     }
 
+    /// Makes every fsync of these members hang, while the log grows quickly.
+    pub(super) async fn hung_disk(&self, members: &[usize]) -> anyhow::Result<Injected> {
+        let files = members
+            .iter()
+            .map(|one| self.world.member(*one).fault(HANG));
+        for file in files.clone() {
+            std::fs::write(file, "")?;
+        }
+        let edits = self.edit(0, EDITS_OF_A_FULL_QUEUE, 2 * GREY_MS);
+        let edits = async { Ok(tokio::join!(edits, pause(GREY_MS)).0) };
+        let count = probes::during(self.world, members, edits).await;
+        for file in files {
+            std::fs::remove_file(file)?;
+        }
+        Ok(Injected::Yes(format!("{} edits", count?)))
+    }
+
     /// Restarts a member with an older copy of its disk, as after the restore of a virtual machine.
     pub(super) async fn old_copy(&mut self) -> anyhow::Result<Injected> {
-        if !self.settled(5000).await {
+        if !self.world.settled(5000).await {
             return Ok(Injected::No("not every member is up".to_owned()));
         }
         let victim = self.world.member(self.victim);
@@ -118,13 +140,13 @@ impl Injector<'_> {
         // Only the other members can detect that the data is outdated.
         victim.spoil();
         victim.start(&StartFaults::default())?;
-        let back = self.settled(BACK_MS).await;
+        let back = self.world.settled(BACK_MS).await;
         Ok(Injected::Yes(format!("{age} ms old; back: {back}")))
     }
 
     /// Flips one bit in a file of the member's database.
     pub(super) async fn flipped_bit(&mut self) -> anyhow::Result<Injected> {
-        if !self.settled(5000).await {
+        if !self.world.settled(5000).await {
             return Ok(Injected::No("not every member is up".to_owned()));
         }
         let victim = self.world.member(self.victim);
@@ -147,7 +169,7 @@ impl Injector<'_> {
         file.write_all_at(&[byte[0] ^ (1 << self.rng.below(8))], at)?;
         victim.spoil();
         victim.start(&StartFaults::default())?;
-        let back = self.settled(BACK_MS).await;
+        let back = self.world.settled(BACK_MS).await;
         let name = path.file_name().unwrap_or_default().display();
         Ok(Injected::Yes(format!("byte {at} of {name}; back: {back}")))
     }

@@ -14,7 +14,7 @@ const LEAVE_LIMIT_MS: Ms = 60_000;
 
 impl Injector<'_> {
     /// Returns a member other than the one that the fault targets (`victim`).
-    fn helper(&self) -> usize {
+    pub(super) fn helper(&self) -> usize {
         self.victim % self.world.members.len() + 1
     }
 
@@ -44,7 +44,7 @@ impl Injector<'_> {
 
     /// Makes a member leave the cluster, and a new member join under its name.
     pub(super) async fn leave(&mut self) -> anyhow::Result<Injected> {
-        if !self.settled(5000).await {
+        if !self.world.settled(5000).await {
             return Ok(Injected::No("not every member is up".to_owned()));
         }
         let victim = self.world.member(self.victim);
@@ -65,7 +65,7 @@ impl Injector<'_> {
         }
         self.hold(1000, 3000).await;
         victim.start(&StartFaults::default())?;
-        let back = self.settled(25_000).await;
+        let back = self.world.settled(25_000).await;
         Ok(Injected::Yes(format!("back: {back}")))
     }
 
@@ -73,17 +73,17 @@ impl Injector<'_> {
     /// the cluster uses features of the next version. The old binary must then refuse to start, and
     /// must not change the data.
     pub(super) async fn upgrade(&mut self) -> anyhow::Result<Injected> {
-        let Some(next) = self.programs.next.clone() else {
+        let Some(next) = self.plan.programs.next.clone() else {
             return Ok(Injected::No(
                 "there is no build of a next version".to_owned(),
             ));
         };
-        let old = self.programs.baton.clone();
+        let old = self.plan.programs.baton.clone();
         let members = &self.world.members;
         if members.iter().any(|member| member.has_installed(&next)) {
             return Ok(Injected::No("the cluster runs the next version".to_owned()));
         }
-        if !self.settled(5000).await {
+        if !self.world.settled(5000).await {
             return Ok(Injected::No("not every member is up".to_owned()));
         }
         let upgraded = usize::try_from(self.rng.between(1, members.len() as u64))?;
@@ -113,6 +113,6 @@ impl Injector<'_> {
         member.stop().await?;
         member.install(program.to_owned());
         member.start(&StartFaults::default())?;
-        Ok(self.settled(10_000).await)
+        Ok(self.world.settled(10_000).await)
     }
 }

@@ -4,18 +4,28 @@
 //! Each injection has a random number stream of its own, so a skipped injection does not change the
 //! later ones.
 
+mod clocks;
 mod disks;
 mod links;
+mod load;
 mod members;
 mod neutron;
 mod processes;
 
+pub(super) use load::EDITED_NODE;
+
+use super::Plan;
 use super::history::Ms;
 use super::member::{HOLD, StartFaults};
-use super::network;
 use super::world::{Injection, Outcome, World, pause};
-use super::{Plan, Programs};
+use super::{network, watch};
 use crate::rng::Rng;
+
+/// How long a grey failure lasts at least: longer than the 5 s in which baton must react.
+const GREY_MS: Ms = 7000;
+/// How long a grey failure waits until all members are up. One that has often lost its session
+/// comes back late on purpose.
+const SETTLE_MS: Ms = 40_000;
 
 /// A kind of fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,18 +51,47 @@ enum Fault {
     Leave,
     Upgrade,
     Plug,
+    Grey(Grey, Target),
+}
+
+/// A grey failure: the processes keep running, but work only in part. It begins in a healthy
+/// cluster, and lasts until each probe (`probes.rs`) has its result.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Grey {
+    Delay,
+    HungDisk,
+    ClosedPort,
+    LostLargePackets,
+    ClockAhead,
+    ClockBehind,
+    LargeValues,
+    MemoryLimit,
+}
+
+/// The members that a grey failure hits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Target {
+    Any,
+    Follower,
+    Leader,
+    All,
 }
 
 impl Fault {
     const fn hits_all(self) -> bool {
         matches!(
             self,
-            Self::KillAll | Self::StopAll | Self::FullDisks | Self::Upgrade
+            Self::KillAll
+                | Self::StopAll
+                | Self::FullDisks
+                | Self::Upgrade
+                | Self::Grey(_, Target::All)
         )
     }
 }
 
-/// The weight and the name of each fault.
+/// The weight and the name of each fault. Those of weight 0 would take most of a round, and occur
+/// only if `--only` names them.
 const FAULTS: &[(u64, Fault, &str)] = &[
     (10, Fault::Kill, "kill"),
     (3, Fault::KillAll, "kill all"),
@@ -75,6 +114,59 @@ const FAULTS: &[(u64, Fault, &str)] = &[
     (3, Fault::Upgrade, "upgrade"),
     (8, Fault::Plug, "plug"),
     (6, Fault::LateNetworkRequest, "late network request"),
+    (2, Fault::Grey(Grey::Delay, Target::Any), "delay"),
+    (
+        1,
+        Fault::Grey(Grey::HungDisk, Target::Follower),
+        "hung follower disk",
+    ),
+    (
+        1,
+        Fault::Grey(Grey::HungDisk, Target::Leader),
+        "hung leader disk",
+    ),
+    (0, Fault::Grey(Grey::HungDisk, Target::All), "hung disks"),
+    (
+        1,
+        Fault::Grey(Grey::ClosedPort, Target::Follower),
+        "closed follower port",
+    ),
+    (
+        1,
+        Fault::Grey(Grey::ClosedPort, Target::Leader),
+        "closed leader port",
+    ),
+    (
+        0,
+        Fault::Grey(Grey::ClosedPort, Target::All),
+        "closed ports",
+    ),
+    (
+        1,
+        Fault::Grey(Grey::LostLargePackets, Target::Follower),
+        "follower mtu",
+    ),
+    (
+        1,
+        Fault::Grey(Grey::LostLargePackets, Target::Leader),
+        "leader mtu",
+    ),
+    (1, Fault::Grey(Grey::ClockAhead, Target::Any), "clock ahead"),
+    (
+        1,
+        Fault::Grey(Grey::ClockBehind, Target::Any),
+        "clock behind",
+    ),
+    (
+        1,
+        Fault::Grey(Grey::LargeValues, Target::All),
+        "large values",
+    ),
+    (
+        0,
+        Fault::Grey(Grey::MemoryLimit, Target::All),
+        "memory limit",
+    ),
 ];
 
 /// The names of all faults.
@@ -85,13 +177,11 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
 /// The context of one injection.
 struct Injector<'a> {
     world: &'a World,
-    programs: &'a Programs,
+    plan: &'a Plan,
     rng: Rng,
     /// The member that the fault targets.
     victim: usize,
-    /// The seed of the round (one test of a new cluster). `before` is the number of earlier faults
-    /// of the same kind in this round.
-    seed: u64,
+    /// The number of earlier faults of the same kind in this round.
     before: u64,
 }
 
@@ -102,44 +192,59 @@ enum Injected {
     No(String),
 }
 
-/// Injects faults for the duration given in the plan.
+/// Draws one of the faults that the plan allows.
+fn draw(plan: &Plan, rng: &mut Rng) -> Option<&'static (u64, Fault, &'static str)> {
+    let weight = |(weight, fault, name): &(u64, Fault, &str)| {
+        if *fault == Fault::LateNetworkRequest && plan.flow_machines == 0 {
+            0
+        } else if plan.only.iter().any(|only| only == name) {
+            (*weight).max(1)
+        } else if plan.only.is_empty() {
+            *weight
+        } else {
+            0
+        }
+    };
+    let mut left = rng.below(FAULTS.iter().map(weight).sum::<u64>().max(1));
+    FAULTS.iter().find(|row| {
+        let hit = left < weight(row);
+        left = left.saturating_sub(weight(row));
+        hit
+    })
+}
+
+/// Injects the faults of the plan.
 pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
     let end = world.now() + plan.faults_ms;
-    let wanted = |name: &str| plan.only.is_empty() || plan.only.iter().any(|only| only == name);
-    let is_possible = |fault: Fault| fault != Fault::LateNetworkRequest || plan.flow_machines > 0;
-    let table = FAULTS
-        .iter()
-        .filter(|(_, fault, name)| wanted(name) && is_possible(*fault));
-    let table: Vec<_> = table.collect();
-    let total = table.iter().map(|(weight, ..)| weight).sum();
-    for number in 0_u64.. {
+    for number in 0_usize.. {
         let mut rng = rng.child(&format!("injection {number}"));
         pause(rng.between(100, 1500)).await;
-        if world.now() >= end || total == 0 {
-            return;
-        }
-        let mut left = rng.below(total);
-        let drawn = table.iter().find(|(weight, ..)| {
-            let hit = left < *weight;
-            left = left.saturating_sub(*weight);
-            hit
-        });
-        let Some((_, fault, name)) = drawn else {
+        let next = if plan.once {
+            let wanted = plan.only.get(number);
+            wanted.and_then(|wanted| FAULTS.iter().find(|(.., name)| name == wanted))
+        } else {
+            draw(plan, &mut rng).filter(|_| world.now() < end)
+        };
+        let Some((_, fault, name)) = next else {
             return;
         };
+        let is_ready = !matches!(fault, Fault::Grey(..)) || world.settled(SETTLE_MS).await;
         let victim = victim(world, &mut rng);
         let start = world.now();
         let made = |one: &&Injection| one.name == *name;
         let before = world.records().injections.iter().filter(made).count() as u64;
         let mut scene = Injector {
             world,
-            programs: &plan.programs,
+            plan,
             rng,
             victim,
-            seed: plan.seed,
             before,
         };
-        let made = scene.inject(*fault).await;
+        let made = if is_ready {
+            scene.inject(*fault).await
+        } else {
+            Ok(Injected::No("not every member is up".to_owned()))
+        };
         let (detail, outcome) = match made {
             Ok(Injected::Yes(detail)) => (detail, Outcome::Installed),
             Ok(Injected::No(reason)) => (String::new(), Outcome::Skipped(reason)),
@@ -149,11 +254,7 @@ pub(super) async fn run(world: &World, plan: &Plan, rng: Rng) {
             start,
             end: world.now(),
             name,
-            members: if fault.hits_all() {
-                (1..=world.members.len()).collect()
-            } else {
-                vec![scene.victim]
-            },
+            members: scene.members_hit(*fault),
             detail,
             outcome,
         });
@@ -185,11 +286,7 @@ impl Injector<'_> {
             Fault::Isolate => self.isolate().await,
             Fault::OneWay => self.one_way().await,
             Fault::Bridge => self.bridge().await,
-            Fault::FullDisk => self.fill(&[self.victim]).await,
-            Fault::FullDisks => {
-                let all: Vec<usize> = (1..=self.world.members.len()).collect();
-                self.fill(&all).await
-            }
+            Fault::FullDisk | Fault::FullDisks => self.fill(&self.members_hit(fault)).await,
             Fault::FileCall => self.file_call().await,
             Fault::FailingSync => self.failing_sync().await,
             Fault::FewFiles => self.few_files().await,
@@ -200,6 +297,41 @@ impl Injector<'_> {
             Fault::Leave => self.leave().await,
             Fault::Upgrade => self.upgrade().await,
             Fault::Plug => self.plug().await,
+            Fault::Grey(grey, target) => Box::pin(self.inject_grey(grey, target)).await,
+        }
+    }
+
+    async fn inject_grey(&mut self, grey: Grey, target: Target) -> anyhow::Result<Injected> {
+        if target != Target::All && self.world.members.len() < 3 {
+            return Ok(Injected::No("it needs three members".to_owned()));
+        }
+        let sample = watch::sample(self.world, self.victim).await;
+        let Some(leader) = sample.and_then(|sample| sample.leader) else {
+            return Ok(Injected::No("there is no leader".to_owned()));
+        };
+        match target {
+            Target::Leader => self.victim = leader,
+            Target::Follower if self.victim == leader => self.victim = self.helper(),
+            Target::Follower | Target::Any | Target::All => {}
+        }
+        let members = self.members_hit(Fault::Grey(grey, target));
+        match grey {
+            Grey::Delay => self.delay().await,
+            Grey::HungDisk => self.hung_disk(&members).await,
+            Grey::ClosedPort => self.closed_port(&members).await,
+            Grey::LostLargePackets => self.lost_large_packets().await,
+            Grey::ClockAhead => self.clock_in_hold(2 * clocks::HOLD_S).await,
+            Grey::ClockBehind => self.clock_in_hold(-2 * clocks::HOLD_S).await,
+            Grey::LargeValues => self.large_values(1, GREY_MS).await,
+            Grey::MemoryLimit => self.memory_limit().await,
+        }
+    }
+
+    fn members_hit(&self, fault: Fault) -> Vec<usize> {
+        if fault.hits_all() {
+            (1..=self.world.members.len()).collect()
+        } else {
+            vec![self.victim]
         }
     }
 
@@ -209,27 +341,13 @@ impl Injector<'_> {
         pause(ms).await;
         ms
     }
-
-    /// Waits until every member is up again; returns false after `limit`. Call this before
-    /// injecting a fault that destroys a member's data. If two members lost their data at the same
-    /// time, committed data could be lost without any bug in baton.
-    async fn settled(&self, limit: Ms) -> bool {
-        let end = self.world.now() + limit;
-        while self.world.now() < end {
-            if self.world.all_up().await {
-                return true;
-            }
-            pause(300).await;
-        }
-        false
-    }
 }
 
 /// Undoes all remaining faults and starts the members that do not run.
 pub(super) async fn end(world: &World) -> anyhow::Result<()> {
     network::heal(world.members.len()).await?;
     for member in &world.members {
-        for fault in ["clock", "fsync", HOLD] {
+        for fault in ["clock", "fsync", disks::HANG, HOLD] {
             drop(std::fs::remove_file(member.fault(fault)));
         }
         drop(std::fs::remove_file(member.data().join(disks::FILLER)));

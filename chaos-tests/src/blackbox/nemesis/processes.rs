@@ -1,13 +1,12 @@
-//! Faults of processes and their environment: kills, pauses, clock jumps, file descriptor limits,
+//! Faults of processes and their environment: kills, pauses, file descriptor limits,
 //! and machines that are powered on or off by hand.
 
 use super::{Injected, Injector};
 use crate::blackbox::clients::perform;
 use crate::blackbox::history::ClientRequest;
 use crate::blackbox::member::{HOLD, StartFaults};
-use crate::blackbox::services::control;
+use crate::blackbox::services::{MACHINES, switch};
 use crate::blackbox::world::pause;
-use serde_json::json;
 
 impl Injector<'_> {
     /// Kills a member with `kill -9`, and starts it again after a random delay.
@@ -83,7 +82,11 @@ impl Injector<'_> {
     /// current power state.
     fn own_machine(&self) -> Option<(String, &'static str)> {
         let records = self.world.records();
-        let mut views = records.views.iter().rev();
+        let mut views = records
+            .views
+            .iter()
+            .rev()
+            .filter(|view| view.machine < MACHINES);
         let own = views.find(|view| view.owner == Some(self.victim) && !view.is_busy)?;
         let target = if own.power == Some(true) {
             "power off"
@@ -91,17 +94,6 @@ impl Injector<'_> {
             "power on"
         };
         Some((format!("m{}", own.machine), target))
-    }
-
-    /// Makes a member's wall clock jump for a while. Its monotonic clock is not affected.
-    pub(super) async fn clock(&mut self) -> anyhow::Result<Injected> {
-        let steps = ["-86400", "-3600", "-30", "30", "3600", "86400"];
-        let step = self.rng.pick(&steps).copied().unwrap_or("30");
-        let file = self.world.member(self.victim).fault("clock");
-        std::fs::write(&file, step)?;
-        self.hold(1000, 5000).await;
-        std::fs::remove_file(&file)?;
-        Ok(Injected::Yes(format!("off by {step} s")))
     }
 
     /// Restarts a member with a limit on file descriptors that is too low.
@@ -121,12 +113,15 @@ impl Injector<'_> {
 
     /// Switches a machine on or off, bypassing baton.
     pub(super) async fn plug(&mut self) -> anyhow::Result<Injected> {
-        let Some(machine) = self.rng.pick(&self.world.services.machines).cloned() else {
+        let Some(machine) = self
+            .rng
+            .pick(&self.world.services.machines[..MACHINES])
+            .cloned()
+        else {
             return Ok(Injected::No("there are no machines".to_owned()));
         };
         let state = if self.rng.chance(50) { "on" } else { "off" };
-        let path = format!("/v1/machines/{}/power", machine.number);
-        control("PUT", &path, &json!({ "state": state })).await?;
+        switch(machine.number, state).await?;
         Ok(Injected::Yes(format!(
             "m{} is switched {state}",
             machine.number

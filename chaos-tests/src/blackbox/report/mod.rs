@@ -8,7 +8,7 @@ use super::flows::Interruption;
 use super::history::{ClientResult, Ms, Seconds};
 use super::round::Round;
 use super::takeovers;
-use super::world::{Outcome, Records};
+use super::world::{Injection, Outcome, ProbeResult, Records};
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -158,6 +158,29 @@ fn takeovers(records: &Records) -> Vec<Ms> {
     times
 }
 
+/// Returns, for each kind of fault, the longest time after which a machine obeyed a probe.
+fn slowest_probes(records: &Records) -> BTreeMap<&'static str, Ms> {
+    let mut slowest = BTreeMap::new();
+    for probe in &records.probes {
+        if let ProbeResult::ObeyedAfter(ms) = probe.result {
+            let max = slowest.entry(records.fault_at(probe.start)).or_default();
+            *max = ms.max(*max);
+        }
+    }
+    slowest
+}
+
+/// Describes the injections that were skipped or ended with an error.
+fn incomplete(records: &Records) -> Vec<String> {
+    let describe = |injection: &Injection| match &injection.outcome {
+        Outcome::Installed => None,
+        Outcome::Skipped(reason) | Outcome::Indeterminate(reason) => {
+            Some(format!("{}: {reason}", injection.name))
+        }
+    };
+    records.injections.iter().filter_map(describe).collect()
+}
+
 fn summary(round: &Round) -> Value {
     let records = &round.records;
     let faults = faults(records);
@@ -180,6 +203,9 @@ fn summary(round: &Round) -> Value {
         "interruptions": interruptions(records),
         "repair_ms": repairs(records),
         "takeover_ms": {"count": takeovers.len(), "median": takeovers.get(takeovers.len() / 2), "max": takeovers.last()},
+        "incomplete_faults": incomplete(records),
+        "obeyed_within_ms": slowest_probes(records),
+        "failed_probes": records.probes.iter().filter(|probe| matches!(probe.result, ProbeResult::Failed(_))).count(),
         "healed_after_ms": round.last.healed_after_ms,
         "violations_found": round.violations.len(),
         "violations": round.violations,
@@ -209,6 +235,10 @@ pub(super) fn text_summary(round: &Round) -> String {
         counts(requests.map(|(name, n)| (name.to_owned(), n)).collect()),
         counts(made.filter(|(_, n)| *n > 0).collect()),
     );
+    if !records.probes.is_empty() {
+        let slowest = slowest_probes(records);
+        let _infallible = writeln!(text, "    machines obeyed within ms: {slowest:?}");
+    }
     if round.plan.flow_machines > 0 {
         let by_flow = flows(records).into_iter();
         let by_flow: Vec<String> = by_flow
@@ -251,8 +281,15 @@ fn repeat_command(round: &Round) -> String {
     let (machines, fast_track) = (plan.flow_machines, plan.fast_track);
     let _infallible = write!(
         text,
-        " --flow-machines {machines} --fast-track {fast_track}"
+        " --flow-machines {machines} --fast-track {fast_track} --round-trip-ms {}",
+        plan.round_trip_ms
     );
+    if plan.once {
+        text.push_str(" --once");
+    }
+    if plan.default_snapshots {
+        text.push_str(" --default-snapshots");
+    }
     if !plan.only.is_empty() {
         let _infallible = write!(text, " --only '{}'", plan.only.join(","));
     }
