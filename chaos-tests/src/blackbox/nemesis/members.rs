@@ -4,6 +4,7 @@
 use super::{Injected, Injector};
 use crate::blackbox::history::Ms;
 use crate::blackbox::member::{Member, StartFaults};
+use crate::blackbox::shell;
 use crate::blackbox::world::pause;
 use serde_json::json;
 use std::path::Path;
@@ -63,6 +64,9 @@ impl Injector<'_> {
             anyhow::ensure!(self.world.now() < deadline, "{} did not leave", victim.host);
             pause(100).await;
         }
+        // The data directory of a member that has left keeps it from joining again.
+        victim.kill().await?;
+        shell::empty(&victim.data())?;
         self.hold(1000, 3000).await;
         victim.start(&StartFaults::default())?;
         let back = self.world.settled(25_000).await;
