@@ -15,7 +15,7 @@ use std::process::Command;
 const SCRIPTS: [(&str, &str, u16, &[&str]); 3] = [
     ("expected.json", "records.py", 0, &[]),
     ("machines.json", "machines.py", 0, &["c7da276"]),
-    ("fleet.json", "fleet.py", 1, &["c7da276", "011b929"]),
+    ("fleet.json", "admin.py", 1, &["c7da276", "011b929"]),
 ];
 
 fn folder() -> PathBuf {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`fleet.py ADMIN_URL` prints what only the admin API shows: racks, holds and rollouts."""
+"""`admin.py ADMIN_URL` prints what only the admin API shows: racks, holds and rollouts."""
 
 import json
 import sys
