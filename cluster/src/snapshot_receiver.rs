@@ -6,6 +6,7 @@ use crate::raft::network::PART_LIMIT;
 use crate::raft::snapshot::{IncomingSnapshot, Snapshot};
 use crate::raft::types::RaftId;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -70,12 +71,12 @@ impl SnapshotReceiver {
         parts: u64,
         records: u64,
     ) -> Result<(SnapshotHead, Snapshot), String> {
-        let arrival = self.lock().remove(&from);
-        arrival
-            .filter(|arrival| arrival.snapshot.transfer() == transfer)
-            .ok_or(UNKNOWN)?
-            .snapshot
-            .finish(parts, records)
+        // A late end of an abandoned transfer must not drop the one that has replaced it.
+        let arrival = match self.lock().entry(from) {
+            Entry::Occupied(found) if found.get().snapshot.transfer() == transfer => found.remove(),
+            _ => return Err(UNKNOWN.to_owned()),
+        };
+        arrival.snapshot.finish(parts, records)
     }
 
     /// Drops the snapshots that have received no part for `STALLED_AFTER`.
@@ -97,6 +98,15 @@ mod tests {
             membership: (&StoredMembership::default()).into(),
             transfer,
         }
+    }
+
+    #[test]
+    fn a_late_end_leaves_the_next_transfer_alone() {
+        let snapshots = SnapshotReceiver::default();
+        snapshots.begin(1, head(7));
+        snapshots.begin(1, head(8));
+        assert!(snapshots.finish(1, 7, 0, 0).is_err());
+        assert_eq!(snapshots.part(1, 8, 0, &[]), Ok(()));
     }
 
     #[test]
