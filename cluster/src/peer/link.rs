@@ -1,5 +1,8 @@
 //! The client side of a peer connection. There is one connection per peer and purpose (kind of
 //! traffic, such as heartbeats or snapshots), opened on demand and reopened when lost.
+//!
+//! Connections are opened in the background, because that takes four round trips, and a request may
+//! have time for only one.
 
 use super::Local;
 use super::frame::{self, Message};
@@ -12,13 +15,15 @@ use crate::codec::peer::{
 use crate::identity::Retired;
 use crate::raft::types::{Member, RaftId};
 use crate::storage::Retirement;
+use crate::watch;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
-use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -28,6 +33,23 @@ const QUEUE_MAX: usize = 1024;
 
 /// Buffer size for each direction, so that many small messages need only one system call.
 const BUFFER: usize = 64 << 10;
+
+/// The timeouts of the attempts to connect that can run at the same time. The first suits a distant
+/// or busy peer. But if its first packet is lost, TCP waits a second before it sends it again, so
+/// the shorter ones find out sooner that an interruption has ended.
+const CONNECT_TIMEOUTS: [Duration; 3] = [
+    Duration::from_secs(5),
+    Duration::from_millis(500),
+    Duration::from_millis(100),
+];
+
+/// A request starts no further attempt to connect while the newest is younger than this. In a local
+/// network, an attempt takes a few milliseconds.
+const CONNECT_DELAY: Duration = Duration::from_millis(50);
+
+/// A connection is closed if it stays silent for this long after a request has timed out, so that
+/// its other requests can be retried. Half of an election timeout does not delay a takeover.
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The reason why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,9 +82,12 @@ struct Connection {
     outgoing: mpsc::Sender<Message>,
     waiting: Mutex<Option<Waiting>>,
     next: AtomicU64,
-    /// The number of responses received. If a request times out and this number has not changed
-    /// since the request was sent, the connection is considered dead.
+    /// The number of responses received.
     received: AtomicU64,
+    /// Whether a request has timed out, and no response has arrived since it was sent. The
+    /// connection may be dead: after a partition, TCP can take minutes to retransmit. So further
+    /// requests wait for a response or a new connection, whichever comes first.
+    is_silent: AtomicBool,
     closed: CancellationToken,
 }
 
@@ -135,7 +160,25 @@ struct Inner {
     peer: RaftId,
     address: String,
     purpose: Purpose,
-    connection: AsyncMutex<Option<Arc<Connection>>>,
+    state: watch::Sender<State>,
+}
+
+#[derive(Default)]
+struct State {
+    connection: Option<Arc<Connection>>,
+    /// The start of the running attempt for each of [`CONNECT_TIMEOUTS`].
+    attempts: [Option<Instant>; CONNECT_TIMEOUTS.len()],
+    /// The number of failed attempts, and the error of the last one.
+    failures: (u64, Option<LinkError>),
+}
+
+impl State {
+    fn usable(&self) -> Option<Arc<Connection>> {
+        let is_usable = |one: &Arc<Connection>| {
+            !one.closed.is_cancelled() && !one.is_silent.load(Ordering::Relaxed)
+        };
+        self.connection.clone().filter(is_usable)
+    }
 }
 
 impl Link {
@@ -147,7 +190,7 @@ impl Link {
             peer,
             address,
             purpose,
-            connection: AsyncMutex::new(None),
+            state: watch::Sender::new(State::default()),
         }))
     }
 
@@ -186,9 +229,9 @@ impl Link {
     /// [`LinkError::Unanswered`].
     pub async fn request(&self, request: &Request, limit: Duration) -> Result<Response, LinkError> {
         let body = encode_message(request).map_err(|error| self.unreachable(error))?;
-        let deadline = tokio::time::Instant::now() + limit;
+        let deadline = Instant::now() + limit;
         let late = || format!("not within {} ms", limit.as_millis());
-        let connection = tokio::time::timeout_at(deadline, self.connection())
+        let connection = timeout_at(deadline, self.connection())
             .await
             .map_err(|_| self.unreachable(late()))??;
         let (sender, receiver) = oneshot::channel();
@@ -203,63 +246,125 @@ impl Link {
         };
         let before = connection.received.load(Ordering::Relaxed);
         let message = Message { number, body };
-        match tokio::time::timeout_at(deadline, connection.outgoing.send(message)).await {
+        match timeout_at(deadline, connection.outgoing.send(message)).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return Err(self.unreachable("the connection was lost")),
             Err(_) => return Err(self.unreachable(late())),
         }
-        match tokio::time::timeout_at(deadline, receiver).await {
+        match timeout_at(deadline, receiver).await {
             Ok(Ok(response)) => Ok(response),
             Ok(Err(_)) => Err(self.unanswered("the connection was lost")),
             Err(_) => {
                 if connection.received.load(Ordering::Relaxed) == before {
-                    // No response at all arrived on this connection during the wait. Close it so
-                    // that the next request reconnects, because after a partition TCP may take
-                    // minutes to retransmit.
-                    connection.close();
+                    self.close_unless_it_responds(connection.clone(), before);
                 }
                 Err(self.unanswered(late()))
             }
         }
     }
 
+    fn close_unless_it_responds(&self, connection: Arc<Connection>, received: u64) {
+        connection.is_silent.store(true, Ordering::Relaxed);
+        self.spawn(async move {
+            sleep(SILENCE_TIMEOUT).await;
+            if connection.received.load(Ordering::Relaxed) == received {
+                connection.close();
+            }
+        });
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let Dialer { tasks, stop, .. } = &*self.0.dialer;
+        tasks.spawn(stop.clone().run_until_cancelled_owned(task));
+    }
+
+    /// Waits for a usable connection, or until an attempt to connect fails.
     async fn connection(&self) -> Result<Arc<Connection>, LinkError> {
-        let mut slot = self.0.connection.lock().await;
-        if let Some(connection) = slot.as_ref().filter(|open| !open.closed.is_cancelled()) {
-            return Ok(connection.clone());
+        let mut state = self.0.state.subscribe();
+        let failures_before = state.borrow().failures.0;
+        if let Some(connection) = state.borrow().usable() {
+            return Ok(connection);
         }
-        *slot = None;
+        self.start_attempt();
+        let stop = &self.0.dialer.stop;
+        while stop.run_until_cancelled(state.changed()).await.is_some() {
+            let state = state.borrow_and_update();
+            match (state.usable(), &state.failures) {
+                (Some(connection), _) => return Ok(connection),
+                (None, (count, Some(error))) if *count > failures_before => {
+                    return Err(error.clone());
+                }
+                (None, _) => {}
+            }
+        }
+        Err(self.unreachable("this conductor is stopping"))
+    }
+
+    fn start_attempt(&self) {
+        self.0.state.send_if_modified(|state| {
+            let newest = state.attempts.iter().flatten().max();
+            if newest.is_none_or(|started| started.elapsed() >= CONNECT_DELAY)
+                && let Some(slot) = state.attempts.iter().position(Option::is_none)
+            {
+                state.attempts[slot] = Some(Instant::now());
+                self.spawn(self.clone().attempt(slot));
+            }
+            false
+        });
+    }
+
+    async fn attempt(self, slot: usize) {
+        let connect = async {
+            let dialed = self.0.dialer.transport.dial(&self.0.address).await;
+            let stream = dialed.map_err(|error| self.unreachable(error))?;
+            self.greet(stream).await
+        };
+        let limit = CONNECT_TIMEOUTS[slot];
+        let result = timeout(limit, connect).await;
+        self.0.state.send_modify(|state| {
+            state.attempts[slot] = None;
+            let error = match result {
+                Ok(Ok(_)) if state.usable().is_some() => return,
+                Ok(Ok((stream, nonce))) => {
+                    if let Some(former) = state.connection.replace(self.open(stream, nonce)) {
+                        former.close();
+                    }
+                    return;
+                }
+                Ok(Err(error)) => error,
+                // The first attempt can still succeed.
+                Err(_) if slot > 0 && state.attempts[0].is_some() => return,
+                Err(_) => self.unreachable(format!("not within {} ms", limit.as_millis())),
+            };
+            state.failures = (state.failures.0 + 1, Some(error));
+        });
+    }
+
+    /// Starts the task that serves a stream to the process with this nonce.
+    fn open(&self, stream: BoxStream, nonce: u64) -> Arc<Connection> {
         let dialer = &self.0.dialer;
-        if dialer.stop.is_cancelled() {
-            return Err(self.unreachable("this conductor is stopping"));
-        }
-        let stream = dialer
-            .transport
-            .dial(&self.0.address)
-            .await
-            .map_err(|error| self.unreachable(error))?;
-        let (stream, nonce) = self.greet(stream).await?;
         let (outgoing, queue) = mpsc::channel(QUEUE_MAX);
         let connection = Arc::new(Connection {
             outgoing,
             waiting: Mutex::new(Some(Waiting::new())),
             next: AtomicU64::new(1),
             received: AtomicU64::new(0),
+            is_silent: AtomicBool::new(false),
             closed: dialer.stop.child_token(),
         });
         let (processes, peer, open) = (dialer.processes.clone(), self.0.peer, connection.clone());
+        let state = self.0.state.clone();
         dialer.tasks.spawn(async move {
             tokio::select! {
                 biased;
-                () = run_connection(stream, queue, open.clone()) => {}
+                () = run_connection(stream, queue, open.clone(), state) => {}
                 // The peer has restarted, for example after a power loss, so this connection is
                 // dead. TCP would not notice that while this side sends nothing and only waits for
                 // a response.
                 () = processes.replaced(peer, nonce) => open.close(),
             }
         });
-        *slot = Some(connection.clone());
-        Ok(connection)
+        connection
     }
 
     /// Performs the handshake. Returns the stream and the peer's nonce, a random number that
@@ -347,6 +452,7 @@ async fn run_connection(
     stream: BoxStream,
     mut queue: mpsc::Receiver<Message>,
     connection: Arc<Connection>,
+    state: watch::Sender<State>,
 ) {
     let (reader, writer) = tokio::io::split(stream);
     let mut reader = BufReader::with_capacity(BUFFER, reader);
@@ -356,6 +462,10 @@ async fn run_connection(
             let message = frame::read(&mut reader).await?;
             let response: Response = decode_message(&message.body)?;
             connection.received.fetch_add(1, Ordering::Relaxed);
+            if connection.is_silent.swap(false, Ordering::Relaxed) {
+                // Wakes the requests that wait for a usable connection.
+                state.send_modify(|_| {});
+            }
             let caller = connection
                 .waiting()
                 .as_mut()
