@@ -190,8 +190,7 @@ impl Decision {
             if ends_hold {
                 propose(admin, CorrectionsCommand::EndHold).await?;
             }
-            for part in taken.chunks(NODES_MAX) {
-                let ids: Vec<NodeId> = part.iter().map(|node| node.id).collect();
+            for ids in scan::blocking(|| batches(&taken)) {
                 let command = match self {
                     Self::Resume => CorrectionsCommand::Resume(ids),
                     Self::Accept => CorrectionsCommand::Accept(ids),
@@ -211,6 +210,26 @@ impl Decision {
     }
 }
 
+/// Splits nodes into the batches of one command each. Every conductor writes all records of a batch
+/// at once, and needs several times their size in memory for that.
+fn batches(nodes: &[&Arc<NodeRecord>]) -> Vec<Vec<NodeId>> {
+    /// As much as the store writes at once otherwise.
+    const BYTES_MAX: usize = 4 << 20;
+    let (mut batches, mut bytes) = (Vec::<Vec<NodeId>>::new(), 0);
+    for node in nodes {
+        let size = serde_json::to_vec(node).map_or(0, |json| json.len());
+        bytes += size;
+        match batches.last_mut() {
+            Some(batch) if batch.len() < NODES_MAX && bytes <= BYTES_MAX => batch.push(node.id),
+            _ => {
+                batches.push(vec![node.id]);
+                bytes = size;
+            }
+        }
+    }
+    batches
+}
+
 /// `POST /admin/v1/corrections/resume`
 pub(super) async fn resume(State(admin): AdminState, body: Bytes) -> AdminResult {
     Decision::Resume.run(&admin, &body).await
@@ -219,4 +238,21 @@ pub(super) async fn resume(State(admin): AdminState, body: Bytes) -> AdminResult
 /// `POST /admin/v1/corrections/accept`
 pub(super) async fn accept(State(admin): AdminState, body: Bytes) -> AdminResult {
     Decision::Accept.run(&admin, &body).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::ids::WallMs;
+
+    #[test]
+    fn a_batch_is_limited_in_nodes_and_in_bytes() {
+        let lengths = |count: usize, bytes: usize| {
+            let mut node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "ipmi".into(), WallMs(0));
+            node.last_error = Some("x".repeat(bytes).into());
+            Vec::from_iter(batches(&vec![&Arc::new(node); count]).iter().map(Vec::len))
+        };
+        assert_eq!(lengths(NODES_MAX + 1, 0), [NODES_MAX, 1]);
+        assert_eq!(lengths(7, 1 << 20), [3, 3, 1]);
+    }
 }

@@ -49,7 +49,7 @@ impl Budget {
         Self { used, account_max }
     }
 
-    /// Charges `response` until its client has read it, or fails with 503. Streams are not
+    /// Charges `response` until its client has read it, or fails. Streams are not
     /// charged, because they are produced as they are read.
     pub(crate) async fn charge(
         &self,
@@ -63,12 +63,16 @@ impl Budget {
             return Ok(response);
         }
         let mut reservation = self.reservation(account);
-        let text = if method.is_safe() {
+        let error = if method.is_safe() {
             // Leave room for the responses to changes, which a client cannot simply repeat.
             reservation.budget.account_max -= self.account_max / 4;
-            "Too many large responses are being sent; please retry."
+            let text = "Too many large responses are being sent; please retry.";
+            ApiError::unavailable(text, RETRY_AFTER_S)
         } else {
-            "The request was processed, but its response was dropped: too many large responses are being sent."
+            // Not 503, after which clients would make the change again.
+            ApiError::internal(
+                "The request was processed, but its response was dropped: too many large responses are being sent.",
+            )
         };
         let (parts, body) = response.into_parts();
         if reservation.grow_to(bytes.min(self.account_max / 2)).is_ok()
@@ -79,7 +83,7 @@ impl Budget {
                 Body::from(reservation.attach(body)),
             ));
         }
-        Err(ApiError::unavailable(text, RETRY_AFTER_S))
+        Err(error)
     }
 
     /// An empty reservation.
@@ -162,6 +166,18 @@ impl Drop for Reservation {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_read_is_to_be_retried_if_its_response_is_dropped() {
+        let budget = Budget::new(1 << 20);
+        let mut all = budget.reservation(Account::Anonymous);
+        all.grow_to(FREE_BYTES + (1 << 20)).expect("its share");
+        for (method, status) in [(Method::GET, 503), (Method::POST, 500)] {
+            let response = Response::new(Body::from(vec![0; 4 * FREE_BYTES]));
+            let charged = budget.charge(Account::Anonymous, &method, response).await;
+            assert_eq!(charged.expect_err("no room").status, status);
+        }
+    }
 
     #[test]
     fn no_account_can_take_the_room_of_the_others() {

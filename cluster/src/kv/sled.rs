@@ -201,7 +201,7 @@ impl SledEngine {
             until_blob_check: 0,
         };
         engine.check_mark()?;
-        guarded(|| engine.replay())?;
+        guarded_write(|| engine.replay())?;
         sync_dir(dir)?;
         if let Some(parent) = dir.parent() {
             sync_dir(parent)?;
@@ -455,6 +455,15 @@ fn guarded<T>(attempt: impl FnOnce() -> Result<T, KvError>) -> Result<T, KvError
         .unwrap_or_else(|panic| Err(KvError::damaged(panic_text(panic.as_ref()))))
 }
 
+/// Converts a panic into an I/O error. During a write it is no sign of damage: sled also panics if
+/// it cannot allocate memory.
+fn guarded_write(attempt: impl FnOnce() -> Result<(), KvError>) -> Result<(), KvError> {
+    catch_unwind(AssertUnwindSafe(attempt)).unwrap_or_else(|panic| {
+        let error = io::Error::other(panic_text(panic.as_ref()));
+        Err(failed("write")(error))
+    })
+}
+
 /// Syncs the `MARK` file when the store is closed.
 impl Drop for SledEngine {
     fn drop(&mut self) {
@@ -481,13 +490,7 @@ impl Engine for SledEngine {
     }
 
     fn write(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError> {
-        let written = catch_unwind(AssertUnwindSafe(|| self.write_inner(ops, durability)));
-        // A panic is no sign of damage here: sled also panics if it cannot allocate memory.
-        let written = written.unwrap_or_else(|panic| {
-            Err(failed("write")(io::Error::other(panic_text(
-                panic.as_ref(),
-            ))))
-        });
+        let written = guarded_write(|| self.write_inner(ops, durability));
         written.inspect_err(|_| drop(self.journal.sync()))
     }
 
