@@ -1,0 +1,45 @@
+# Calls the scripts that a developer runs. It has not run on a hosted service yet.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    # The tests use Debian's packages, and create network namespaces.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged
+    timeout-minutes: ${{ github.event_name == 'schedule' && 240 || 90 }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build the releases from their commits.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - if: github.event_name != 'schedule'
+        run: .ci/run
+      - if: github.event_name == 'schedule'
+        uses: mamba-org/setup-micromamba@v2
+      - if: github.event_name == 'schedule'
+        run: scripts/test nightly
+
+  # Not for each change, because a new advisory is not the fault of that change.
+  advisories:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    container: rust:1.95-bookworm
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo install --locked cargo-deny
+      - run: cargo deny check advisories
