@@ -119,3 +119,60 @@ tests:
       - eval_time: 760m
         alertname: BatonMachinesLeftAfterHold
         exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "The hold on corrections has ended, and 40 machines still wait for a decision.", runbook: docs/how-to/planned-shutdown.md}}]
+  # One conductor is healthy for ten minutes, and then has every problem.
+  - interval: 1m
+    input_series:
+      - {series: 'baton_conductor_impaired', values: "0x9 1x30"}
+      - {series: 'baton_store_sync_seconds', values: "0.01x9 1.2x30"}
+      - {series: 'baton_cluster_elections_total', values: "3x9 4+1x30"}
+      - {series: 'baton_cluster_sessions_lost_total', values: "0x9 1+1x30"}
+      - {series: 'baton_cluster_lag_entries', values: "3x9 500x30"}
+      - {series: 'baton_cluster_round_trip_seconds{peer="c2"}', values: "0.016x9 0.07x30"}
+      - {series: 'baton_clock_offset_seconds', values: "0x9 -7200x30"}
+      - {series: 'baton_store_size_bytes', values: "1e9x9 9e9x30"}
+      - {series: 'baton_disk_available_bytes', values: "4e9x40"}
+      - {series: 'baton_memory_bytes', values: "1e9x9 3.8e9x30"}
+      - {series: 'baton_memory_limit_bytes', values: "4e9x40"}
+      - {series: 'baton_open_files', values: "100x9 800x30"}
+      - {series: 'baton_open_files_limit', values: "1024x40"}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: BatonConductorImpaired}
+      - eval_time: 25m
+        alertname: BatonConductorImpaired
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "This conductor runs, but cannot serve nodes. `baton status` names the cause.", runbook: docs/how-to/half-broken-conductors.md}}]
+      - {eval_time: 9m, alertname: BatonSlowDisk}
+      - eval_time: 25m
+        alertname: BatonSlowDisk
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Writes to the store of this conductor take more than 100 ms.", runbook: docs/how-to/half-broken-conductors.md}}]
+      - {eval_time: 9m, alertname: BatonManyElections}
+      - eval_time: 25m
+        alertname: BatonManyElections
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "The leader has changed more than four times in 15 minutes. Check the network, the disks and the CPUs.", runbook: docs/how-to/half-broken-conductors.md}}]
+      - {eval_time: 9m, alertname: BatonConductorFlaps}
+      - eval_time: 25m
+        alertname: BatonConductorFlaps
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "This conductor has lost its session more than twice in 15 minutes.", runbook: docs/how-to/half-broken-conductors.md}}]
+      - {eval_time: 9m, alertname: BatonConductorLags}
+      - eval_time: 25m
+        alertname: BatonConductorLags
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "This conductor is more than 100 log entries behind.", runbook: docs/how-to/half-broken-conductors.md}}]
+      - {eval_time: 9m, alertname: BatonLongRoundTrip}
+      - eval_time: 25m
+        alertname: BatonLongRoundTrip
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "A round trip to another conductor takes more than the 50 ms that the default timers allow.", runbook: docs/how-to/half-broken-conductors.md}}]
+      - {eval_time: 9m, alertname: BatonClockWrong}
+      - eval_time: 25m
+        alertname: BatonClockWrong
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "The clock of this host differs from the other conductors' clocks.", runbook: docs/how-to/half-broken-conductors.md}}]
+      - {eval_time: 9m, alertname: BatonStoreTooLarge}
+      - eval_time: 25m
+        alertname: BatonStoreTooLarge
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "This conductor could not start again, because a start needs as much free space as its store has.", runbook: docs/reference/capacity.md}}]
+      - {eval_time: 9m, alertname: BatonMemoryFills}
+      - eval_time: 25m
+        alertname: BatonMemoryFills
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "This conductor uses more than 85 % of its memory.", runbook: docs/reference/capacity.md}}]
+      - {eval_time: 9m, alertname: BatonOpenFilesRunOut}
+      - eval_time: 25m
+        alertname: BatonOpenFilesRunOut
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "This conductor uses more than 70 % of its file descriptors.", runbook: docs/reference/capacity.md}}]

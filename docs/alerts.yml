@@ -138,3 +138,71 @@ groups:
         annotations:
           summary: The disk of this conductor has less than 1.5 GiB free. The conductor stops when it cannot write.
           runbook: docs/reference/capacity.md
+      - alert: BatonConductorImpaired
+        expr: baton_conductor_impaired > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: This conductor runs, but cannot serve nodes. `baton status` names the cause.
+          runbook: docs/how-to/half-broken-conductors.md
+      - alert: BatonSlowDisk
+        expr: baton_store_sync_seconds > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Writes to the store of this conductor take more than 100 ms.
+          runbook: docs/how-to/half-broken-conductors.md
+      - alert: BatonManyElections
+        expr: max(increase(baton_cluster_elections_total[15m])) > 4
+        labels: {severity: warning}
+        annotations:
+          summary: The leader has changed more than four times in 15 minutes. Check the network, the disks and the CPUs.
+          runbook: docs/how-to/half-broken-conductors.md
+      - alert: BatonConductorFlaps
+        expr: increase(baton_cluster_sessions_lost_total[15m]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: This conductor has lost its session more than twice in 15 minutes.
+          runbook: docs/how-to/half-broken-conductors.md
+      - alert: BatonConductorLags
+        expr: baton_cluster_lag_entries > 100
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: This conductor is more than 100 log entries behind.
+          runbook: docs/how-to/half-broken-conductors.md
+      - alert: BatonLongRoundTrip
+        expr: max without (peer) (baton_cluster_round_trip_seconds) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A round trip to another conductor takes more than the 50 ms that the default timers allow.
+          runbook: docs/how-to/half-broken-conductors.md
+      - alert: BatonClockWrong
+        expr: abs(baton_clock_offset_seconds) > 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of this host differs from the other conductors' clocks.
+          runbook: docs/how-to/half-broken-conductors.md
+      - alert: BatonStoreTooLarge
+        expr: baton_store_size_bytes > baton_disk_available_bytes
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: This conductor could not start again, because a start needs as much free space as its store has.
+          runbook: docs/reference/capacity.md
+      - alert: BatonMemoryFills
+        expr: baton_memory_bytes / baton_memory_limit_bytes > 0.85
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: This conductor uses more than 85 % of its memory.
+          runbook: docs/reference/capacity.md
+      - alert: BatonOpenFilesRunOut
+        expr: baton_open_files / baton_open_files_limit > 0.7
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: This conductor uses more than 70 % of its file descriptors.
+          runbook: docs/reference/capacity.md

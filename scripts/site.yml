@@ -57,6 +57,7 @@ nav:
           - how-to/backup.md
           - how-to/replace-a-dead-conductor.md
           - how-to/remove-a-conductor.md
+          - how-to/half-broken-conductors.md
           - how-to/lose-quorum-and-recover.md
           - how-to/overruled.md
           - how-to/break-a-lock.md
@@ -142,5 +143,7 @@ nav:
           - adr/0047-one-dnsmasq-per-conductor.md
           - adr/0048-read-the-power-state-at-each-redfish-event.md
           - adr/0049-share-the-state-between-its-copies.md
-          - adr/0053-journal-each-batch-and-limit-records-by-a-quota.md
-          - adr/0055-commit-a-power-off-without-a-majority-afterwards.md
+          - adr/0050-each-conductor-diagnoses-itself.md
+          - adr/0051-use-the-median-of-all-clocks.md
+          - adr/0052-journal-each-batch-and-limit-records-by-a-quota.md
+          - adr/0053-commit-a-power-off-without-a-majority-afterwards.md

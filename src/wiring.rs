@@ -63,6 +63,7 @@ impl Process {
         let startup = on(io, async { Ok(startup.await) }).await?;
         let cluster = Box::pin(Cluster::start(options, env.clone(), sinks));
         let cluster = on(io, async { Ok(cluster.await?) }).await?;
+        let env = cluster.env();
         let bmc = start_bmc(config, &env, runtimes.bmc()).await?;
         let redfish = bmc.redfish().clone();
         let bmc = Arc::new(bmc);

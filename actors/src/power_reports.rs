@@ -7,6 +7,7 @@ use crate::sync_pool::GetStats;
 use baton_model::freshness::FreshnessReport;
 use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::machine::{SensorCounts, SensorDigest};
+use baton_model::node::emergency;
 use baton_model::port::BoxFuture;
 use baton_model::port::peer::Peers;
 use baton_model::port::power::{LiveProblem, PowerReport, PowerReportResult, PowerReports};
@@ -68,7 +69,9 @@ impl PowerReporter {
                 freshness,
                 pool: stats.into(),
                 problems: self.problems(),
-                has_pending_offs: self.shared.lease.has_pending_offs(),
+                // Below that level, the conductor that asks may be unable to decode it.
+                has_pending_offs: self.shared.lease.has_pending_offs()
+                    && self.shared.state.read().level() >= emergency::LEVEL,
             }),
             Err(error) => Err(format!("its sync pool did not respond: {error}").into()),
         }

@@ -4,6 +4,8 @@
 use crate::codec::peer::Process;
 use crate::error::ClusterError;
 use crate::handle::{Cluster, Inner};
+use crate::health::Health;
+use crate::health::clock::ClusterClock;
 use crate::kv::writer::FatalSender;
 use crate::lease::LeaderLease;
 use crate::options::{Compaction, Options, Timing};
@@ -128,6 +130,11 @@ pub(crate) async fn assemble(
         voter_lost_after: _,
         keys: _,
     } = options;
+    let clock = Arc::new(ClusterClock::new(env.clock));
+    let env = Env {
+        clock: clock.clone(),
+        entropy: env.entropy,
+    };
     let identity = opened.identity.clone();
     let config = raft_config(identity.cluster, timing, compaction)?;
     let fatal = FatalSender::new();
@@ -166,19 +173,14 @@ pub(crate) async fn assemble(
     let first_transfer = identity.starts.0 << 32;
     let lease = Arc::new(LeaderLease::new(timing.election_max, env.clone()));
     let peers = Peers::new(dialer.clone(), first_transfer, lease.clone());
-    let book = SessionBook::new(
-        sessions,
-        lease.clone(),
-        env.clone(),
-        view.clone(),
-        applied.clone(),
-    );
+    let book = SessionBook::new(sessions, lease, env.clone(), view.clone(), applied.clone());
+    let health = Health::new(clock, store.clone(), applied.clone(), timing.election_max);
     let answers = Arc::new(PeerService::new(
         (local, host_name.clone()),
         identity.founders.clone(),
         peers.clone(),
         Arc::new(book),
-        lease,
+        Arc::new(health),
         processes.clone(),
         AppliedGuard {
             before: applied_before,
@@ -259,6 +261,7 @@ pub(crate) async fn assemble(
         waiting_readers,
         waiting_proposals,
     );
+    cluster.start_health_checks();
     let founders = identity.founders.into_iter();
     let founders = founders.map(|(id, founder)| (id, founder.member)).collect();
     if let Err(error) = cluster.initialize_membership(founders).await {

@@ -14,6 +14,7 @@ pub mod codec;
 pub mod error;
 pub mod handle;
 mod handshake;
+mod health;
 pub mod identity;
 mod join;
 pub mod keys;

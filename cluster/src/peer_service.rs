@@ -6,6 +6,7 @@ use crate::codec::peer::{
     VoteResult, decode_message, encode_message,
 };
 use crate::codec::state::{decode_proposals, encode_replies_of};
+use crate::health::Health;
 use crate::identity::Retired;
 use crate::lease::LeaderLease;
 use crate::membership;
@@ -14,14 +15,14 @@ use crate::peer::incarnations::PeerProcesses;
 use crate::peer::server::Caller;
 use crate::raft::core::{Raft, address_of, is_member, read_index, transfer_leadership};
 use crate::raft::network::Peers;
-use crate::raft::types::{LogId, RaftId};
+use crate::raft::types::{LogId, RaftId, TypeConfig};
 use crate::sessions::SessionBook;
 use crate::snapshot_receiver::SnapshotReceiver;
 use crate::storage::Retirement;
 use baton_model::port::peer::PeerHandler;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::AppendEntriesRequest;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -30,6 +31,10 @@ use uuid::Uuid;
 
 /// Timeout for a join or reserve request that is forwarded to the leader.
 const ADMIT_LIMIT: Duration = Duration::from_secs(10);
+
+/// How long the response to a heartbeat waits for the disk. It must be well below the heartbeat
+/// interval.
+const HEARTBEAT_DISK_WAIT: Duration = Duration::from_millis(2);
 
 /// The server side of a member: handles Raft RPCs and other peer requests.
 pub(crate) struct PeerService {
@@ -40,6 +45,7 @@ pub(crate) struct PeerService {
     pub(crate) peers: Peers,
     pub(crate) handler: OnceLock<Arc<dyn PeerHandler>>,
     pub(crate) sessions: Arc<SessionBook>,
+    pub(crate) health: Arc<Health>,
     lease: Arc<LeaderLease>,
     /// Snapshots that are being received.
     pub(crate) snapshots: SnapshotReceiver,
@@ -104,7 +110,7 @@ impl PeerService {
         founders: BTreeMap<RaftId, Founder>,
         peers: Peers,
         sessions: Arc<SessionBook>,
-        lease: Arc<LeaderLease>,
+        health: Arc<Health>,
         processes: Arc<PeerProcesses>,
         confirmed: AppliedGuard,
     ) -> Self {
@@ -113,10 +119,11 @@ impl PeerService {
             host,
             founders,
             raft: OnceLock::new(),
+            lease: peers.lease(),
             peers,
             handler: OnceLock::new(),
             sessions,
-            lease,
+            health,
             snapshots: SnapshotReceiver::default(),
             processes,
             confirmed,
@@ -153,6 +160,7 @@ impl PeerService {
             | Request::Call(_)
             | Request::Membership(_)
             | Request::HandOver(_)
+            | Request::Health
             | Request::Renew(_) => caller.purpose != Purpose::Join,
         };
         if !allowed {
@@ -171,16 +179,7 @@ impl PeerService {
         }
         match request {
             Request::Append(append) => match AppendEntriesRequest::try_from(append) {
-                Ok(append) => {
-                    let entries = append.entries.iter().map(|entry| entry.log_id);
-                    let theirs = append.prev_log_id.into_iter().chain(entries);
-                    if let Err(reason) = self.confirmed.check(raft, theirs) {
-                        return Response::Failed(reason);
-                    }
-                    raft.append_entries(append)
-                        .await
-                        .map_or_else(failed, |done| Response::Append(done.into()))
-                }
+                Ok(append) => self.append(raft, caller, append).await,
                 Err(error) => failed(error),
             },
             Request::Vote(vote_request) => {
@@ -251,6 +250,41 @@ impl PeerService {
             Request::Renew(session) => self.sessions.renew(raft, session).await,
             Request::Join { .. } | Request::Reserve(_) => self.admit(raft, caller, request).await,
             Request::Look(_) => Response::Standing(self.cluster_info(raft)),
+            Request::Health => Response::Health(self.health.report()),
+        }
+    }
+
+    async fn append(
+        &self,
+        raft: &Raft,
+        caller: Caller,
+        append: AppendEntriesRequest<TypeConfig>,
+    ) -> Response {
+        let entries = append.entries.iter().map(|entry| entry.log_id);
+        let theirs = append.prev_log_id.into_iter().chain(entries);
+        if let Err(reason) = self.confirmed.check(raft, theirs) {
+            return Response::Failed(reason);
+        }
+        let vote = append.vote;
+        // openraft responds to a heartbeat only when all earlier entries are on disk. With slow
+        // disks, no leader could then confirm its leadership, and all sessions would end. But the
+        // response to a heartbeat acknowledges only the vote, and no entry. So it suffices that the
+        // vote is on disk, and is still the current one after openraft has seen the heartbeat.
+        let is_confirmed = async {
+            if caller.purpose != Purpose::Heartbeat {
+                return false;
+            }
+            tokio::time::sleep(HEARTBEAT_DISK_WAIT).await;
+            let current = raft.with_raft_state(|state| *state.vote_ref()).await;
+            let stored = raft.metrics().borrow_watched().vote;
+            current == Ok(vote) && stored == vote && self.health.is_disk_working()
+        };
+        tokio::select! {
+            biased;
+            done = raft.append_entries(append) => {
+                done.map_or_else(failed, |done| Response::Append(done.into()))
+            }
+            true = is_confirmed => Response::Append(AppendEntriesResponse::Success.into()),
         }
     }
 

@@ -37,6 +37,7 @@ pub(crate) struct SessionBook {
     applied: watch::Receiver<u64>,
     leadership: Mutex<Option<Leadership>>,
     sessions_started: AtomicU64,
+    pub(crate) sessions_lost: AtomicU64,
 }
 
 /// The session tracking state for one term in which this member is the leader.
@@ -62,6 +63,7 @@ impl SessionBook {
             applied,
             leadership: Mutex::new(None),
             sessions_started: AtomicU64::new(0),
+            sessions_lost: AtomicU64::new(0),
         }
     }
 

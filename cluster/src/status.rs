@@ -11,6 +11,7 @@ use baton_model::port::cluster::{
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// If there was no contact with the leader for this long (about twenty heartbeats), the status no
@@ -37,8 +38,9 @@ impl Cluster {
 
 impl ClusterStatus for Cluster {
     fn report(&self) -> ClusterReport {
-        let metrics = self.raft().metrics();
-        let metrics = metrics.borrow_watched();
+        let metrics = self.raft().metrics().borrow_watched().clone();
+        let service = &self.inner().service;
+        let (health, processes) = (&service.health, &service.processes);
         let membership = metrics.membership_config.membership();
         let since_contact = |id: RaftId| {
             if id == metrics.id {
@@ -48,7 +50,7 @@ impl ClusterStatus for Cluster {
             let answered = heartbeat
                 .and_then(|all| all.get(&id).copied().flatten())
                 .map(|heard| heard.elapsed());
-            answered.or_else(|| self.inner().service.processes.silence(id))
+            answered.or_else(|| processes.silence(id))
         };
         let here =
             |id: RaftId| id == metrics.id || since_contact(id).is_some_and(|ago| ago < STALE);
@@ -85,8 +87,8 @@ impl ClusterStatus for Cluster {
             let log_id = replication.get(&id).copied().flatten()?;
             Some(LogIndex(log_id.index))
         };
-        // Followers do not contact each other while there is a leader. So on a follower, the
-        // silence of another follower must not be shown as a problem.
+        // Below feature level 4, followers do not contact each other while there is a leader. So on
+        // a follower, the silence of another follower must not be shown as a problem.
         let expects_contact =
             |id: RaftId| leader.is_none_or(|leader| leader == metrics.id || leader == id);
         let heard_ms = |id: RaftId| {
@@ -116,16 +118,21 @@ impl ClusterStatus for Cluster {
                         // Show the supported feature level (data format version) only for members
                         // that this one is in contact with. What a follower knows about another
                         // follower may date from before an upgrade.
-                        self.inner()
-                            .service
-                            .processes
-                            .level(*id)
-                            .filter(|_| expects_contact(*id))
+                        processes.level(*id).filter(|_| expects_contact(*id))
                     },
+                    health: if *id == metrics.id {
+                        Some(health.own())
+                    } else {
+                        health.of_peer(*id)
+                    },
+                    connection_error: health.connection_error(*id),
+                    is_calling: processes.silence(*id).is_some_and(|ago| ago < STALE),
                 })
                 .collect(),
             disk_bytes: Some(self.store().disk_bytes()),
             intruder: self.intruder(),
+            sessions_lost: self.session_book().sessions_lost.load(Ordering::Relaxed),
+            heartbeat_ms: self.raft().config().heartbeat_interval,
         }
     }
 }

@@ -24,6 +24,32 @@ pub fn memory_bytes() -> u64 {
     limits.min().unwrap_or(u64::MAX)
 }
 
+/// Returns the resident memory of this process.
+#[must_use]
+pub fn resident_bytes() -> Option<u64> {
+    field_bytes(&read_to_string("/proc/self/status").ok()?, "VmRSS:")
+}
+
+/// Returns the number of open file descriptors of this process.
+#[must_use]
+pub fn open_files() -> Option<u64> {
+    Some(std::fs::read_dir("/proc/self/fd").ok()?.count() as u64)
+}
+
+/// Returns the limit of open file descriptors of this process.
+#[must_use]
+pub fn open_files_limit() -> Option<u64> {
+    getrlimit(Resource::Nofile).current
+}
+
+/// Reads a line such as `MemTotal: 8 kB` from a file of `/proc`.
+fn field_bytes(text: &str, name: &str) -> Option<u64> {
+    text.lines().find_map(|line| {
+        let kib = line.strip_prefix(name)?.strip_suffix("kB")?;
+        kib.trim().parse::<u64>().ok()?.checked_mul(1024)
+    })
+}
+
 /// Returns the environment variable that this process lacks if its address space is limited. glibc
 /// reserves 64 MiB for each arena of its allocator, and by default creates eight for each core.
 #[must_use]
@@ -37,10 +63,7 @@ pub fn missing_allocator_setting() -> Option<(&'static str, String)> {
 /// Returns the memory of the host, or the lowest limit of this process's cgroups and their parents.
 fn physical_memory(root: &Path) -> Option<u64> {
     let read = |path: &Path| read_to_string(root.join(path)).unwrap_or_default();
-    let host = read(Path::new("proc/meminfo")).lines().find_map(|line| {
-        let kib = line.strip_prefix("MemTotal:")?.strip_suffix("kB")?;
-        kib.trim().parse::<u64>().ok()?.checked_mul(1024)
-    });
+    let host = field_bytes(&read(Path::new("proc/meminfo")), "MemTotal:");
     let mut limits = Vec::from_iter(host);
     for line in read(Path::new("proc/self/cgroup")).lines() {
         let (mount, file, group) = match Vec::from_iter(line.splitn(3, ':'))[..] {

@@ -1,5 +1,5 @@
 //! The decisions of an emergency power-off without a majority: which machines it takes, and what is
-//! committed when the majority is back (ADR 55).
+//! committed when the majority is back (ADR 53).
 
 use crate::relatives::dependents;
 use crate::work::early_end::{Cause, break_lock, end_early, with_all_services};
@@ -9,6 +9,7 @@ use baton_model::node::emergency::{self, LEVEL};
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
+use baton_model::port::cluster::CLOCK_TOLERANCE_MS;
 use baton_model::state::ClusterState;
 use serde::{Deserialize, Serialize};
 
@@ -43,13 +44,21 @@ pub struct PendingOff {
     pub node: NodeId,
     /// When the power-off was requested.
     pub at: WallMs,
+    /// The time of the node's last request that was known then.
+    #[serde(default)]
+    pub seen: WallMs,
 }
 
 impl PendingOff {
     /// Creates a power-off that is newer than every request in the record, whatever the clock says.
     pub fn new(node: &NodeRecord, now: WallMs) -> Self {
-        let at = WallMs(now.0.max(node.power_requested_at.0.saturating_add(1)));
-        Self { node: node.id, at }
+        let seen = node.power_requested_at;
+        let at = WallMs(now.0.max(seen.0.saturating_add(1)));
+        Self {
+            node: node.id,
+            at,
+            seen,
+        }
     }
 
     /// Returns the next command that commits this power-off, or `None` if it is committed.
@@ -65,7 +74,10 @@ impl PendingOff {
         if node.power_requested_at == self.at {
             return Ok(None);
         }
-        if node.power_requested_at > self.at {
+        // A conductor that starts alone cannot compare its clock. If that was ahead, any request
+        // that it has not seen may be the newer one.
+        let was_ahead = self.at.0 > now.0 + CLOCK_TOLERANCE_MS;
+        if node.power_requested_at > self.at || was_ahead && node.power_requested_at != self.seen {
             return Err("the node has a newer request".to_owned());
         }
         if state.level() < LEVEL {

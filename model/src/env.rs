@@ -45,7 +45,8 @@ impl fmt::Debug for Mono {
 pub trait Clock: Send + Sync {
     /// The monotonic clock. It never goes back and is unaffected by changes of the wall clock.
     fn now(&self) -> Mono;
-    /// The wall clock, only for timestamps in records.
+    /// The wall clock, for times that are stored or compared with stored ones. In a running
+    /// conductor it is the median of all members' clocks.
     fn wall(&self) -> WallMs;
 }
 

@@ -33,7 +33,7 @@ use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::vital::Vitals;
-use baton_model::session::SessionPeriods;
+use baton_model::session::{SessionBackoff, SessionPeriods};
 use baton_model::state::{Attribute, ClusterState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -103,6 +103,9 @@ pub struct ConductorActor {
     /// The runtime for the task that renews the session.
     runtime: runtime::Handle,
     renewing: Option<AbortHandle>,
+    backoff: SessionBackoff,
+    /// When the next session may start, if other conductors manage the nodes meanwhile.
+    next_session: Mono,
     /// Counts the attempts to renew the session. The renewal task increments the counter, and this
     /// actor resets it regularly. So a high count tells the renewal task that this actor is stuck.
     watchdog: Arc<AtomicU32>,
@@ -135,6 +138,8 @@ impl ConductorActor {
             to_start: BTreeMap::new(),
             tasks: Vec::new(),
             renewing: None,
+            backoff: SessionBackoff::default(),
+            next_session: Mono::default(),
             watchdog: Arc::default(),
             runtime,
         }

@@ -13,6 +13,7 @@ use actix::{
 use baton_model::command::{Command, Refusal, Reply, Session};
 use baton_model::port::cluster::{ProposeError, RenewError};
 use baton_model::session::SessionPeriods;
+use baton_model::state::ConductorStatus;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -49,11 +50,19 @@ impl ConductorActor {
         ctx.spawn(begun);
     }
 
-    /// Announces the session once this conductor has the current records. While it is still
-    /// receiving them, it would get nodes that it cannot manage.
+    /// Announces the session once this conductor is healthy and has the current records. Before
+    /// that, it would get nodes that it cannot manage.
     fn announce(&mut self, ctx: &mut Context<Self>) {
-        let proposer = self.shared.proposer.clone();
-        let barrier = async move { proposer.barrier().await };
+        if self.shared.env.clock.now() < self.next_session && self.has_substitute() {
+            ctx.run_later(RETRY_DELAY, Self::announce);
+            return;
+        }
+        let (proposer, sessions) = (self.shared.proposer.clone(), self.shared.sessions.clone());
+        let barrier = async move {
+            proposer.barrier().await?;
+            sessions.ready().await;
+            Ok(())
+        };
         ctx.spawn(
             barrier
                 .into_actor(self)
@@ -63,6 +72,17 @@ impl ConductorActor {
                     Err(error) => actor.start_again(Err(error), ctx),
                 }),
         );
+    }
+
+    /// Whether another conductor can manage all nodes that this one would get.
+    fn has_substitute(&self) -> bool {
+        let state = self.shared.state.read();
+        state.conductors().iter().any(|(id, other)| {
+            *id != self.shared.lease.me()
+                && other.status == ConductorStatus::Up
+                && other.group == self.profile.group
+                && (self.profile.drivers.iter()).all(|driver| other.drivers.contains(driver))
+        })
     }
 
     /// Proposes `ConductorUp`, renews the session until it ends, and then starts a new session.
@@ -88,7 +108,18 @@ impl ConductorActor {
     /// Continues after a session has ended, or could not be started.
     fn start_again(&mut self, reply: Result<Reply, ProposeError>, ctx: &mut Context<Self>) {
         match reply {
-            Ok(Reply::Done { .. }) => self.begin_session(ctx),
+            Ok(Reply::Done { .. }) => {
+                let now = self.shared.env.clock.now();
+                let delay = self.backoff.record_loss(now);
+                if !delay.is_zero() {
+                    tracing::warn!(
+                        delay_s = delay.as_secs(),
+                        "this conductor has lost its session repeatedly; delaying the next one"
+                    );
+                }
+                self.next_session = now + delay;
+                self.begin_session(ctx);
+            }
             Ok(Reply::Refused(Refusal::HostTaken)) => {
                 tracing::error!(
                     host = &*self.profile.host,

@@ -1,4 +1,4 @@
-//! The emergency power-off without a majority (ADR 55). The conductor stores the request in a file,
+//! The emergency power-off without a majority (ADR 53). The conductor stores the request in a file,
 //! calls the BMCs, and commits the request when the majority is back. `baton_engine::emergency` has
 //! the decisions.
 

@@ -68,6 +68,7 @@ pub(super) async fn members(State(admin): AdminState) -> Reply {
                 "matched": member.and_then(|member| member.matched),
                 "behind": behind,
                 "heard_ms": member.and_then(|member| member.heard_ms),
+                "health": member.and_then(|member| member.health.as_ref()),
                 "nodes": owned.get(&Some(id)).copied().unwrap_or(0),
             })
         })
@@ -150,4 +151,26 @@ pub(super) async fn summary(State(admin): AdminState) -> Reply {
         "unowned": without_conductor,
         "outbox": {"depth": state.outbox_len(), "oldest_age_ms": oldest_age_ms(&state, now)},
     }))
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use baton_model::ids::ConductorId;
+    use baton_model::port::cluster::{MemberReport, MemberRole};
+
+    /// A follower about which nothing is known.
+    pub(crate) fn member(id: u64) -> MemberReport {
+        MemberReport {
+            id: ConductorId(id),
+            host: format!("c{id}").into(),
+            address: "".into(),
+            role: MemberRole::Follower,
+            matched: None,
+            heard_ms: None,
+            feature_level: None,
+            health: None,
+            connection_error: None,
+            is_calling: true,
+        }
+    }
 }

@@ -1,14 +1,16 @@
 //! Metrics of the cluster and its nodes, computed at each scrape; see `cache` for large fleets. All
-//! conductors that are up to date report the same values.
+//! conductors that are up to date report the same values, except for those of their own member.
 
 use super::cluster::{Counts, status};
 use super::scrape::{Scrape, on_scrape};
 use super::{Admin, ApiPorts};
 use baton_model::node::held::HoldReason;
+use baton_model::port::cluster::ClusterReport;
 use prometheus_client::registry::Registry;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Registers the cluster metrics for one scrape.
 pub(super) async fn register(registry: &mut Registry, admin: &Arc<Admin>) {
@@ -53,5 +55,44 @@ fn write(out: &mut Scrape<'_>, ports: &ApiPorts, counts: &Counts) -> fmt::Result
     let help = "Nodes outside maintenance whose hardware health is not OK";
     out.gauges("baton_nodes_unhealthy", help, "health", unhealthy)?;
     let help = "Nodes whose power state waits for an operator's decision, by reason";
-    out.gauges("baton_nodes_held", help, "reason", held)
+    out.gauges("baton_nodes_held", help, "reason", held)?;
+    write_member(out, &report)
+}
+
+/// Writes the metrics of this conductor's consensus, storage and clock.
+fn write_member(out: &mut Scrape<'_>, report: &ClusterReport) -> fmt::Result {
+    let members = report.members.iter();
+    let known = members.filter_map(|member| Some((member, member.health.as_ref()?)));
+    let own = known.clone().find(|(member, _)| member.id == report.me);
+    let own = own.map(|(_, health)| health.clone()).unwrap_or_default();
+    let newest = known.clone().map(|(_, health)| health.applied.0).max();
+    let lag = newest.unwrap_or(0).saturating_sub(own.applied.0);
+    let round_trips = known.filter_map(|(member, health)| {
+        Some((&*member.host, Duration::from_millis(health.round_trip_ms?)))
+    });
+    let is_impaired = own.impairment.is_some();
+    let sync_s = Duration::from_millis(own.sync_ms).as_secs_f64();
+    let offset_s = own.clock_offset_ms as f64 / 1000.0;
+
+    let help = "Elections since the cluster was created (the Raft term)";
+    out.counter("baton_cluster_elections", help, report.term)?;
+    let help = "Sessions that this conductor has lost";
+    out.counter("baton_cluster_sessions_lost", help, report.sessions_lost)?;
+    let help = "Log entries that another conductor has applied, and this one has not";
+    out.gauge("baton_cluster_lag_entries", help, lag)?;
+    let help = "Round trip to each other conductor that responds";
+    out.durations(
+        "baton_cluster_round_trip_seconds",
+        help,
+        "peer",
+        round_trips,
+    )?;
+    let help = "Whether this conductor has given up its nodes because it cannot serve them";
+    out.gauge("baton_conductor_impaired", help, is_impaired.into())?;
+    let help = "How far this host's clock is ahead of the median of all conductors' clocks";
+    out.optional_gauge("baton_clock_offset_seconds", help, Some(offset_s))?;
+    let help = "Duration of the last write to the store, or of the one in progress";
+    out.optional_gauge("baton_store_sync_seconds", help, Some(sync_s))?;
+    let help = "Size of the store on disk";
+    out.optional_gauge("baton_store_size_bytes", help, report.disk_bytes)
 }

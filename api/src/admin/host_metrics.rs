@@ -1,7 +1,8 @@
-//! Metrics for the conductor's host: certificate expiry and free disk space.
+//! Metrics for the conductor's host: certificate expiry, free disk space, memory and open files.
 
 use super::scrape::on_scrape;
 use baton_config::Config;
+use baton_config::resources;
 use baton_config::tls::{certificates, private_key};
 use prometheus_client::registry::Registry;
 use rustls::client::verify_server_cert_signed_by_trust_anchor as verify;
@@ -45,7 +46,19 @@ pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
         let help = "Earliest expiry time of this conductor's certificates";
         out.optional_gauge("baton_certificate_expiry_timestamp_seconds", help, first)?;
         let help = "Free space on the disk of the data directory";
-        out.optional_gauge("baton_disk_available_bytes", help, free)
+        out.optional_gauge("baton_disk_available_bytes", help, free)?;
+        let help = "Resident memory of this conductor";
+        out.optional_gauge("baton_memory_bytes", help, resources::resident_bytes())?;
+        let help = "Memory that the host, the cgroup and the ulimits allow this conductor";
+        out.gauge("baton_memory_limit_bytes", help, resources::memory_bytes())?;
+        let help = "Open file descriptors of this conductor";
+        out.optional_gauge("baton_open_files", help, resources::open_files())?;
+        let help = "Limit of open file descriptors of this conductor";
+        out.optional_gauge(
+            "baton_open_files_limit",
+            help,
+            resources::open_files_limit(),
+        )
     });
 }
 
@@ -101,6 +114,8 @@ mod tests {
             assert!(text.contains(wanted), "{text}");
         };
         assert_contains("\nbaton_disk_available_bytes ");
+        assert_contains("\nbaton_memory_bytes ");
+        assert_contains("\nbaton_open_files ");
         assert_contains("_seconds 1893456000");
         issue("api", 2050, IsCa::NoCa);
         assert_contains("_seconds 2208988800");

@@ -25,6 +25,13 @@ use baton_model::rollout::Order;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
+fn member_health() -> Value {
+    json!({
+        "?": "", "applied": "int", "sync_ms": "int", "round_trip_ms": "int?", "clock_offset_ms": "int",
+        "impairment": "text?", "request_error": "text?",
+    })
+}
+
 #[derive(Default)]
 struct Routes {
     router: Router<Arc<Admin>>,
@@ -356,10 +363,11 @@ fn of_conductors(routes: Routes) -> Routes {
         .get("/admin/v1/cluster", "The cluster as this conductor sees it",
             json!({
                 "cluster": "text", "me": "int", "leader": "int?", "term": "int", "last_log": "int", "applied": "int",
-                "snapshot": "int?", "disk_bytes": "int?",
+                "snapshot": "int?", "disk_bytes": "int?", "sessions_lost": "int", "heartbeat_ms": "int",
                 "intruder": {"?": "", "cluster": "text", "host": "text", "heard_ms": "int"},
                 "members": [{
                     "id": "int", "host": "text", "address": "text", "role": "text", "matched": "int?", "heard_ms": "int?",
+                    "health": member_health(), "connection_error": "text?",
                 }],
             }),
             cluster::report)
@@ -371,7 +379,7 @@ fn of_conductors(routes: Routes) -> Routes {
                     "id": "int", "host": "text?", "address": "text?", "role": "text?", "leader": "flag", "status": "text?",
                     "drained": "flag?", "incarnation": "int?", "conductor_group": "text?", "rack": "text?", "drivers": ["text"],
                     "version": "text?", "page": "text?", "matched": "int?", "behind": "int?", "heard_ms": "int?", "nodes": "int",
-                    "feature_level": "int?",
+                    "feature_level": "int?", "health": member_health(),
                 }],
             }),
             cluster::members)

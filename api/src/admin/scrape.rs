@@ -7,6 +7,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use std::fmt;
+use std::time::Duration;
 
 /// Makes `registry` call `write` at each scrape.
 pub(super) fn on_scrape(
@@ -68,6 +69,24 @@ impl Scrape<'_> {
     ) -> fmt::Result {
         let rows = rows.into_iter().map(|(value, number)| ([value], number));
         self.family(MetricType::Gauge, name, help, [label], rows)
+    }
+
+    /// Writes one gauge in seconds for each value of `label`.
+    pub(super) fn durations<'r>(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &str,
+        rows: impl IntoIterator<Item = (&'r str, Duration)>,
+    ) -> fmt::Result {
+        let mut family = self
+            .0
+            .encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (value, duration) in rows {
+            let labels = [(label, value)];
+            ConstGauge::new(duration.as_secs_f64()).encode(family.encode_family(&labels)?)?;
+        }
+        Ok(())
     }
 
     /// Writes one counter for each value of `label`.

@@ -149,8 +149,13 @@ impl ClusterStatus for SingleMemberCluster {
                 matched: Some(LogIndex(10)),
                 heard_ms: None,
                 feature_level: Some(baton_model::level::LEVEL),
+                health: Some(Default::default()),
+                connection_error: None,
+                is_calling: false,
             }],
             disk_bytes: Some(4096),
+            sessions_lost: 0,
+            heartbeat_ms: 80,
             intruder: None,
         }
     }

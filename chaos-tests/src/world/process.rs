@@ -253,7 +253,8 @@ async fn assemble(
     }
     let name = format!("conductor-{host}");
     let options = options(&shared.net, &shared.hosts, host, &name, disk);
-    let cluster = Box::pin(Cluster::start(options, env.clone(), sinks)).await?;
+    let cluster = Box::pin(Cluster::start(options, env, sinks)).await?;
+    let env = cluster.env();
     shared.oracle.record_member(cluster.conductor(), host);
     let (me, state) = (cluster.conductor(), cluster.state());
     observer.attach(state.clone());

@@ -158,6 +158,28 @@ fn real_processes_fresh_seed() {
 }
 
 #[test]
+fn real_processes_grey_failures() {
+    let faults = "delay,hung follower disk,closed leader port,follower mtu,clock ahead";
+    play_once("grey", faults, &[]);
+}
+
+#[test]
+fn real_processes_more_grey_failures_of_one_member() {
+    let faults = "hung leader disk,closed follower port,leader mtu,clock behind";
+    play_once("grey-one", faults, &[]);
+}
+
+#[test]
+fn real_processes_more_grey_failures_of_all_members() {
+    play_once("grey-all", "hung disks,closed ports,large values", &[]);
+}
+
+#[test]
+fn real_processes_long_round_trips() {
+    play("long-round-trips", 1, &[POWER, &["--round-trip-ms", "50"]]);
+}
+
+#[test]
 fn real_processes_more_grey_failures_with_a_memory_limit() {
     play_once(
         "memory",

@@ -6,8 +6,9 @@ use super::raft::{EntryRec, LogIdRec, StoredMembershipRec, VoteRec};
 use super::{CodecError, Schema, decode, encode};
 use crate::raft::types::{Member, RaftId, TypeConfig};
 use baton_model::command::Session;
-use baton_model::ids::StartCount;
+use baton_model::ids::{StartCount, WallMs};
 use baton_model::level::LEVEL;
+use baton_model::port::cluster::Impairment;
 use baton_model::port::peer::Forwarded;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
@@ -430,6 +431,28 @@ pub struct ClusterInfo {
     pub leads: bool,
 }
 
+/// The clocks of one member at one moment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct ClockReading {
+    /// The wall clock of its host.
+    pub(crate) host: WallMs,
+    /// The cluster time, which is the median of the members' clocks, as it calculates it.
+    pub(crate) cluster: WallMs,
+    /// The number of clocks from which it calculates that.
+    pub(crate) clocks: u64,
+}
+
+/// What a member says about itself; see [`baton_model::port::cluster::MemberHealth`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HealthReport {
+    pub(crate) clock: ClockReading,
+    pub(crate) is_leader: bool,
+    pub(crate) applied: u64,
+    pub(crate) sync_ms: u64,
+    pub(crate) impairment: Option<Impairment>,
+    pub(crate) request_error: Option<Box<str>>,
+}
+
 /// A request from one conductor to another.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Request {
@@ -489,6 +512,9 @@ pub enum Request {
     /// Reserves an id under which a non-member can join. The cluster does not record which
     /// conductor the id was reserved for.
     Reserve(Member),
+    /// Asks the receiver how it is.
+    #[serde(serialize_with = "baton_model::level::Since::<4>::unit_variant")]
+    Health,
 }
 
 /// The reason why a request that only the leader handles did not succeed.
@@ -553,6 +579,9 @@ pub enum Response {
     Card(FounderInfo),
     /// To [`Request::Look`], from a member.
     Standing(ClusterInfo),
+    /// To [`Request::Health`].
+    #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
+    Health(HealthReport),
 }
 
 /// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants only at

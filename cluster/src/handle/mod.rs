@@ -230,6 +230,13 @@ impl Cluster {
         self.0.local.process.starts
     }
 
+    /// The clock and random source for the rest of the conductor. Its wall clock is the median of
+    /// all members' clocks.
+    #[must_use]
+    pub fn env(&self) -> Env {
+        self.0.env.clone()
+    }
+
     /// The cluster's id.
     #[must_use]
     pub fn cluster_id(&self) -> Uuid {
@@ -294,6 +301,18 @@ impl Cluster {
     /// Sends `request` to the leader, which can be this member itself. Retries until the leader
     /// responds or refuses, or `timeout` has passed.
     pub(crate) async fn call_leader(
+        &self,
+        timeout: Duration,
+        request: &Request,
+    ) -> Result<Response, Failure> {
+        let sent = Instant::now();
+        let result = self.retry_leader(timeout, request).await;
+        let error = result.as_ref().err().map(|failure| &*failure.reason);
+        self.0.service.health.record_request(request, sent, error);
+        result
+    }
+
+    async fn retry_leader(
         &self,
         timeout: Duration,
         request: &Request,

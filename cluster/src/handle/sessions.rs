@@ -15,6 +15,7 @@ use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ProposeError, RenewError, Sessions};
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Weak;
+use std::sync::atomic::Ordering;
 
 /// Checks for expired sessions for as long as the member runs. Acts only while this member is the
 /// leader.
@@ -111,16 +112,30 @@ async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), 
 impl Sessions for Cluster {
     fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>> {
         Box::pin(async move {
-            let timeout = self.session_book().periods().ttl / 2;
-            match self.call_leader(timeout, &Request::Renew(session)).await {
+            let book = self.session_book();
+            let response = match self.inner().service.health.impairment() {
+                Some(_) => Ok(Response::SessionOver),
+                None => {
+                    let request = Request::Renew(session);
+                    self.call_leader(book.periods().ttl / 2, &request).await
+                }
+            };
+            match response {
                 Ok(Response::Renewed) => Ok(()),
-                Ok(Response::SessionOver) => Err(RenewError::Over),
+                Ok(Response::SessionOver) => {
+                    book.sessions_lost.fetch_add(1, Ordering::Relaxed);
+                    Err(RenewError::Over)
+                }
                 Ok(other) => Err(RenewError::Unavailable(
                     format!("the leader answered something else: {other:?}").into(),
                 )),
                 Err(failure) => Err(RenewError::Unavailable(failure.reason.into())),
             }
         })
+    }
+
+    fn ready(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.healthy())
     }
 
     fn next_incarnation(&self) -> BoxFuture<'_, Result<Incarnation, ProposeError>> {

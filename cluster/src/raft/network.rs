@@ -22,6 +22,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Maximum bytes of state records in one part of a snapshot, unless a single record is larger.
 const PART_BYTES: usize = 1 << 20;
@@ -53,6 +54,8 @@ pub struct Peers {
     links: Arc<Mutex<BTreeMap<(RaftId, Purpose), Link>>>,
     transfers: Arc<AtomicU64>,
     lease: Arc<LeaderLease>,
+    /// See [`Peers::pause_term`].
+    paused: Arc<Mutex<Option<(u64, Instant)>>>,
 }
 
 impl Peers {
@@ -66,7 +69,24 @@ impl Peers {
             links: Arc::default(),
             transfers: Arc::new(AtomicU64::new(first_transfer)),
             lease,
+            paused: Arc::default(),
         }
+    }
+
+    pub(crate) fn lease(&self) -> Arc<LeaderLease> {
+        self.lease.clone()
+    }
+
+    /// Sends no heartbeats and no entries as the leader of `term` for a while. Afterwards, the
+    /// responses show whether there is a new leader.
+    pub(crate) fn pause_term(&self, term: u64, duration: Duration) {
+        let mut paused = self.paused.lock().unwrap_or_else(PoisonError::into_inner);
+        *paused = Some((term, Instant::now() + duration));
+    }
+
+    pub(crate) fn is_paused(&self, term: u64) -> bool {
+        let paused = self.paused.lock().unwrap_or_else(PoisonError::into_inner);
+        paused.is_some_and(|(paused, until)| paused == term && Instant::now() < until)
     }
 
     /// Returns the transport that the links use.
@@ -251,13 +271,20 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         mut rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        if self.peers.is_paused(rpc.vote.leader_id.term) {
+            let reason = Unreachable::from_string("this leader is stepping down");
+            return Err(RPCError::Unreachable(reason));
+        }
         let fitting = fitting(&rpc.entries);
         let all = fitting == rpc.entries.len();
         rpc.entries.truncate(fitting);
         let last = rpc.entries.last().map(|entry| entry.log_id);
-        let limit = match last {
-            Some(_) => STORE_LIMIT.max(option.soft_ttl()),
-            None => option.soft_ttl(),
+        let limit = match self.purpose {
+            // As late as possible, but before openraft drops the request: only a timeout tells the
+            // link that its connection may be dead.
+            Purpose::Heartbeat => option.hard_ttl() * 15 / 16,
+            // Also without entries, the response waits for the follower's disk.
+            _ => STORE_LIMIT.max(option.soft_ttl()),
         };
         let request = Request::Append(rpc.into());
         let response = self.send_request(request, limit).await?;

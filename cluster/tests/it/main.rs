@@ -13,6 +13,7 @@ mod damage;
 mod enter;
 mod failed_writes;
 mod format;
+mod health;
 mod limits;
 mod power_cut;
 mod sessions;

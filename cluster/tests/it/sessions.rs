@@ -16,9 +16,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-const TTL: Duration = Duration::from_millis(500);
+pub(crate) const TTL: Duration = Duration::from_millis(500);
 
-async fn begin(cluster: &Cluster) -> Session {
+pub(crate) async fn begin(cluster: &Cluster) -> Session {
     let incarnation = cluster.next_incarnation().await.unwrap();
     let session = Session {
         conductor: cluster.conductor(),
@@ -51,7 +51,7 @@ fn keep_renewing(cluster: &Cluster, session: Session) -> JoinHandle<()> {
     })
 }
 
-fn status(cluster: &Cluster, conductor: ConductorId) -> Option<ConductorStatus> {
+pub(crate) fn status(cluster: &Cluster, conductor: ConductorId) -> Option<ConductorStatus> {
     cluster
         .state()
         .read()

@@ -9,7 +9,7 @@ use crate::command::{Command, Reply, Session};
 use crate::ids::{ConductorId, Incarnation, LogIndex};
 use crate::notification::Notification;
 use crate::state::Change;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 /// The error of a proposal or a read barrier.
@@ -76,6 +76,45 @@ pub enum MemberRole {
     Learner,
 }
 
+/// By how much a host's clock may differ from the cluster time, which is the median of all members'
+/// clocks. NTP keeps clocks far closer, and no duration that baton stores is nearly as short.
+pub const CLOCK_TOLERANCE_MS: u64 = 1000;
+
+/// Why a running conductor cannot serve nodes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub enum Impairment {
+    /// A write takes far longer than on the other members.
+    #[error("its disk hangs")]
+    DiskHangs,
+    /// It reaches the leader or a majority, but gets no requests from them.
+    #[error("other conductors cannot connect to it")]
+    Unreachable,
+    /// It has not applied entries that a majority applied seconds ago.
+    #[error("it does not keep up with the log")]
+    Lagging,
+    /// It leads, but its entries do not reach a majority that responds.
+    #[error("as the leader, it cannot replicate the log")]
+    CannotCommit,
+}
+
+/// What a member has last reported about itself.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct MemberHealth {
+    /// The last index applied to its state.
+    pub applied: LogIndex,
+    /// How long its last write to disk took, or the one in progress has taken.
+    pub sync_ms: u64,
+    /// The round trip to it from the reporting conductor.
+    pub round_trip_ms: Option<u64>,
+    /// How far its host's clock is ahead of the cluster time.
+    pub clock_offset_ms: i64,
+    /// Why it has given up its nodes.
+    pub impairment: Option<Impairment>,
+    /// Why its proposals, reads or renewals have failed for some seconds.
+    pub request_error: Option<Box<str>>,
+}
+
 /// One member of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct MemberReport {
@@ -97,6 +136,13 @@ pub struct MemberReport {
     /// message from the member was ever received. The leader knows the levels of all members.
     #[serde(skip)]
     pub feature_level: Option<u32>,
+    /// `None` if it does not respond, and for other members below feature level 4.
+    pub health: Option<MemberHealth>,
+    /// Why it has not responded to the reporting conductor for some seconds.
+    pub connection_error: Option<Box<str>>,
+    /// Whether the reporting conductor has had a request from it in the last seconds.
+    #[serde(skip)]
+    pub is_calling: bool,
 }
 
 /// The cluster as one member sees it; for operators, never for decisions.
@@ -122,6 +168,10 @@ pub struct ClusterReport {
     pub disk_bytes: Option<u64>,
     /// A conductor of another cluster that treats this conductor as a member of that cluster.
     pub intruder: Option<Intruder>,
+    /// The number of sessions that this process has lost.
+    pub sessions_lost: u64,
+    /// The interval of the leader's heartbeats, which a round trip must not exceed.
+    pub heartbeat_ms: u64,
 }
 
 /// A conductor of another cluster. The two clusters could be sending commands to the same machines.
@@ -188,7 +238,8 @@ pub enum RenewError {
     /// The leader could not be reached, or could not prove that it still leads. Try again.
     #[error("the session was not renewed: {0}")]
     Unavailable(Box<str>),
-    /// The session has ended. Its conductor has to start a new one with a new incarnation.
+    /// The session has ended, or is given up because of an [`Impairment`]. Its conductor has to
+    /// start a new one with a new incarnation.
     #[error("the session has expired, or this conductor has started a new one")]
     Over,
 }
@@ -202,4 +253,9 @@ pub trait Sessions: Send + Sync {
 
     /// A higher incarnation than any that this conductor ever had, durable before it is returned.
     fn next_incarnation(&self) -> BoxFuture<'_, Result<Incarnation, ProposeError>>;
+
+    /// Waits until this conductor has no [`Impairment`], and knows the cluster time.
+    fn ready(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 }

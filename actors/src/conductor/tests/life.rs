@@ -311,3 +311,27 @@ async fn the_first_renewal_does_not_wait_for_the_conductor_actor() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_conductor_that_flaps_returns_later_unless_nobody_else_can_manage_its_nodes() {
+    local(async {
+        let world = World::new();
+        let (one, two) = (world.conductor(1), world.conductor(2));
+        two.is_up().await;
+        one.is_up().await;
+        let seconds_until_return = async || {
+            world.cluster.commit(Command::ConductorDown(one.session()));
+            let lost = Instant::now();
+            while !world.cluster.state.read().is_live(one.session()) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            lost.elapsed().as_secs()
+        };
+        for expected in [0, 1, 2, 4, 8] {
+            assert_eq!(seconds_until_return().await, expected);
+        }
+        two.addr.send(Stop).await.expect("it runs");
+        assert_eq!(seconds_until_return().await, 0);
+    })
+    .await;
+}

@@ -8,6 +8,7 @@ use crate::admin::error::AdminError;
 use axum::http::StatusCode;
 use axum::response::Response;
 use baton_model::node::record::NodeRecord;
+use baton_model::port::cluster::{MemberReport, MemberRole};
 use baton_model::state::ClusterState;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,15 +24,31 @@ const POLICY: &str = "baremetal:node:set_power_state";
 /// The pause between two checks for a majority: about the time of an election.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Whether a majority confirms the records of this conductor, at once or after an election.
+/// With a disk that takes this long for a write, the several commits of a power-off time out.
+const HUNG_SYNC_MS: u64 = 2500;
+
+/// Whether a majority confirms the records of this conductor and can store changes, at once or
+/// after an election.
 pub(super) async fn has_majority(admin: &Admin) -> bool {
+    let can_commit = || can_commit(&admin.ports.cluster.report().members);
     let confirmed = async {
-        while admin.ports.proposer.barrier().await.is_err() {
+        while admin.ports.proposer.barrier().await.is_err() || !can_commit() {
             sleep(CHECK_INTERVAL).await;
         }
     };
     let limit = admin.ports.power_off.majority_timeout();
     timeout(limit, confirmed).await.is_ok()
+}
+
+/// Whether a majority of the voters is not known to be unreachable or to have a hung disk. A read
+/// does not show that, because it needs no disk.
+fn can_commit(members: &[MemberReport]) -> bool {
+    let voters = members.iter().filter(|one| one.role != MemberRole::Learner);
+    let working = voters.clone().filter(|voter| {
+        let sync_ms = voter.health.as_ref().map_or(0, |health| health.sync_ms);
+        voter.connection_error.is_none() && sync_ms < HUNG_SYNC_MS
+    });
+    working.count() * 2 > voters.count()
 }
 
 /// Returns when the majority is lost.
@@ -91,4 +108,19 @@ pub(super) fn start(
             }
         },
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::cluster::tests::member;
+
+    #[test]
+    fn a_voter_whose_disk_hangs_does_not_count_for_the_majority() {
+        let mut members = [1, 2, 3].map(member);
+        members[2].connection_error = Some("refused".into());
+        assert!(can_commit(&members));
+        members[0].health.get_or_insert_default().sync_ms = 60_000;
+        assert!(!can_commit(&members));
+    }
 }

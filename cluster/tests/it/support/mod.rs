@@ -35,15 +35,15 @@ pub(crate) const ENDLESS: Duration = Duration::from_secs(3600);
 /// The quota of all members. It limits their logs to 4 MiB.
 pub(crate) const QUOTA_BYTES: u64 = 32 << 20;
 
-/// A clock whose monotonic time advances and whose wall time is constant.
-struct Ticking(tokio::time::Instant);
+/// A clock whose monotonic time advances and whose wall time is constant, with an offset.
+struct Ticking(tokio::time::Instant, i64);
 
 impl Clock for Ticking {
     fn now(&self) -> Mono {
         Mono(u64::try_from(self.0.elapsed().as_millis()).unwrap())
     }
     fn wall(&self) -> WallMs {
-        WallMs(1_700_000_000_000)
+        WallMs(1_700_000_000_000_u64.saturating_add_signed(self.1))
     }
 }
 
@@ -61,7 +61,7 @@ impl Entropy for SplitMix {
 
 pub(crate) fn env(seed: u64) -> Env {
     Env {
-        clock: Arc::new(Ticking(tokio::time::Instant::now())),
+        clock: Arc::new(Ticking(tokio::time::Instant::now(), 0)),
         entropy: Arc::new(SplitMix(AtomicU64::new(seed))),
     }
 }
@@ -160,6 +160,8 @@ pub(crate) struct Founders {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) session_ttl: Duration,
     pub(crate) starts: u64,
+    /// How far the wall clock of the next member that starts is ahead.
+    pub(crate) clock_offset_ms: i64,
 }
 
 impl Founders {
@@ -188,6 +190,7 @@ impl Founders {
             transport,
             session_ttl,
             starts: 0,
+            clock_offset_ms: 0,
         };
         let starting: Vec<_> = (1..=n).map(|id| founders.starting(id)).collect();
         for (id, started) in (1..=n).zip(join_all(starting).await) {
@@ -205,7 +208,9 @@ impl Founders {
         options.sessions.ttl = self.session_ttl;
         self.starts += 1;
         let sink = self.sinks.entry(id).or_default().clone();
-        Cluster::start(options, env(100 * self.starts + id), vec![sink])
+        let mut env = env(100 * self.starts + id);
+        env.clock = Arc::new(Ticking(tokio::time::Instant::now(), self.clock_offset_ms));
+        Cluster::start(options, env, vec![sink])
     }
 
     /// Starts a member that was stopped, at its old address.

@@ -111,6 +111,16 @@ fn a_correction_and_an_older_request_of_a_majority_elsewhere_do_not_win() {
 }
 
 #[test]
+fn a_newer_request_wins_over_a_power_off_from_a_clock_that_was_ahead() {
+    let mut world = world(|_| {});
+    let off = PendingOff::new(world.record(), WallMs(world.now.0 + 7_200_000));
+    world.advance(SECOND);
+    world.power(1, PowerRequest::On);
+    world.interval();
+    assert!(world.commit_off(off).is_err());
+}
+
+#[test]
 fn a_machine_stays_on_if_that_protects_it_or_its_child() {
     let dangers: [fn(&mut NodeRecord); 2] = [
         |node| node.disable_power_off = true,

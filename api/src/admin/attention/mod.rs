@@ -4,6 +4,8 @@
 //! Forty machines behind a dead switch are one problem: nodes are reported together if they share a
 //! rack and their errors differ only in names and numbers.
 
+mod conductors;
+
 use super::bulk::lines;
 use super::fleet::{error_cause, name};
 use super::staleness::reports;
@@ -17,7 +19,7 @@ use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::ownership::without_route;
 use baton_model::port::power::LiveProblem;
-use baton_model::state::{ClusterState, ConductorStatus};
+use baton_model::state::ClusterState;
 use baton_model::text::one_line;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -166,59 +168,6 @@ fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
         help: "Power sync switches no machine. `baton corrections resume` ends the hold.",
         ..Problem::default()
     })
-}
-
-/// Reports problems of the cluster: a conductor of another cluster that treats this conductor as a
-/// member, a missing Raft leader, and conductors that are down or drained (taken out of service).
-fn of_conductors(admin: &Admin) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    let report = admin.ports.cluster.report();
-    if let Some(intruder) = report.intruder {
-        problems.push(Problem {
-            what: format!("conductor of another cluster, {}, which treats this conductor as a member: both clusters may control the same machines", intruder.cluster),
-            count: 1,
-            names: vec![intruder.host],
-            help: "Stop baton there, or here if this cluster is the wrong one, and move its data directory away.",
-            ..Problem::default()
-        });
-    }
-    if report.leader.is_none() {
-        problems.push(Problem {
-            what: "no leader: nothing can be changed".to_owned(),
-            count: 1,
-            help: "A majority of the voting conductors must run and reach each other.",
-            ..Problem::default()
-        });
-    }
-    let state = admin.ports.state.read();
-    for (status, what, help) in [
-        (
-            ConductorStatus::Down,
-            "conductor not up",
-            "Start it, or remove it permanently with `baton cluster remove`.",
-        ),
-        (
-            ConductorStatus::Draining,
-            "conductor drained",
-            "It manages no nodes, also after a restart, until `baton cluster undrain`.",
-        ),
-    ] {
-        let all = state.conductors().values();
-        let names: Vec<Box<str>> = all
-            .filter(|conductor| conductor.status == status)
-            .map(|conductor| conductor.host.clone())
-            .collect();
-        if !names.is_empty() {
-            problems.push(Problem {
-                what: what.to_owned(),
-                count: names.len() as u64,
-                names,
-                help,
-                ..Problem::default()
-            });
-        }
-    }
-    problems
 }
 
 /// Reports nodes whose power state has not been read for too long.
@@ -373,7 +322,7 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
         .problems
         .scan(state, |state| recorded(state, now))
         .await;
-    let mut problems = of_conductors(&admin);
+    let mut problems = conductors::problems(&admin.ports.cluster.report(), &state.read());
     problems.extend(hold(&admin, now));
     problems.extend_from_slice(&recorded.general);
     let outage = silent(&admin).await;

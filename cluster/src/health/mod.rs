@@ -1,0 +1,180 @@
+//! The health of the members. Each member asks every other for its [`HealthReport`] twice a second.
+//! From the reports it calculates the cluster time ([`clock`]), and finds out whether it is
+//! impaired ([`diagnosis`]). An impaired member gives up its session, and as the leader it steps
+//! down (ADR 50).
+
+mod checks;
+pub(crate) mod clock;
+mod diagnosis;
+
+use self::clock::ClusterClock;
+use crate::codec::peer::{HealthReport, Request};
+use crate::kv::Store;
+use crate::raft::types::RaftId;
+use crate::watch;
+use baton_model::duration::millis;
+use baton_model::ids::LogIndex;
+use baton_model::port::cluster::{Impairment, MemberHealth};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The feature level from which members respond to [`Request::Health`].
+const LEVEL: u32 = 4;
+
+/// The interval of health requests and of the diagnosis.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Failures are reported when they have lasted this long. A restart or an election takes less.
+const FAILURE_REPORTED_AFTER: Duration = Duration::from_secs(2);
+
+/// A failure is no longer reported if no request has been tried for this long.
+const FAILURE_VALID_FOR: Duration = Duration::from_secs(10);
+
+/// The number of round trips of which the shortest is reported. The others may include time in
+/// which a process did not run.
+const ROUND_TRIPS_KEPT: usize = 8;
+
+/// An unbroken series of failed requests.
+struct Failures {
+    /// When the first was sent.
+    since: Instant,
+    last: Instant,
+    reason: Box<str>,
+}
+
+impl Failures {
+    /// Continues or ends the series in `slot` with the outcome of a request.
+    fn record(slot: &mut Option<Self>, sent: Instant, error: Option<&str>) {
+        let series = slot.take().filter(Self::is_recent);
+        *slot = error.map(|reason| Self {
+            since: series.map_or(sent, |series| series.since),
+            last: Instant::now(),
+            reason: reason.into(),
+        });
+    }
+
+    fn is_recent(&self) -> bool {
+        self.last.elapsed() < FAILURE_VALID_FOR
+    }
+
+    fn reported(&self) -> Option<Box<str>> {
+        let has_lasted = self.last - self.since >= FAILURE_REPORTED_AFTER;
+        (has_lasted && self.is_recent()).then(|| self.reason.clone())
+    }
+}
+
+/// The results of the health requests to one other member.
+#[derive(Default)]
+struct Peer {
+    /// `None` if the last request has failed.
+    report: Option<HealthReport>,
+    round_trips: VecDeque<Duration>,
+    failures: Option<Failures>,
+}
+
+#[derive(Default)]
+struct State {
+    peers: BTreeMap<RaftId, Peer>,
+    is_leader: bool,
+    impairment: Option<Impairment>,
+    /// Of this member's proposals, reads and renewals. One kind can fail while the others work.
+    failures: [Option<Failures>; 3],
+}
+
+/// What this member knows about its own health and that of the others.
+pub(crate) struct Health {
+    clock: Arc<ClusterClock>,
+    store: Store,
+    applied: watch::Receiver<u64>,
+    /// How long a symptom must last before it counts as an impairment.
+    timeout: Duration,
+    state: Mutex<State>,
+}
+
+impl Health {
+    pub(crate) fn new(
+        clock: Arc<ClusterClock>,
+        store: Store,
+        applied: watch::Receiver<u64>,
+        election_max: Duration,
+    ) -> Self {
+        Self {
+            clock,
+            store,
+            applied,
+            // 2.5 s by default: longer than two elections, and with the intervals and the expiry of
+            // the session still below 5 s.
+            timeout: election_max * 5,
+            state: Mutex::default(),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn impairment(&self) -> Option<Impairment> {
+        self.state().impairment
+    }
+
+    /// Whether the disk still completes writes, however slowly.
+    pub(crate) fn is_disk_working(&self) -> bool {
+        self.store.sync_time() < self.timeout * 2
+    }
+
+    /// Records the outcome of a request to the leader.
+    pub(crate) fn record_request(&self, request: &Request, sent: Instant, error: Option<&str>) {
+        let kind = match request {
+            Request::Propose(_) => 0,
+            Request::ReadIndex => 1,
+            Request::Renew(_) => 2,
+            _ => return,
+        };
+        Failures::record(&mut self.state().failures[kind], sent, error);
+    }
+
+    pub(crate) fn report(&self) -> HealthReport {
+        let state = self.state();
+        HealthReport {
+            clock: self.clock.read(),
+            is_leader: state.is_leader,
+            applied: *self.applied.borrow(),
+            sync_ms: millis(self.store.sync_time()),
+            impairment: state.impairment,
+            request_error: state.failures.iter().flatten().find_map(Failures::reported),
+        }
+    }
+
+    /// This member's health, for operators.
+    pub(crate) fn own(&self) -> MemberHealth {
+        self.report().for_operators(None)
+    }
+
+    /// Another member's health, for operators. `None` if it does not respond.
+    pub(crate) fn of_peer(&self, id: RaftId) -> Option<MemberHealth> {
+        let state = self.state();
+        let peer = state.peers.get(&id)?;
+        let round_trip = peer.round_trips.iter().min().copied();
+        Some(peer.report.clone()?.for_operators(round_trip))
+    }
+
+    /// Why the health requests to another member fail, if they have failed for a while.
+    pub(crate) fn connection_error(&self, id: RaftId) -> Option<Box<str>> {
+        self.state().peers.get(&id)?.failures.as_ref()?.reported()
+    }
+}
+
+impl HealthReport {
+    fn for_operators(self, round_trip: Option<Duration>) -> MemberHealth {
+        MemberHealth {
+            applied: LogIndex(self.applied),
+            sync_ms: self.sync_ms,
+            round_trip_ms: round_trip.map(millis),
+            clock_offset_ms: self.clock.offset_ms(),
+            impairment: self.impairment,
+            request_error: self.request_error,
+        }
+    }
+}
