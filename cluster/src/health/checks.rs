@@ -119,9 +119,10 @@ impl Checker {
     /// send.
     fn step_down(&mut self, inner: &Inner, seen: &Observation, impairment: Option<Impairment>) {
         let last = self.stepped_down;
+        let vote_timeout = Duration::from_millis(inner.raft.config().election_timeout_min);
         if let Some(cause) = impairment
             && seen.own.is_leader
-            && seen.has_other_majority()
+            && seen.others_can_elect(vote_timeout)
             && last.is_none_or(|last| last.elapsed() >= STEP_DOWN_INTERVAL)
         {
             tracing::warn!(%cause, "stepping down as the leader");

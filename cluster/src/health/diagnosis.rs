@@ -31,9 +31,14 @@ impl Observation {
         self.voters / 2 + 1
     }
 
-    /// Whether the others could elect a leader without this member.
-    pub(super) const fn has_other_majority(&self) -> bool {
-        self.peers.len() >= self.majority()
+    /// Whether the others could elect a leader without this member. A voter has to store its vote
+    /// within `vote_timeout`.
+    pub(super) fn others_can_elect(&self, vote_timeout: Duration) -> bool {
+        let able = self
+            .peers
+            .iter()
+            .filter(|peer| peer.sync_time < vote_timeout);
+        able.count() >= self.majority()
     }
 
     /// The highest index that a majority of the voters has applied, without this member.
@@ -86,7 +91,7 @@ impl Diagnosis {
             (target, waited) if own.applied < target => (target, waited + interval),
             _ => (seen.applied_elsewhere(), Duration::ZERO),
         };
-        let could_commit = own.is_leader && seen.has_other_majority();
+        let could_commit = own.is_leader && seen.peers.len() >= seen.majority();
         self.stall = match self.stall {
             (index, waited) if could_commit && own.applied == index && index < seen.last_log => {
                 (index, waited + interval)

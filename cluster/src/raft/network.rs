@@ -32,10 +32,11 @@ const PART_BYTES: usize = 1 << 20;
 /// takes on the order of ten milliseconds.
 const MESSAGE_BYTES: usize = 4 << 20;
 
-/// Timeout for a follower to store entries. It is generous, because the follower's disk may be
-/// briefly slow, and a timeout would only make the leader back off and resend. A dead follower is
-/// noticed without this timeout, by a broken connection or unanswered heartbeats.
-const STORE_LIMIT: Duration = Duration::from_secs(1);
+/// The timeout for a follower to store entries adapts to its disk within these limits. A timeout
+/// below its sync time would never be met, because each retry has new entries too. A needlessly
+/// long one would delay the replacement of a dead connection.
+const STORE_LIMIT_MIN: Duration = Duration::from_secs(1);
+const STORE_LIMIT_MAX: Duration = Duration::from_secs(10);
 
 /// Timeout for one part of a snapshot; the receiver has to decode 1 MiB.
 pub(crate) const PART_LIMIT: Duration = Duration::from_secs(10);
@@ -132,6 +133,7 @@ impl Peers {
             link: self.link(target, &node.address, purpose),
             purpose,
             peers: self.clone(),
+            store_limit: STORE_LIMIT_MIN,
         }
     }
 }
@@ -155,6 +157,7 @@ pub struct Peer {
     link: Link,
     purpose: Purpose,
     peers: Peers,
+    store_limit: Duration,
 }
 
 fn rpc_error(error: LinkError) -> RPCError<TypeConfig> {
@@ -284,10 +287,18 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             // link that its connection may be dead.
             Purpose::Heartbeat => option.hard_ttl() * 15 / 16,
             // Also without entries, the response waits for the follower's disk.
-            _ => STORE_LIMIT.max(option.soft_ttl()),
+            _ => self.store_limit.max(option.soft_ttl()),
         };
         let request = Request::Append(rpc.into());
-        let response = self.send_request(request, limit).await?;
+        let sent = Instant::now();
+        let response = self.send_request(request, limit).await;
+        match response {
+            Err(RPCError::Unreachable(_)) => self.store_limit = STORE_LIMIT_MIN,
+            _ if last.is_none() => {}
+            // Entries can wait for the sync in progress, and then for their own.
+            _ => self.store_limit = (sent.elapsed() * 3).clamp(STORE_LIMIT_MIN, STORE_LIMIT_MAX),
+        }
+        let response = response?;
         let Response::Append(appended) = response else {
             return Err(unexpected(&response));
         };

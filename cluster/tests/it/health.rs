@@ -13,6 +13,7 @@ use baton_model::port::cluster::{
 };
 use baton_model::state::ConductorStatus;
 use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,6 +90,25 @@ async fn a_session_is_renewed_while_all_disks_are_busy() {
         .iter()
         .for_each(|disk| disk.set_sync_delay(Duration::ZERO));
     proposal.await.unwrap().unwrap();
+    founders.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn steady_changes_are_committed_while_all_disks_are_slow() {
+    let (founders, disks) = three(Arc::new(Tcp::default()), ENDLESS).await;
+    let leader = founders.get(founders.leader().await);
+    let set_delay = |delay| disks.iter().for_each(|disk| disk.set_sync_delay(delay));
+    set_delay(Duration::from_millis(1200));
+    let propose = async |n: u64| {
+        sleep(Duration::from_millis(n * 500)).await;
+        founders.get(n % 3 + 1).propose(change(n)).await
+    };
+    let (results, term) = (join_all((0..16).map(propose)), leader.report().term);
+    for result in results.await {
+        result.unwrap();
+    }
+    assert_eq!(leader.report().term, term);
+    set_delay(Duration::ZERO);
     founders.stop_all().await;
 }
 
