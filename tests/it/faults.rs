@@ -112,10 +112,17 @@ fn pauses(rack: &mut Rack) {
 /// Kills all conductors at once.
 fn all_at_once(rack: &mut Rack) {
     rack.write(1);
+    let before = [1, 2, 3].map(|number| incarnation(rack, number));
     for conductor in &mut rack.conductors {
         conductor.kill();
     }
     rack.start_all();
+    // A conductor counts as alive with its former session too, until that expires.
+    for (number, before) in (1..).zip(before) {
+        eventually("a new session", || {
+            (incarnation(rack, number) > before).then_some(())
+        });
+    }
     rack.write(2);
 }
 

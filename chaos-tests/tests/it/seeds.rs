@@ -41,8 +41,26 @@ fn one_conductor_alone_loses_nothing_either() {
 
 #[test]
 fn flows_of_every_kind_complete_and_no_interruption_breaks_an_invariant() {
-    let plans = (1..=5).map(Plan::with_flows);
-    let reports: Vec<Report> = plans.map(assert_clean).collect();
+    // Any change of timing gives a seed another course. So a case that the first five seeds miss
+    // is looked for in further ones.
+    let mut further = (6..=12).map(Plan::with_flows).map(assert_clean);
+    let mut reports: Vec<Report> = (1..=5).map(Plan::with_flows).map(assert_clean).collect();
+    let mut find = |what: &str, has_it: &dyn Fn(&Report) -> bool| {
+        while !reports.iter().any(has_it) {
+            reports.push(
+                further
+                    .next()
+                    .unwrap_or_else(|| panic!("no seed had this: {what}")),
+            );
+        }
+    };
+    for name in Kind::ALL.map(Kind::name) {
+        find(name, &|report| report.completed.contains_key(name));
+    }
+    for name in ["abort", "broken lock", "maintenance", "power"] {
+        find(name, &|report| report.user_requests.contains_key(name));
+    }
+    find("a late request", &|report| report.late_requests > 0);
     for report in &reports {
         let seed = report.plan.seed;
         assert!(
@@ -50,13 +68,4 @@ fn flows_of_every_kind_complete_and_no_interruption_breaks_an_invariant() {
             "seed {seed} completed no flow"
         );
     }
-    for name in Kind::ALL.map(Kind::name) {
-        let has_it = |report: &Report| report.completed.contains_key(name);
-        assert!(reports.iter().any(has_it), "no seed completed {name}");
-    }
-    for name in ["abort", "broken lock", "maintenance", "power"] {
-        let has_it = |report: &Report| report.user_requests.contains_key(name);
-        assert!(reports.iter().any(has_it), "no seed had this: {name}");
-    }
-    assert!(reports.iter().any(|report| report.late_requests > 0));
 }
