@@ -3,6 +3,7 @@
 use super::images::DevImages;
 use super::{Failure, Ports};
 use crate::output::print;
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -161,15 +162,13 @@ impl Conductor {
         Err(format!("conductor {number} ended while it started ({status}):\n{tail}").into())
     }
 
-    pub(super) fn signal(&self, signal: &str) {
-        if let Some(pid) = self.child.id() {
-            // Running the `kill` program avoids a dependency for one system call.
-            let status = std::process::Command::new("kill")
-                .args([signal, &pid.to_string()])
-                .status();
-            if let Err(error) = status {
-                tracing::warn!(conductor = self.number, %error, "could not signal a conductor");
-            }
+    pub(super) fn signal(&self, signal: Signal) {
+        let id = self
+            .child
+            .id()
+            .and_then(|id| Pid::from_raw(id.cast_signed()));
+        if let Some(Err(error)) = id.map(|id| kill_process(id, signal)) {
+            tracing::warn!(conductor = self.number, %error, "could not signal a conductor");
         }
     }
 

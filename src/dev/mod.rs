@@ -22,6 +22,7 @@ use clap::Args;
 use conductors::Conductor;
 use images::DevImages;
 use ports::Ports;
+use rustix::process::Signal;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -166,7 +167,7 @@ impl DevArgs {
                 demo::begin(&ports, &images, self.nodes).await?;
                 // Kill one conductor, but only if the remaining ones still form a Raft majority.
                 let last = cluster.last().filter(|_| self.conductors > 2);
-                last.inspect(|last| last.signal("-KILL"));
+                last.inspect(|last| last.signal(Signal::KILL));
             }
             let outage = async {
                 if self.demo
@@ -187,7 +188,7 @@ impl DevArgs {
             outcome = up => outcome,
         };
         for conductor in &cluster {
-            conductor.signal("-TERM");
+            conductor.signal(Signal::TERM);
         }
         for conductor in cluster {
             conductor.wait().await;
