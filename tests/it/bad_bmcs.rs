@@ -7,6 +7,7 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 use crate::support::{BATON, Client, Dev, Running, eventually, exchange, get, on_path};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -60,7 +61,7 @@ impl Bench {
             let short = "[conductor]\npower_state_change_timeout = 3\npower_state_sync_max_retries = 1\n\
                          power_failure_recovery_interval = 1\n";
             std::fs::write(&file, text.replacen("[conductor]\n", short, 1)).expect("writable");
-            dev.signal(conductor, "-HUP");
+            dev.signal(conductor, Signal::HUP);
         }
         eventually("the conductors to have read their files again", || {
             let changed = "key=\"power_failure_recovery_interval\"";

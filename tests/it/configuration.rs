@@ -77,6 +77,7 @@ fn a_file_is_checked_and_shown() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn each_command_finds_the_configuration_of_its_computer() {
     for command in ["run", "cluster init", "config show", "policy", "status"] {
         let line = format!(
@@ -87,9 +88,6 @@ fn each_command_finds_the_configuration_of_its_computer() {
             .output()
             .expect("unshare");
         let stderr = String::from_utf8_lossy(&ended.stderr);
-        if stderr.starts_with("unshare:") {
-            return crate::support::without_rights(&stderr);
-        }
         assert!(
             stderr.contains("/etc/baton/baton.toml"),
             "{command}: {stderr}"

@@ -6,7 +6,9 @@
 
 use crate::identity;
 use crate::rack::{Conductor, Endpoint, Rack};
-use crate::support::{eventually, without_rights};
+use crate::setup::succeeds;
+use crate::support::eventually;
+use rustix::process::Signal;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -30,9 +32,9 @@ fn faults_library(dir: &Path) -> PathBuf {
     reason = "the length of a pause is what is tried here"
 )]
 fn pause(conductor: &Conductor, length: Duration) {
-    conductor.signal("-STOP");
+    conductor.signal(Signal::STOP);
     std::thread::sleep(length);
-    conductor.signal("-CONT");
+    conductor.signal(Signal::CONT);
 }
 
 #[test]
@@ -255,17 +257,12 @@ struct SmallDisk(PathBuf);
 const SMALL_MIB: u64 = 48;
 
 impl SmallDisk {
-    fn mount(at: PathBuf) -> Result<Self, String> {
+    fn mount(at: PathBuf) -> Self {
         std::fs::create_dir_all(&at).expect("made");
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={SMALL_MIB}m")])
-            .arg("baton-test")
-            .arg(&at)
-            .output();
-        match mounted {
-            Ok(output) if output.status.success() => Ok(Self(at)),
-            other => Err(format!("{other:?}")),
-        }
+        let mut mount = Command::new("mount");
+        mount.args(["-t", "tmpfs", "-o", &format!("size={SMALL_MIB}m")]);
+        succeeds(mount.arg("baton-test").arg(&at));
+        Self(at)
     }
 
     fn filler(&self) -> PathBuf {
@@ -301,20 +298,11 @@ impl Drop for SmallDisk {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn full_disks_end_conductors_and_cost_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
-    let disks: Result<Vec<_>, _> = (1..=3)
-        .map(|number| SmallDisk::mount(dir.path().join(format!("c{number}/data"))))
-        .collect();
-    let disks = match disks {
-        Ok(disks) => disks,
-        Err(reason) => {
-            without_rights(&format!(
-                "a full disk needs the right to mount a small one: {reason}"
-            ));
-            return;
-        }
-    };
+    let disks =
+        [1, 2, 3].map(|number| SmallDisk::mount(dir.path().join(format!("c{number}/data"))));
     let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();
     let mut rack = Rack::configure(dir.path(), &places, None);
     rack.start_all();

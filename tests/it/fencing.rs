@@ -6,6 +6,7 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 use crate::support::{Dev, eventually, exchange, get};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,7 +94,7 @@ fn stopped_before_the_packet(at_least: Duration) {
         let text = std::fs::read_to_string(&reached).ok()?;
         (text.lines().count() == 2).then_some(())
     });
-    dev.signal_restarted("-STOP");
+    dev.signal_restarted(Signal::STOP);
     let stopped = Instant::now();
 
     // The other conductors finish the power-on, and then the user powers the machines off.
@@ -110,7 +111,7 @@ fn stopped_before_the_packet(at_least: Duration) {
     )]
     std::thread::sleep(at_least.saturating_sub(stopped.elapsed()));
     std::fs::remove_file(&hold).expect("removable");
-    dev.signal_restarted("-CONT");
+    dev.signal_restarted(Signal::CONT);
     let ended = hold.with_file_name("hold.ended");
     let text = eventually("the late commands to end", || {
         let text = std::fs::read_to_string(&ended).ok()?;

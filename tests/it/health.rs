@@ -3,6 +3,7 @@
 use crate::browser::Browser;
 use crate::deploy::reaches;
 use crate::support::{Client, Dev, eventually, exchange, get};
+use rustix::process::Signal;
 use std::process::Command;
 
 fn baton(dev: &Dev, arguments: &[&str]) -> String {
@@ -78,7 +79,7 @@ fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
         let periodic = "\n[sensor_data]\nsend_sensor_data = true\ninterval = 1\nenable_for_undeployed_nodes = true\n";
         let text = std::fs::read_to_string(dev.config(conductor)).expect("readable");
         std::fs::write(dev.config(conductor), text + periodic).expect("writable");
-        dev.signal(conductor, "-HUP");
+        dev.signal(conductor, Signal::HUP);
     }
     let mut client = Client::start(&dev, 1);
     let names = [0, 1, 2, 3, 4].map(|number| format!("sim-0000{number}"));

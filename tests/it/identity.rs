@@ -4,6 +4,7 @@
 use crate::faults::incarnation;
 use crate::rack::{Conductor, Endpoint, Rack};
 use crate::support::eventually;
+use rustix::process::Signal;
 use std::path::Path;
 use std::process::Command;
 
@@ -57,7 +58,7 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
         .args([rack.at(victim).data(), twin.data()])
         .status();
     assert!(copied.expect("cp runs").success());
-    rack.at(victim).signal("-STOP");
+    rack.at(victim).signal(Signal::STOP);
     twin.start();
     eventually("the copy to look for its place", || {
         let log = rack.at(leader).log();
@@ -65,7 +66,7 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
             .then_some(())
     });
     rack.write(leader);
-    rack.at(victim).signal("-CONT");
+    rack.at(victim).signal(Signal::CONT);
     let mut child = twin.child.take().expect("it was started");
     let ended = eventually("the end of the copy", || child.try_wait().expect("a child"));
     // This exit code keeps the service manager from restarting the second process.

@@ -3,6 +3,7 @@
 
 use crate::reload::rewrite;
 use crate::support::{Client, Dev, eventually};
+use rustix::process::Signal;
 use std::process::Command;
 
 /// Returns the `grep` pattern from `docs/how-to/break-a-lock.md`.
@@ -19,7 +20,7 @@ fn the_recipe_for_locks_finds_them() {
     let dev = Dev::start_with(1, data.path(), &["--conductors", "1"]);
     let file = data.path().join("conductor-1/baton.toml");
     rewrite(&file, "level = \"info\"", "level = \"debug\"");
-    dev.signal(1, "-HUP");
+    dev.signal(1, Signal::HUP);
     let log = data.path().join("conductor-1/baton.log");
     eventually("the new level to be taken over", || {
         let text = std::fs::read_to_string(&log).unwrap_or_default();

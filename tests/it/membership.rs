@@ -4,6 +4,7 @@ use crate::rack::{Conductor, Endpoint, Rack};
 use crate::reload::rewrite;
 use crate::rolling::{LAST_RELEASE, released};
 use crate::support::eventually;
+use rustix::process::Signal;
 use serde_json::json;
 use std::path::Path;
 
@@ -106,16 +107,17 @@ fn a_conductor_keeps_its_vote_if_another_fails_while_it_hands_over() {
     std::thread::scope(|scope| {
         scope.spawn(|| assert_refused(leaver, &["leave"], "keeps its vote"));
         leaver.logged("leaving the cluster");
-        rack.at(3).signal("-STOP");
+        rack.at(3).signal(Signal::STOP);
     });
     rack.write(1);
-    rack.at(3).signal("-CONT");
+    rack.at(3).signal(Signal::CONT);
     rack.write(3);
     rack.at(2).cluster_ok(&["leave"]);
     assert_eq!(members(rack.at(1)), Some(2));
 }
 
 #[test]
+#[ignore = "needs history"]
 fn the_majority_is_also_checked_if_the_leader_runs_the_last_release() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rack = three(dir.path());

@@ -1,27 +1,38 @@
-//! A network namespace of a test's own, in which it can run DHCP servers without disturbing others.
+//! A network namespace of a test's own. Interfaces, routes and DHCP servers in it disturb neither
+//! the host nor other tests.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+#![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
-use crate::support::{Running, without_rights};
+use crate::support::Running;
+use rustix::thread::move_into_link_name_space;
 use std::ffi::OsStr;
+use std::fs::File;
 use std::io::Read as _;
+use std::os::fd::AsFd as _;
 use std::process::{Command, Stdio};
 
 /// It ends with the last process in it.
 pub(crate) struct Namespace(Running);
 
 impl Namespace {
-    /// Creates one with only a loopback interface. `None` if the user lacks the privileges.
-    pub(crate) fn new() -> Option<Self> {
+    /// Creates one with only a loopback interface.
+    pub(crate) fn new() -> Self {
         let mut holder = Command::new("unshare");
         holder.args(["--net", "sh", "-c", "ip link set lo up && echo && exec cat"]);
         let holder = holder.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut holder = Running(holder.spawn().unwrap());
-        if holder.0.stdout.as_mut().unwrap().read(&mut [0]).unwrap() == 0 {
-            without_rights("a network namespace could not be created");
-            return None;
-        }
-        Some(Self(holder))
+        let is_ready = holder.0.stdout.as_mut().unwrap().read_exact(&mut [0]);
+        is_ready.expect("only root can create a network namespace");
+        Self(holder)
+    }
+
+    /// Moves the calling thread into a new namespace, and so also the threads and processes that it
+    /// starts from now on.
+    pub(crate) fn enter_new() -> Self {
+        let namespace = Self::new();
+        let link = File::open(format!("/proc/{}/ns/net", namespace.id())).unwrap();
+        move_into_link_name_space(link.as_fd(), None).unwrap();
+        namespace
     }
 
     /// The process id by which `ip` knows the namespace.

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
+#[ignore = "needs root"]
 fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let run = |script: &str, argument: &str| {

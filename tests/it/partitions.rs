@@ -1,108 +1,72 @@
 //! Tests of network partitions. Each conductor runs in its own network namespace, and the
 //! conductors use TLS certificates among themselves.
 
+use crate::namespace::Namespace;
 use crate::rack::{Conductor, Endpoint, Rack};
-use crate::support::{BATON, eventually, without_rights};
+use crate::setup::succeeds;
+use crate::support::{BATON, eventually};
+use std::net::IpAddr;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 
-/// Three namespaces on one bridge. The test process is on the bridge too and is never cut off.
-struct Network {
-    name: String,
-    subnet: u32,
-}
+/// The namespaces of three conductors, on one bridge. The test is on the bridge too and is never
+/// cut off.
+struct Network([Arc<Namespace>; 3]);
 
-fn run(command: &str) -> Result<(), String> {
-    let mut words = command.split_whitespace();
-    let output = Command::new(words.next().expect("a program"))
-        .args(words)
-        .output()
-        .map_err(|error| format!("`{command}`: {error}"))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    Err(format!(
-        "`{command}`: {}",
-        String::from_utf8_lossy(&output.stderr).trim()
-    ))
+fn address(host: usize) -> IpAddr {
+    [10, 213, 0, u8::try_from(host).expect("small")].into()
 }
 
 impl Network {
-    fn new() -> Result<Self, String> {
-        let subnet = std::process::id() % 250;
-        let network = Self {
-            name: format!("bt{subnet}"),
-            subnet,
-        };
-        let Self { name, .. } = &network;
-        run("nft --version")?;
-        run(&format!("ip link add {name} type bridge"))?;
-        run(&format!("ip address add {}/24 dev {name}", network.ip(254)))?;
-        run(&format!("ip link set {name} up"))?;
+    fn new() -> Self {
+        let own = Namespace::enter_new();
+        own.ip(&[
+            "link add rack up type bridge",
+            &format!("address add {}/24 dev rack", address(254)),
+        ]);
+        let network = Self([1, 2, 3].map(|n| {
+            let host = Namespace::new();
+            let peer = format!("peer name eth0 netns {}", host.id());
+            own.ip(&[&format!("link add c{n} up master rack type veth {peer}")]);
+            host.ip(&[
+                &format!("address add {}/24 dev eth0", address(n)),
+                "link set eth0 up",
+            ]);
+            Arc::new(host)
+        }));
         for n in 1..=3 {
-            let space = network.space(n);
-            run(&format!("ip netns add {space}"))?;
-            run(&format!(
-                "ip link add {name}v{n} type veth peer name eth0 netns {space}"
-            ))?;
-            run(&format!("ip link set {name}v{n} master {name} up"))?;
-            run(&format!(
-                "ip -n {space} address add {}/24 dev eth0",
-                network.ip(n)
-            ))?;
-            run(&format!("ip -n {space} link set eth0 up"))?;
-            run(&format!("ip -n {space} link set lo up"))?;
-            run(&format!("ip netns exec {space} nft add table inet cut"))?;
-            run(&format!(
-                "ip netns exec {space} nft add chain inet cut drops {{ type filter hook input priority 0 ; }}"
-            ))?;
+            network.nft(n, "add table inet cut");
+            network.nft(
+                n,
+                "add chain inet cut drops { type filter hook input priority 0 ; }",
+            );
         }
-        Ok(network)
+        network
     }
 
-    fn space(&self, n: u32) -> String {
-        format!("{}n{n}", self.name)
+    fn nft(&self, n: usize, command: &str) {
+        succeeds(self.0[n - 1].command("nft").arg(command));
     }
 
-    fn ip(&self, n: u32) -> String {
-        format!("10.213.{}.{n}", self.subnet)
-    }
-
-    fn place(&self, n: u32) -> Endpoint {
+    fn place(&self, n: usize) -> Endpoint {
         Endpoint {
-            ip: self.ip(n).parse().expect("an address"),
+            ip: address(n),
             port: 6385,
-            namespace: Some(self.space(n)),
+            namespace: Some(self.0[n - 1].clone()),
         }
     }
 
     /// Drops all packets from `from` to `to`.
     fn cut(&self, from: usize, to: usize) {
-        let space = self.space(u32::try_from(to).expect("small"));
-        let from = self.ip(u32::try_from(from).expect("small"));
-        run(&format!(
-            "ip netns exec {space} nft add rule inet cut drops ip saddr {from} drop"
-        ))
-        .expect("cut");
+        let from = address(from);
+        self.nft(to, &format!("add rule inet cut drops ip saddr {from} drop"));
     }
 
     fn heal(&self) {
         for n in 1..=3 {
-            run(&format!(
-                "ip netns exec {} nft flush chain inet cut drops",
-                self.space(n)
-            ))
-            .expect("healed");
+            self.nft(n, "flush chain inet cut drops");
         }
-    }
-}
-
-impl Drop for Network {
-    fn drop(&mut self) {
-        for n in 1..=3 {
-            drop(run(&format!("ip netns del {}", self.space(n))));
-        }
-        drop(run(&format!("ip link del {}", self.name)));
     }
 }
 
@@ -116,16 +80,9 @@ fn certificates(dir: &Path) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_cluster_goes_on_where_the_majority_is_and_heals() {
-    let network = match Network::new() {
-        Ok(network) => network,
-        Err(reason) => {
-            without_rights(&format!(
-                "partitions need network namespaces and nftables: {reason}"
-            ));
-            return;
-        }
-    };
+    let network = Network::new();
     let dir = tempfile::tempdir().expect("a directory");
     let tls = dir.path().join("tls");
     certificates(&tls);
@@ -183,7 +140,7 @@ fn a_cluster_goes_on_where_the_majority_is_and_heals() {
     let mut stranger = Conductor::new(
         "c4",
         Endpoint {
-            ip: network.ip(254).parse().expect("an address"),
+            ip: address(254),
             ..Endpoint::loopback()
         },
         &dir.path().join("c4"),

@@ -4,6 +4,7 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 use crate::support::{Dev, eventually, exchange, get};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -83,7 +84,7 @@ fn a_rotation_survives_a_conductor_that_is_killed_after_the_command() {
         eventually("both commands to be due", || has_both("reached"));
         std::fs::remove_file(&hold).expect("removable");
         eventually("both commands to be sent", || has_both("ended"));
-        dev.signal_restarted("-KILL");
+        dev.signal_restarted(Signal::KILL);
         rotation.join().expect("no panic")
     });
     assert!(output.status.success(), "{output:?}");

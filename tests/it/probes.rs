@@ -5,6 +5,7 @@
 use crate::rack::{Conductor, Endpoint, Rack};
 use crate::reload::rewrite;
 use crate::support::eventually;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -70,6 +71,6 @@ fn a_conductor_is_alive_from_its_start_and_ready_only_while_it_can_serve() {
         let mut all = rack.conductors.iter();
         all.find(|one| node["reservation"] == one.host.as_str())
     });
-    busy.signal("-TERM");
+    busy.signal(Signal::TERM);
     wait_for_readiness(busy, 503, "shutting down");
 }

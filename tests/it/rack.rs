@@ -4,7 +4,9 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
-use crate::support::{BATON, eventually};
+use crate::namespace::Namespace;
+use crate::support::{BATON, eventually, send_signal};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -12,6 +14,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The bearer token for the admin API.
@@ -23,8 +26,7 @@ pub(crate) struct Endpoint {
     pub(crate) ip: IpAddr,
     /// The API port. The admin endpoint and the peer listener use the next two ports.
     pub(crate) port: u16,
-    /// A network namespace.
-    pub(crate) namespace: Option<String>,
+    pub(crate) namespace: Option<Arc<Namespace>>,
 }
 
 impl Endpoint {
@@ -125,11 +127,7 @@ impl Conductor {
     /// has one.
     fn command(&self, program: &str) -> Command {
         match &self.endpoint.namespace {
-            Some(namespace) => {
-                let mut command = Command::new("ip");
-                command.args(["netns", "exec", namespace, program]);
-                command
-            }
+            Some(namespace) => namespace.command(program),
             None => Command::new(program),
         }
     }
@@ -200,10 +198,8 @@ impl Conductor {
         })
     }
 
-    pub(crate) fn signal(&self, signal: &str) {
-        let id = self.child.as_ref().expect("it runs").id().to_string();
-        let sent = Command::new("kill").args([signal, &id]).status().unwrap();
-        assert!(sent.success());
+    pub(crate) fn signal(&self, signal: Signal) {
+        send_signal(self.child.as_ref().expect("it runs").id(), signal).unwrap();
     }
 
     pub(crate) fn kill(&mut self) {
@@ -214,7 +210,7 @@ impl Conductor {
 
     /// Stops the conductor gracefully.
     pub(crate) fn stop(&mut self) {
-        self.signal("-TERM");
+        self.signal(Signal::TERM);
         let mut child = self.child.take().expect("it runs");
         let status = eventually("its end", || child.try_wait().unwrap());
         assert!(status.success(), "{}: {}", self.host, self.log());

@@ -17,7 +17,8 @@
 use crate::namespace::Namespace;
 use crate::rack::Endpoint;
 use crate::setup::{outcome, succeeds};
-use crate::support::{BATON, eventually, exchange, get, without_rights};
+use crate::support::{BATON, eventually, exchange, get, send_signal};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -36,7 +37,7 @@ struct Running(Child);
 impl Drop for Running {
     fn drop(&mut self) {
         // SIGTERM, so that the simulator can stop its virtual machine.
-        drop(Command::new("kill").arg(self.0.id().to_string()).status());
+        send_signal(self.0.id(), Signal::TERM).ok();
         drop(self.0.wait());
     }
 }
@@ -67,40 +68,23 @@ fn shell(line: &str) -> bool {
     status.unwrap().success()
 }
 
-impl Drop for Lab {
-    fn drop(&mut self) {
-        if self.boots == BootMethod::Network {
-            shell(&format!("ip link delete {TAP}"));
-        }
-    }
-}
-
 /// Returns the directory with QEMU, firmware, kernel, ramdisk and disk image.
-fn build_tools() -> Option<PathBuf> {
+fn build_tools() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let tools = root.join("target/machine");
     // The tests share this directory, so the build runs under a lock.
     std::fs::create_dir_all(&tools).unwrap();
-    let built = Command::new("flock")
-        .arg(tools.join("lock"))
-        .arg(root.join("tests/machine/build"))
-        .arg(&tools)
-        .output()
-        .unwrap();
-    if !built.status.success() {
-        let stderr = String::from_utf8_lossy(&built.stderr);
-        without_rights(&format!(
-            "the parts of a virtual machine could not be made: {stderr}"
-        ));
-        return None;
-    }
-    Some(tools)
+    let mut build = Command::new("flock");
+    build.arg(tools.join("lock"));
+    succeeds(build.arg(root.join("tests/machine/build")).arg(&tools));
+    tools
 }
 
 impl Lab {
-    fn start(boots: BootMethod) -> Option<Self> {
+    fn start(boots: BootMethod) -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let tools = build_tools()?;
+        let tools = build_tools();
+        let namespace = Namespace::enter_new();
         let dir = tempfile::tempdir().unwrap();
         let port = Endpoint::loopback().port;
         let path = dir.path().display();
@@ -138,10 +122,11 @@ impl Lab {
         };
         let mut running = Vec::new();
         if boots == BootMethod::Network {
-            // A test that was killed leaves the tap device behind.
-            assert!(shell(&format!(
-                "ip link delete {TAP} 2>/dev/null; ip tuntap add {TAP} mode tap && ip address add {NETWORK}.1/24 dev {TAP} && ip link set {TAP} up"
-            )));
+            namespace.ip(&[
+                &format!("tuntap add {TAP} mode tap"),
+                &format!("address add {NETWORK}.1/24 dev {TAP}"),
+                &format!("link set {TAP} up"),
+            ]);
             let recipe = dnsmasq_recipe(root)
                 .replace("10.0.0.5:8089", &listen)
                 .replace("/srv/tftp", &tools.join("tftp").display().to_string());
@@ -176,13 +161,13 @@ impl Lab {
         let mut baton = Command::new(BATON);
         let baton = baton.args(["run", "--config"]).arg(&file);
         running.insert(0, start(baton, "baton.log"));
-        Some(Self {
+        Self {
             boots,
             tools,
             dir,
             port,
             _running: running,
-        })
+        }
     }
 
     fn until<T>(&self, what: &str, probe: impl Fn() -> Option<T>) -> T {
@@ -250,11 +235,13 @@ fn dnsmasq_recipe(root: &Path) -> String {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_real_agent_cleans_and_deploys_a_virtual_machine() {
     clean_and_deploy(BootMethod::Media);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_real_agent_cleans_and_deploys_a_uefi_machine_over_ipxe() {
     clean_and_deploy(BootMethod::Network);
 }
@@ -291,7 +278,7 @@ fn enroll(lab: &Lab) -> Value {
 }
 
 fn clean_and_deploy(boots: BootMethod) {
-    let Some(lab) = Lab::start(boots) else { return };
+    let lab = Lab::start(boots);
     enroll(&lab);
     lab.provision(&json!({"target": "provide"}), "available");
     let drive = json!({"user_data": "hello from the config drive"});
@@ -313,13 +300,12 @@ impl Drop for Target {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
     const PASSWORD: &str = "a ${b} || c #dddd";
     const INITIATOR: &str = "iqn.2026-12.org.example:vm";
     const VOLUME: &str = "iqn.2026-12.org.example:volume";
-    let Some(lab) = Lab::start(BootMethod::Network) else {
-        return;
-    };
+    let lab = Lab::start(BootMethod::Network);
     let uuid = enroll(&lab);
     let (socket, disk) = (lab.dir.path().join("tgtd"), lab.dir.path().join("volume"));
     std::fs::copy(lab.tools.join("disk.raw"), &disk).unwrap();
@@ -394,8 +380,8 @@ struct Rack {
 
 impl Rack {
     /// Sets up the conductor `c1` with this value of `--dhcp`.
-    fn set_up(dhcp: &str) -> Option<Self> {
-        let (tools, namespace) = (build_tools()?, Namespace::new()?);
+    fn set_up(dhcp: &str) -> Self {
+        let (tools, namespace) = (build_tools(), Namespace::new());
         namespace.ip(&[
             "link add rack up type bridge",
             // A bridge without a running port has no carrier, and takes the MAC of its ports.
@@ -420,7 +406,7 @@ impl Rack {
         let mut setup = rack.command(BATON, &format!("setup --dir c1 --name c1 --dhcp {dhcp}"));
         setup.arg("--kernel").arg(rack.tools.join("kernel"));
         succeeds(setup.arg("--ramdisk").arg(rack.tools.join("ramdisk")));
-        Some(rack)
+        rack
     }
 
     fn command(&self, program: &str, line: &str) -> Command {
@@ -486,10 +472,9 @@ impl Drop for Rack {
 const BOOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machine/boot");
 
 #[test]
+#[ignore = "needs root"]
 fn three_commands_put_an_ssh_key_on_the_disk_of_a_virtual_machine() {
-    let Some(mut rack) = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129")) else {
-        return;
-    };
+    let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129"));
     // The machine then shows on its console why it fails.
     let console = "[pxe]\nkernel_append_params = \"console=ttyS0 quiet mitigations=off\"\n";
     let dir = rack.dir.path().to_owned();
@@ -538,10 +523,9 @@ fn three_commands_put_an_ssh_key_on_the_disk_of_a_virtual_machine() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_machine_reaches_another_conductor_through_the_dnsmasq_of_a_dead_one() {
-    let (Some(mut rack), Some(second)) = (Rack::set_up("proxy"), Namespace::new()) else {
-        return;
-    };
+    let (mut rack, second) = (Rack::set_up("proxy"), Namespace::new());
     let link = format!(
         "link add c2 up master rack type veth peer name rack netns {}",
         second.id()

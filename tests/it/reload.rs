@@ -5,6 +5,7 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 use crate::support::{Dev, eventually, get};
+use rustix::process::Signal;
 use std::path::Path;
 
 pub(crate) fn rewrite(file: &Path, from: &str, to: &str) {
@@ -39,7 +40,7 @@ fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
     for conductor in dev.conductors() {
         let (from, to) = ("state_interval = 2\n", "state_interval = 86400\n");
         rewrite(&dev.config(conductor), from, to);
-        dev.signal(conductor, "-HUP");
+        dev.signal(conductor, Signal::HUP);
     }
     for number in 0..6 {
         eventually("the next read to be hours away", || {
@@ -55,7 +56,7 @@ fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
         "[conductor]\nconductor_group = \"blue\"\n",
     );
     rewrite(&file, "level = \"info\"", "level = \"debug\"");
-    dev.signal(1, "-HUP");
+    dev.signal(1, Signal::HUP);
     eventually("the new group to be known to the others", || {
         (group_of(&dev, 1)? == "blue").then_some(())
     });
@@ -75,7 +76,7 @@ fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
         "conductor_group = \"blue\"",
         "conductor_group = \"green\"",
     );
-    dev.signal(1, "-HUP");
+    dev.signal(1, Signal::HUP);
     eventually("the refusal with its reason", || {
         let text = log();
         (text.contains("did not reload") && text.contains("without a restart")).then_some(())

@@ -151,16 +151,19 @@ pub(crate) fn released(version: &str) -> PathBuf {
 }
 
 #[test]
+#[ignore = "needs history"]
 fn a_rolling_upgrade_and_the_way_back_under_load_are_uneventful() {
     upgrade_under_load(LAST_RELEASE);
 }
 
 #[test]
+#[ignore = "needs history"]
 fn a_direct_upgrade_from_the_first_release_is_uneventful() {
     upgrade_under_load("c7da276");
 }
 
 #[test]
+#[ignore = "needs history"]
 fn a_direct_upgrade_from_the_second_release_is_uneventful() {
     upgrade_under_load("011b929");
 }

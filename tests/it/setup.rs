@@ -6,7 +6,7 @@
 use crate::namespace::Namespace;
 use crate::rack::Endpoint;
 use crate::rolling::{LAST_RELEASE, released};
-use crate::support::{BATON, Running, client, eventually, without_rights};
+use crate::support::{BATON, Running, client, eventually};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::fs;
@@ -506,6 +506,7 @@ fn two_invited_conductors_join_and_outlast_the_first() {
 }
 
 #[test]
+#[ignore = "needs history"]
 fn a_site_that_the_last_release_has_set_up_keeps_working() {
     let mut lab = Lab {
         program: released(LAST_RELEASE).display().to_string(),
@@ -562,10 +563,9 @@ fn a_site_that_the_last_release_has_set_up_keeps_working() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn dnsmasq_starts_with_both_configurations_beside_another_dnsmasq() {
-    let Some(namespace) = Namespace::new() else {
-        return;
-    };
+    let namespace = Namespace::new();
     namespace.ip(&[
         "link add rack type veth peer name office",
         "address add 10.77.0.1/24 dev rack",
@@ -636,6 +636,7 @@ fn dnsmasq_starts_with_both_configurations_beside_another_dnsmasq() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn as_root_it_starts_the_services_and_the_next_commands_need_no_options() {
     let mut unshare = Command::new("unshare");
     unshare.args([
@@ -646,9 +647,6 @@ fn as_root_it_starts_the_services_and_the_next_commands_need_no_options() {
         "--kill-child",
         "--mount-proc",
     ]);
-    if !outcome(Command::new("unshare").args(["--mount", "true"])).0 {
-        return without_rights("a mount namespace could not be created");
-    }
     let lab = Lab::new();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     unshare

@@ -4,6 +4,7 @@ use crate::deploy::reaches;
 use crate::rack::{Endpoint, Rack};
 use crate::reload::rewrite;
 use crate::support::{BATON, Dev, eventually, exchange, get};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 #[test]
@@ -14,9 +15,9 @@ fn a_starting_conductor_reports_its_state_and_stops_cleanly() {
     let one = rack.at_mut(1);
     one.start();
     eventually("the admin endpoint", || one.admin("/healthz"));
-    one.signal("-USR1");
+    one.signal(Signal::USR1);
     assert!(one.logged("state report").contains("starting"));
-    one.signal("-USR2");
+    one.signal(Signal::USR2);
     assert_eq!(one.exit_code(), Some(0));
     one.logged("nothing to drain");
 }
@@ -39,9 +40,9 @@ fn a_report_is_bounded_and_sigterm_ends_a_drain_without_a_limit() {
         let sent = one.api("PUT", &path, &json!({"target": "power on"}));
         assert_eq!(sent.expect("a response").0, 202);
     }
-    one.signal("-USR2");
+    one.signal(Signal::USR2);
     let report = eventually("a report of the drain", || {
-        one.signal("-USR1");
+        one.signal(Signal::USR1);
         let line = one.logged("state report");
         let report: Value = serde_json::from_str(line.split_once(" report=")?.1).ok()?;
         (report["status"] == "Draining").then_some(report)
@@ -70,7 +71,7 @@ fn a_drain_finishes_deployments_and_hands_them_over_at_its_timeout() {
     for (conductor, name, timeout) in cases {
         let option = format!("[DEFAULT]\ndrain_shutdown_timeout = {timeout}\n");
         rewrite(&dev.config(conductor), "[DEFAULT]\n", &option);
-        dev.signal(conductor, "-HUP");
+        dev.signal(conductor, Signal::HUP);
         dev.pin(name, conductor);
         let (api, path) = (dev.api(conductor), format!("/v1/nodes/{name}"));
         let patch = json!([{"op": "add", "path": "/instance_info/image_source", "value": image}]);
@@ -82,7 +83,7 @@ fn a_drain_finishes_deployments_and_hands_them_over_at_its_timeout() {
         eventually("the image to be written", || {
             (node(&dev, name)["deploy_step"]["step"] == "write_image").then_some(())
         });
-        dev.signal(conductor, "-USR2");
+        dev.signal(conductor, Signal::USR2);
     }
     dev.line("conductor 1 ended");
     assert_eq!(node(&dev, "sim-00000")["target_provision_state"], "active");

@@ -3,6 +3,7 @@
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::asked_for;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -156,15 +157,14 @@ impl Dev {
         rest.split('/').next().unwrap().parse().expect("a port")
     }
 
-    fn pid(&self, conductor: u8) -> String {
+    fn pid(&self, conductor: u8) -> u32 {
         let start = format!("conductor {conductor} ");
         let lines = self.lines_with(" process ");
         let line = lines
             .iter()
             .find(|line| line.starts_with(&start))
             .expect("each process is announced");
-        let rest = line.split(" process ").nth(1).unwrap();
-        rest.split(',').next().unwrap().to_owned()
+        process_id(line)
     }
 
     /// Pins a node to this conductor: the conductor then manages the node, in place of the
@@ -178,27 +178,21 @@ impl Dev {
     /// Sends SIGKILL and waits until `baton dev` reports the exit. Returns the command that
     /// restarts the conductor.
     pub(crate) fn kill(&self, conductor: u8) -> String {
-        self.end(conductor, "-KILL")
+        self.end(conductor, Signal::KILL)
     }
 
     /// Signals a conductor that `baton dev` started.
-    pub(crate) fn signal(&self, conductor: u8, signal: &str) {
-        let pid = self.pid(conductor);
-        let status = Command::new("kill").args([signal, &pid]).status().unwrap();
-        assert!(status.success());
+    pub(crate) fn signal(&self, conductor: u8, signal: Signal) {
+        send_signal(self.pid(conductor), signal).unwrap();
     }
 
     /// Sends SIGTERM and waits for the exit. Returns the command that restarts the conductor.
     pub(crate) fn terminate(&self, conductor: u8) -> String {
-        self.end(conductor, "-TERM")
+        self.end(conductor, Signal::TERM)
     }
 
-    fn end(&self, conductor: u8, signal: &str) -> String {
-        let status = Command::new("kill")
-            .args([signal, &self.pid(conductor)])
-            .status()
-            .unwrap();
-        assert!(status.success());
+    fn end(&self, conductor: u8, signal: Signal) -> String {
+        self.signal(conductor, signal);
         let line = self.line(&format!("conductor {conductor} ended"));
         line.split("start it again with: ")
             .nth(1)
@@ -234,9 +228,8 @@ impl Dev {
         let mut running = again.filter(|(of, _)| *of == config);
         match running.next() {
             Some((_, child)) => {
-                let id = child.id().to_string();
-                let sent = Command::new("kill").args(["-TERM", &id]).status().unwrap();
-                assert!(sent.success() && child.wait().unwrap().success());
+                send_signal(child.id(), Signal::TERM).unwrap();
+                assert!(child.wait().unwrap().success());
             }
             None => drop(self.terminate(conductor)),
         }
@@ -281,10 +274,8 @@ impl Dev {
     }
 
     /// Signals the conductor that was restarted last.
-    pub(crate) fn signal_restarted(&self, signal: &str) {
-        let pid = self.extra.last().expect("one was").1.id().to_string();
-        let status = Command::new("kill").args([signal, &pid]).status().unwrap();
-        assert!(status.success());
+    pub(crate) fn signal_restarted(&self, signal: Signal) {
+        send_signal(self.extra.last().expect("one was").1.id(), signal).unwrap();
     }
 
     /// Returns the logs of all conductors so far, including the restarted ones.
@@ -309,15 +300,12 @@ impl Dev {
         );
         let counters = get(self.control(), "/v1/counters").expect("the simulator responds");
         assert_eq!(counters["counters"]["harms"], 0, "{counters}");
-        Command::new("kill")
-            .args(["-INT", &self.child.id().to_string()])
-            .status()
-            .unwrap();
+        send_signal(self.child.id(), Signal::INT).unwrap();
         for (_, extra) in &mut self.extra {
-            Command::new("kill")
-                .args(["-TERM", &extra.id().to_string()])
-                .status()
-                .unwrap();
+            // The ID of a process that has been waited for can belong to another one.
+            if extra.try_wait().unwrap().is_none() {
+                send_signal(extra.id(), Signal::TERM).unwrap();
+            }
             extra.wait().unwrap();
         }
         assert!(self.child.wait().unwrap().success());
@@ -398,9 +386,7 @@ impl Drop for Dev {
         // stop its conductors, so kill the conductors first.
         if matches!(self.child.try_wait(), Ok(None)) {
             for line in self.lines_with(" process ") {
-                let rest = line.split(" process ").nth(1).unwrap_or_default();
-                let pid = rest.split(',').next().unwrap_or_default();
-                drop(Command::new("kill").args(["-KILL", pid]).status());
+                send_signal(process_id(&line), Signal::KILL).ok();
             }
         }
         let extra = self.extra.iter_mut().map(|(_, child)| child);
@@ -409,6 +395,16 @@ impl Drop for Dev {
             drop(child.wait());
         }
     }
+}
+
+/// Returns the process ID in a line with which `baton dev` announces a conductor.
+fn process_id(line: &str) -> u32 {
+    let rest = line.split(" process ").nth(1).unwrap();
+    rest.split(',').next().unwrap().parse().expect("a number")
+}
+
+pub(crate) fn send_signal(process: u32, signal: Signal) -> rustix::io::Result<()> {
+    kill_process(Pid::from_raw(process.cast_signed()).unwrap(), signal)
 }
 
 /// A child process that is killed when this value is dropped.
@@ -561,16 +557,6 @@ pub(crate) fn client() -> PathBuf {
     } else {
         "baremetal".into()
     }
-}
-
-/// Reports a test as skipped because the user who runs it lacks privileges. CI has these
-/// privileges, so there the function panics instead.
-pub(crate) fn without_rights(reason: &str) {
-    assert!(
-        std::env::vars_os().all(|(name, _)| name != "CI"),
-        "{reason}"
-    );
-    eprintln!("SKIPPED: {reason}");
 }
 
 /// Polls until `probe` returns `Some`, or panics after [`DEADLINE`].

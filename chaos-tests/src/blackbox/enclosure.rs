@@ -11,7 +11,7 @@ use std::process::{Command, ExitCode};
 
 /// The exit code if this host cannot run the black-box tests. Automake uses the same code for
 /// skipped tests.
-pub const SKIPPED: u8 = 77;
+pub(super) const SKIPPED: u8 = 77;
 
 /// The argument that marks a process as already running inside the namespaces.
 pub(super) const INSIDE: &str = "--inside";

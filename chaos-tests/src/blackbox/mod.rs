@@ -27,7 +27,7 @@ mod views;
 mod watch;
 mod world;
 
-pub use enclosure::SKIPPED;
+use enclosure::SKIPPED;
 
 use crate::rng::Rng;
 use anyhow::Context as _;

@@ -10,7 +10,6 @@
 //! workspace builds that binary. To test this package alone, run `cargo build` first. Building the
 //! binary here would take longer than the test.
 
-use baton_chaos_tests::blackbox::SKIPPED;
 use serde_json::{Value, json};
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
@@ -28,9 +27,8 @@ const ONCE: &[&str] = &["--flow-machines", "0", "--once", "--only"];
 /// The last release with the bugs that the grey failures are meant to find.
 const FAULTY_RELEASE: &str = "../released/fcc05a3/baton";
 
-/// Runs a round with `program`, a path from the directory of the harness. Returns its summary, or
-/// `None` if the test cannot use namespaces and nftables on this host.
-fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
+/// Runs a round with `program`, a path from the directory of the harness. Returns its summary.
+fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Value {
     let out = format!("{}/blackbox-{name}", env!("CARGO_TARGET_TMPDIR"));
     let harness = Path::new(env!("CARGO_BIN_EXE_baton-chaos"));
     let baton = harness.with_file_name(program);
@@ -50,41 +48,32 @@ fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Option<Valu
         .expect("the harness runs");
     let stdout = String::from_utf8_lossy(&output.stdout);
     eprintln!("{stdout}{}", String::from_utf8_lossy(&output.stderr));
-    // The test is skipped for a user who is not allowed to use namespaces and nftables. In CI, a
-    // skip is a failure.
-    let is_skipped = output.status.code() == Some(SKIPPED.into());
-    let may_skip = std::env::vars_os().all(|(name, _)| name != "CI");
-    if is_skipped && may_skip {
-        return None;
-    }
     let summary = std::fs::read(summary).expect("the round comes to its end");
     let mut summary: Value = serde_json::from_slice(&summary).expect("JSON");
     let round = summary["rounds"][0].take();
     assert_eq!(output.status.success(), round["violations_found"] == 0);
-    Some(round)
+    round
 }
 
 /// Runs a round, which must have no violations.
-fn play(name: &str, seed: u64, options: &[&[&str]]) -> Option<Value> {
-    let round = run("baton", name, seed, options)?;
+fn play(name: &str, seed: u64, options: &[&[&str]]) -> Value {
+    let round = run("baton", name, seed, options);
     assert_eq!(round["violations"], json!([]), "seed {seed}");
-    Some(round)
+    round
 }
 
 /// Like `play`, with each of `faults` once. None may be skipped.
-fn play_once(name: &str, faults: &str, options: &[&str]) -> Option<Value> {
-    let round = play(name, 1, &[ONCE, &[faults], options])?;
+fn play_once(name: &str, faults: &str, options: &[&str]) -> Value {
+    let round = play(name, 1, &[ONCE, &[faults], options]);
     assert_eq!(round["incomplete_faults"], json!([]));
-    Some(round)
+    round
 }
 
 /// Asserts that with the faulty release, each of `faults` violates each of `checks`.
 fn detects(name: &str, faults: &str, checks: &[&str]) {
     // With a delay, that release may not even form a cluster on a loaded host.
     let options = [faults, "--round-trip-ms", "0"];
-    let Some(round) = run(FAULTY_RELEASE, name, 1, &[ONCE, &options]) else {
-        return;
-    };
+    let round = run(FAULTY_RELEASE, name, 1, &[ONCE, &options]);
     let violations = round["violations"].as_array().expect("a list");
     for fault in faults.split(',') {
         for check in checks {
@@ -99,16 +88,19 @@ fn detects(name: &str, faults: &str, checks: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_three() {
     play("three", 1, &[POWER]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_five() {
     play("five", 4, &[POWER, &["--members", "5"]]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_short_flows() {
     let only = ["--only", "kill,pause,late network request"];
     let options = [
@@ -119,67 +111,74 @@ fn real_processes_short_flows() {
         "--fast-track",
         "false",
     ];
-    if let Some(round) = play("short-flows", 7, &[&only, &options]) {
-        assert_ne!(
-            round["by_fault"]["late network request"]
-                .as_u64()
-                .unwrap_or(0),
-            0,
-            "{round}"
-        );
-    }
+    let round = play("short-flows", 7, &[&only, &options]);
+    assert_ne!(
+        round["by_fault"]["late network request"]
+            .as_u64()
+            .unwrap_or(0),
+        0,
+        "{round}"
+    );
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_long_flows() {
     play("long-flows", 2, &[LONG, &["--fast-track", "false"]]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_long_flows_with_fast_track() {
     play("fast-track", 3, &[LONG, &["--fast-track", "true"]]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_long_flows_with_late_network_requests() {
     let options = ["--only", "late network request", "--members", "3"];
-    if let Some(round) = play("late-requests", 5, &[LONG, &options]) {
-        assert!(
-            round["repair_ms"][0].is_u64(),
-            "no request did harm: {round}"
-        );
-    }
+    let round = play("late-requests", 5, &[LONG, &options]);
+    assert!(
+        round["repair_ms"][0].is_u64(),
+        "no request did harm: {round}"
+    );
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_fresh_seed() {
     let seed = RandomState::new().hash_one(0) % 1_000_000;
     play("fresh-seed", seed, &[&["--trouble-s", "60"]]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_grey_failures() {
     let faults = "delay,hung follower disk,closed leader port,follower mtu,clock ahead";
     play_once("grey", faults, &[]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_more_grey_failures_of_one_member() {
     let faults = "hung leader disk,closed follower port,leader mtu,clock behind";
     play_once("grey-one", faults, &[]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_more_grey_failures_of_all_members() {
     play_once("grey-all", "hung disks,closed ports,large values", &[]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_long_round_trips() {
     play("long-round-trips", 1, &[POWER, &["--round-trip-ms", "50"]]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn real_processes_more_grey_failures_with_a_memory_limit() {
     play_once(
         "memory",
@@ -189,11 +188,13 @@ fn real_processes_more_grey_failures_with_a_memory_limit() {
 }
 
 #[test]
+#[ignore = "needs root, history"]
 fn real_processes_checks_fire_for_a_closed_port() {
     detects("fire-port", "closed follower port", &["obeyed", "reported"]);
 }
 
 #[test]
+#[ignore = "needs root, history"]
 fn real_processes_checks_fire_for_wrong_clocks() {
     detects("fire-clocks", "clock ahead,clock behind", &["held"]);
 }

@@ -7,19 +7,15 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// The environment variable with the child's data directory. If it is set, `crash_child` acts as
-/// the child process.
+/// The environment variable with the child's data directory. If it is set, the test acts as the
+/// child process.
 const DATA: &str = "BATON_TEST_CRASH_DATA";
 /// The environment variable with the number of the first change that the child proposes.
 const FIRST: &str = "BATON_TEST_CRASH_FIRST";
 
 const ROUNDS: u64 = 25;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn crash_child() {
-    let Some(dir) = std::env::var_os(DATA).map(PathBuf::from) else {
-        return; // not started by the test below
-    };
+async fn child(dir: PathBuf) {
     let first: u64 = std::env::var_os(FIRST)
         .unwrap()
         .to_str()
@@ -41,12 +37,16 @@ async fn crash_child() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_9_at_any_moment_loses_nothing_acknowledged() {
+    if let Some(dir) = std::env::var_os(DATA) {
+        return child(dir.into()).await;
+    }
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let mut next = 1;
     for round in 0..ROUNDS {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "crash::crash_child", "--nocapture"])
+            .arg("crash::kill_9_at_any_moment_loses_nothing_acknowledged")
+            .args(["--exact", "--include-ignored", "--nocapture"])
             .env(DATA, &data)
             .env(FIRST, next.to_string())
             .stdout(Stdio::piped())

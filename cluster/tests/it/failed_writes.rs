@@ -61,11 +61,11 @@ impl log::Log for PanickingLogger {
     fn flush(&self) {}
 }
 
-#[test]
-fn child() {
+/// Acts as the child process and exits, if `inject` has started this process.
+fn exit_if_child() {
     let variable = |name| std::env::var_os(name)?.into_string().ok();
     let Some(dir) = variable("FAULT_STORE") else {
-        return; // not started by `inject`
+        return;
     };
     let mut engine = SledEngine::open(dir.as_ref()).unwrap();
     let batches = [
@@ -110,7 +110,8 @@ fn inject(fault: &str, step: usize) -> bool {
         let [store, bare] = ["store", "bare"].map(|name| round.path().join(name));
         copy(&original, &store);
         let child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "failed_writes::child", "--nocapture"])
+            .arg("failed_writes::a_panic_leaves_a_batch_whole_or_absent")
+            .args(["--exact", "--include-ignored", "--nocapture"])
             .envs([("LD_PRELOAD", &library), ("FAULT_STORE", &store)])
             .envs([
                 ("FAULT", fault),
@@ -140,6 +141,7 @@ fn inject(fault: &str, step: usize) -> bool {
 
 #[test]
 fn a_panic_leaves_a_batch_whole_or_absent() {
+    exit_if_child();
     assert!(inject("panic", 61), "no panic was inside a batch");
 }
 

@@ -3,8 +3,7 @@
 //!
 //! The agent overwrites disks, so it runs in a Linux namespace that has no other disk.
 //! `tests/agent/namespace.sh` sets up the namespace, and the hardware manager
-//! `tests/agent/one_disk.py` tells the agent which disk to use. The test needs root. It is skipped
-//! for other users, except in CI.
+//! `tests/agent/one_disk.py` tells the agent which disk to use.
 
 use super::images::disk;
 use super::rig::{ChildGuard, Fixture, NODE, object, sh, short_timeouts, unknown_image};
@@ -39,7 +38,11 @@ const HOST: &str = "10.9.9.1";
 const TOKEN: &str = "a-token-of-more-than-thirty-two-characters";
 
 #[test]
+#[ignore = "needs root"]
 fn a_real_agent_writes_what_is_served() {
+    if std::env::var_os("BATON_AGENT_NAMESPACE").is_some() {
+        return inside();
+    }
     let isolated = [
         "--net",
         "--mount",
@@ -48,20 +51,12 @@ fn a_real_agent_writes_what_is_served() {
         "--mount-proc",
         "--kill-child",
     ];
-    let may = Command::new("unshare")
-        .args(isolated)
-        .arg("true")
-        .output()
-        .unwrap();
-    if !may.status.success() && std::env::vars_os().all(|(name, _)| name != "CI") {
-        eprintln!("skipped: no namespaces for this user; run the test as root");
-        return;
-    }
     let output = Command::new("unshare")
         .args(isolated)
         .args(["sh", "-c", include_str!("../agent/namespace.sh")])
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "real_agent::inside", "--ignored", "--nocapture"])
+        .args(["--exact", "real_agent::a_real_agent_writes_what_is_served"])
+        .args(["--ignored", "--nocapture"])
         .output()
         .unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
@@ -309,12 +304,9 @@ async fn newest(client: &AgentClient, agent: &Agent) -> CommandReport {
     panic!("the step does not end");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "it is started by the test above, in a namespace without disks"]
+/// What the test does once it has started itself again in a namespace without disks.
+#[tokio::main]
 async fn inside() {
-    if std::env::var_os("BATON_AGENT_NAMESPACE").is_none() {
-        return;
-    }
     let rig = Fixture::new(WebOptions {
         silence_max: Duration::from_secs(10),
         ..short_timeouts()

@@ -4,6 +4,7 @@
 
 use super::{ENDLESS, Node};
 use crate::support::{BATON, Dev, Running, eventually, exchange, get};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -155,7 +156,7 @@ fn a_restarted_survivor_switches_machines_off_and_the_returning_cluster_starts_n
     );
 
     let before = edges(&dev, 5);
-    dev.signal_restarted("-KILL");
+    dev.signal_restarted(Signal::KILL);
     restart(&mut dev, 2);
     restart(&mut dev, 1);
     await_recovery(&dev, 4);
@@ -208,8 +209,8 @@ fn machines_go_off_and_stay_off_although_the_file_cannot_be_written() {
     let mut mkfifo = Command::new("mkfifo");
     mkfifo.arg(file(&dev).with_extension("json.new"));
     output(mkfifo, 0);
-    dev.signal(2, "-STOP");
-    dev.signal(3, "-STOP");
+    dev.signal(2, Signal::STOP);
+    dev.signal(3, Signal::STOP);
     let printed = output(off(&dev, "sim-0000[0-1]"), 0);
     assert!(
         printed.contains("could not store this on its disk"),
@@ -217,8 +218,8 @@ fn machines_go_off_and_stay_off_although_the_file_cannot_be_written() {
     );
     assert!(nodes(&dev).iter().all(|node| !node.is_on()));
     let before = edges(&dev, 2);
-    dev.signal(2, "-CONT");
-    dev.signal(3, "-CONT");
+    dev.signal(2, Signal::CONT);
+    dev.signal(3, Signal::CONT);
     await_recovery(&dev, 2);
     assert_eq!(edges(&dev, 2), before);
     dev.stop();

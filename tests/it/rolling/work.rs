@@ -6,6 +6,7 @@ use crate::deploy::reaches;
 use crate::firmware::update;
 use crate::reload::rewrite;
 use crate::support::{BATON, Dev, eventually, exchange, get};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -122,11 +123,13 @@ impl Work {
 }
 
 #[test]
+#[ignore = "needs history"]
 fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
     upgrade_during_work(LAST_RELEASE);
 }
 
 #[test]
+#[ignore = "needs history"]
 fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_second_release() {
     upgrade_during_work("011b929");
 }
@@ -157,7 +160,7 @@ fn upgrade_during_work(version: &str) {
     for conductor in dev.conductors() {
         let option = "[conductor]\ngraceful_shutdown_timeout = 1\n";
         rewrite(&dev.config(conductor), "[conductor]\n", option);
-        dev.signal(conductor, "-HUP");
+        dev.signal(conductor, Signal::HUP);
     }
     let step = update(&dev, &["bios"], &format!("takes_ms={WORK_MS}"));
     let raises = |dev: &Dev| dev.logs().matches("feature_level_raised").count();
