@@ -164,7 +164,7 @@ impl Dev {
             .iter()
             .find(|line| line.starts_with(&start))
             .expect("each process is announced");
-        process_id(line)
+        process_id(line).expect("a process ID")
     }
 
     /// Pins a node to this conductor: the conductor then manages the node, in place of the
@@ -385,8 +385,9 @@ impl Drop for Dev {
         // After a failed test, `baton dev` is still running and is killed below. It then cannot
         // stop its conductors, so kill the conductors first.
         if matches!(self.child.try_wait(), Ok(None)) {
-            for line in self.lines_with(" process ") {
-                send_signal(process_id(&line), Signal::KILL).ok();
+            let lines = self.lines_with(" process ");
+            for process in lines.iter().filter_map(|line| process_id(line)) {
+                send_signal(process, Signal::KILL).ok();
             }
         }
         let extra = self.extra.iter_mut().map(|(_, child)| child);
@@ -398,9 +399,9 @@ impl Drop for Dev {
 }
 
 /// Returns the process ID in a line with which `baton dev` announces a conductor.
-fn process_id(line: &str) -> u32 {
-    let rest = line.split(" process ").nth(1).unwrap();
-    rest.split(',').next().unwrap().parse().expect("a number")
+fn process_id(line: &str) -> Option<u32> {
+    let rest = line.split(" process ").nth(1)?;
+    rest.split(',').next()?.parse().ok()
 }
 
 pub(crate) fn send_signal(process: u32, signal: Signal) -> rustix::io::Result<()> {

@@ -63,10 +63,9 @@ fn play(name: &str, seed: u64, options: &[&[&str]]) -> Value {
 }
 
 /// Like `play`, with each of `faults` once. None may be skipped.
-fn play_once(name: &str, faults: &str, options: &[&str]) -> Value {
+fn play_once(name: &str, faults: &str, options: &[&str]) {
     let round = play(name, 1, &[ONCE, &[faults], options]);
     assert_eq!(round["incomplete_faults"], json!([]));
-    round
 }
 
 /// Asserts that with the faulty release, each of `faults` violates each of `checks`.
