@@ -110,15 +110,12 @@ nav:
           - adr/0010-end-the-bmc-session-of-a-former-owner.md
           - adr/0011-simulate-the-cluster-in-one-thread.md
           - adr/0012-identify-members-by-disk-and-host-name.md
-          - adr/0013-hand-over-power-events.md
-          - adr/0014-share-refused-bmc-logins.md
+          - adr/0014-assign-each-bmc-to-one-node.md
           - adr/0015-session-timeout-of-500-ms.md
           - adr/0016-refuse-a-second-process.md
           - adr/0017-no-lto-and-no-jemalloc.md
-          - adr/0019-limit-by-littles-law.md
           - adr/0021-replace-a-store-only-with-a-majority.md
           - adr/0022-feature-levels.md
-          - adr/0023-one-login-per-repair.md
           - adr/0024-deployment-without-decisions.md
           - adr/0025-keep-the-lock-while-a-machine-waits.md
           - adr/0026-check-each-token-with-itself.md
