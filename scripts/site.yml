@@ -19,6 +19,8 @@ nav:
           - how-to/create-a-cluster.md
           - how-to/kubernetes.md
           - how-to/authentication.md
+          - how-to/encryption.md
+          - how-to/audit-log.md
           - how-to/conductor-groups.md
           - how-to/from-ironic.md
       - Add machines:
@@ -33,6 +35,7 @@ nav:
           - how-to/networks.md
           - how-to/switches.md
           - how-to/volumes.md
+          - how-to/rescue.md
       - Maintain hardware:
           - how-to/firmware.md
           - how-to/raid.md
