@@ -161,6 +161,7 @@ impl PeerService {
             | Request::Membership(_)
             | Request::HandOver(_)
             | Request::Health
+            | Request::Echo(_)
             | Request::Renew(_) => caller.purpose != Purpose::Join,
         };
         if !allowed {
@@ -251,6 +252,7 @@ impl PeerService {
             Request::Join { .. } | Request::Reserve(_) => self.admit(raft, caller, request).await,
             Request::Look(_) => Response::Standing(self.cluster_info(raft)),
             Request::Health => Response::Health(self.health.report()),
+            Request::Echo(bytes) => Response::Echo(bytes),
         }
     }
 

@@ -35,6 +35,9 @@ pub enum Purpose {
     Call,
     /// Discovery and join requests, which the caller sends without identifying itself as a member.
     Join,
+    /// [`Request::Echo`], which blocks its connection if large packets are lost.
+    #[serde(serialize_with = "baton_model::level::Since::<4>::unit_variant")]
+    Echo,
 }
 
 /// Identifies one process of a conductor, as reported by that process.
@@ -449,6 +452,8 @@ pub struct HealthReport {
     pub(crate) is_leader: bool,
     pub(crate) applied: u64,
     pub(crate) sync_ms: u64,
+    /// Whether any voter has responded to its last [`Request::Echo`].
+    pub(crate) gets_echoes: bool,
     pub(crate) impairment: Option<Impairment>,
     pub(crate) request_error: Option<Box<str>>,
 }
@@ -515,6 +520,9 @@ pub enum Request {
     /// Asks the receiver how it is.
     #[serde(serialize_with = "baton_model::level::Since::<4>::unit_variant")]
     Health,
+    /// Asks the receiver to send these bytes back.
+    #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
+    Echo(Blob),
 }
 
 /// The reason why a request that only the leader handles did not succeed.
@@ -582,6 +590,9 @@ pub enum Response {
     /// To [`Request::Health`].
     #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
     Health(HealthReport),
+    /// To [`Request::Echo`].
+    #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
+    Echo(Blob),
 }
 
 /// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants only at

@@ -2,6 +2,7 @@
 
 use super::diagnosis::{Diagnosis, MemberState, Observation};
 use super::{Failures, INTERVAL, LEVEL, ROUND_TRIPS_KEPT};
+use crate::codec::blob::Blob;
 use crate::codec::peer::{HealthReport, Purpose, Request, Response};
 use crate::handle::{Cluster, Inner};
 use crate::raft::types::RaftId;
@@ -16,6 +17,10 @@ use tokio::time::Instant;
 /// The timeout of a health request. A clock reading is wrong by at most half of it, which is within
 /// `CLOCK_TOLERANCE_MS`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The payload of an echo request. It is larger than a jumbo frame of 9,000 bytes, so that a packet
+/// of the full size crosses the network in each direction.
+const ECHO_BYTES: usize = 9 << 10;
 
 /// If the others have elected nobody after a leader stepped down, it leads for this long before it
 /// tries again. Each attempt is an outage of some seconds.
@@ -39,7 +44,8 @@ async fn run(inner: Weak<Inner>) {
     }
 }
 
-/// Sends a health request to each other member, without waiting for the responses.
+/// Sends a health request to each other member and an echo request to each other voter, without
+/// waiting for the responses.
 fn request_reports(inner: &Inner) {
     if inner.view.read().level() < LEVEL {
         return;
@@ -81,7 +87,23 @@ fn request_reports(inner: &Inner) {
         };
         let request = inner.stop.clone().run_until_cancelled_owned(request);
         inner.tasks.spawn(request);
+        if membership.voter_ids().any(|voter| voter == id) {
+            request_echo(inner, id, &member.address);
+        }
     }
+}
+
+fn request_echo(inner: &Inner, id: RaftId, address: &str) {
+    let link = inner.peers.link(id, address, Purpose::Echo);
+    let health = Arc::clone(&inner.service.health);
+    let request = async move {
+        let request = Request::Echo(Blob::from(vec![0; ECHO_BYTES]));
+        if let Ok(Response::Echo(_)) = link.request(&request, REQUEST_TIMEOUT).await {
+            health.state().echoes.insert(id);
+        }
+    };
+    let request = inner.stop.clone().run_until_cancelled_owned(request);
+    inner.tasks.spawn(request);
 }
 
 #[derive(Default)]
@@ -150,6 +172,8 @@ impl Checker {
 fn observe(inner: &Inner) -> Observation {
     let metrics = inner.raft.metrics().borrow().clone();
     let health = &inner.service.health;
+    let echoes = std::mem::take(&mut health.state().echoes);
+    health.state().gets_echoes = !echoes.is_empty();
     let member = |id: RaftId, report: &HealthReport| {
         let silence = inner.service.processes.silence(id);
         MemberState {
@@ -157,6 +181,8 @@ fn observe(inner: &Inner) -> Observation {
             applied: report.applied,
             sync_time: Duration::from_millis(report.sync_ms),
             has_called: silence.is_some_and(|silence| silence < INTERVAL * 3 / 2),
+            has_echoed: echoes.contains(&id),
+            gets_echoes: report.gets_echoes,
         }
     };
     let own = MemberState {

@@ -24,6 +24,10 @@ pub(super) struct MemberState {
     pub(super) sync_time: Duration,
     /// Whether it has sent this member a request since the last check.
     pub(super) has_called: bool,
+    /// Whether it has sent a large message of this member back since the last check.
+    pub(super) has_echoed: bool,
+    /// Whether any voter sends its large messages back.
+    pub(super) gets_echoes: bool,
 }
 
 impl Observation {
@@ -59,6 +63,11 @@ impl Observation {
         let mut silent = self.peers.iter().filter(|peer| !peer.has_called);
         silent.clone().count() >= self.majority() || silent.any(|peer| peer.is_leader)
     }
+
+    fn loses_large_packets(&self) -> bool {
+        let others_do_not = |peer: &&MemberState| peer.gets_echoes && !peer.has_echoed;
+        self.peers.iter().filter(others_do_not).count() >= self.majority()
+    }
 }
 
 /// For how long each symptom has lasted. It adds up the intervals between checks instead of reading
@@ -66,6 +75,7 @@ impl Observation {
 #[derive(Default)]
 pub(super) struct Diagnosis {
     unreachable_for: Duration,
+    losing_large_packets_for: Duration,
     /// An index that the others have applied, and for how long this member has not.
     lag: (u64, Duration),
     /// The leader's applied index, and for how long later entries have waited.
@@ -82,11 +92,18 @@ impl Diagnosis {
         timeout: Duration,
     ) -> Option<Impairment> {
         let own = seen.own;
-        self.unreachable_for = if seen.is_unreachable() {
-            self.unreachable_for + interval
-        } else {
-            Duration::ZERO
+        let extend = |lasted: &mut Duration, is_seen| {
+            *lasted = if is_seen {
+                *lasted + interval
+            } else {
+                Duration::ZERO
+            };
         };
+        extend(&mut self.unreachable_for, seen.is_unreachable());
+        extend(
+            &mut self.losing_large_packets_for,
+            seen.loses_large_packets(),
+        );
         self.lag = match self.lag {
             (target, waited) if own.applied < target => (target, waited + interval),
             _ => (seen.applied_elsewhere(), Duration::ZERO),
@@ -104,6 +121,8 @@ impl Diagnosis {
             Some(Impairment::DiskHangs)
         } else if self.unreachable_for >= timeout {
             Some(Impairment::Unreachable)
+        } else if self.losing_large_packets_for >= timeout {
+            Some(Impairment::LosesLargePackets)
         } else if self.lag.1 >= disk_timeout {
             Some(Impairment::Lagging)
         } else if self.stall.1 >= disk_timeout {
@@ -130,6 +149,8 @@ mod tests {
                 applied: u64::from(number) * 10,
                 sync_time: Duration::ZERO,
                 has_called: true,
+                has_echoed: true,
+                gets_echoes: true,
             };
             let mut seen = Observation {
                 own,
@@ -206,6 +227,21 @@ mod tests {
             (seen.peers[0].has_called, seen.peers[1].has_called) = (false, false);
         };
         assert_eq!(first(leader), Some((3, Impairment::Unreachable)));
+    }
+
+    #[test]
+    fn large_packets_must_pass_to_a_majority_if_they_pass_between_the_others() {
+        let lost = |peers: usize, others_get_echoes: bool| {
+            first(move |_, seen| {
+                lead(seen);
+                for peer in &mut seen.peers[..peers] {
+                    (peer.has_echoed, peer.gets_echoes) = (false, others_get_echoes);
+                }
+            })
+        };
+        assert_eq!(lost(2, true), Some((3, Impairment::LosesLargePackets)));
+        assert_eq!(lost(1, true), None);
+        assert_eq!(lost(2, false), None);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::watch;
 use baton_model::duration::millis;
 use baton_model::ids::LogIndex;
 use baton_model::port::cluster::{Impairment, MemberHealth};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -77,6 +77,9 @@ struct Peer {
 #[derive(Default)]
 struct State {
     peers: BTreeMap<RaftId, Peer>,
+    /// The voters that have responded to an echo request since the last check.
+    echoes: BTreeSet<RaftId>,
+    gets_echoes: bool,
     is_leader: bool,
     impairment: Option<Impairment>,
     /// Of this member's proposals, reads and renewals. One kind can fail while the others work.
@@ -142,6 +145,7 @@ impl Health {
             is_leader: state.is_leader,
             applied: *self.applied.borrow(),
             sync_ms: millis(self.store.sync_time()),
+            gets_echoes: state.gets_echoes,
             impairment: state.impairment,
             request_error: state.failures.iter().flatten().find_map(Failures::reported),
         }

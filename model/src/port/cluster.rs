@@ -96,6 +96,9 @@ pub enum Impairment {
     /// It leads, but its entries do not reach a majority that responds.
     #[error("as the leader, it cannot replicate the log")]
     CannotCommit,
+    /// Small messages pass between it and a majority, but large ones do not.
+    #[error("large packets from or to it are lost")]
+    LosesLargePackets,
 }
 
 /// What a member has last reported about itself.

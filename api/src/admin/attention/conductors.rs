@@ -97,6 +97,7 @@ fn health(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
             Impairment::Lagging | Impairment::CannotCommit => {
                 "Check its disk and CPU, and that large packets pass between the conductors (MTU)."
             }
+            Impairment::LosesLargePackets => "Check the MTU of its interface and of the network.",
         };
         found.push((format!("conductor cannot serve nodes: {cause}"), help));
     }
