@@ -288,7 +288,7 @@ pub(crate) fn routes() -> Routes {
         .add(GET, "/nodes/{node}/states", "baremetal:node:get_states", None, Full, nodes::states::show)
         .add(PUT, "/nodes/{node}/states/power", "baremetal:node:set_power_state", None, Full, nodes::power::set)
         .add(PUT, "/nodes/{node}/states/provision", "baremetal:node:set_provision_state", None,
-            Partly("deployment needs `deploy_interface` direct or ramdisk"), nodes::provision::set)
+            Partly("deployment needs `deploy_interface` direct, ramdisk, bootc or custom-agent"), nodes::provision::set)
         .add(PUT, "/nodes/{node}/states/raid", "baremetal:node:set_raid_state", gate(12, TooOldResponse::NotAcceptable),
             Partly("the step that creates the volumes checks the optional keys"), nodes::raid::set)
         .add(GET, "/nodes/{node}/states/console", "baremetal:node:get_console", None,
