@@ -27,7 +27,7 @@ fix:
     cargo clippy --workspace --all-targets --features ssh --fix --allow-dirty --allow-staged
     cargo run --quiet -p baton-xtask -- docs
 
-# The tests that need neither root nor the Git history; arguments go to cargo nextest: `just test -p baton-model`.
+# The tests that `cargo test` runs; arguments go to cargo nextest: `just test -p baton-model`.
 test *args:
     cargo nextest run "$@"
     cargo test --doc

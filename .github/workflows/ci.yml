@@ -13,6 +13,17 @@ permissions:
   contents: read
 
 jobs:
+  # What somebody gets who has only Rust and a C compiler, and is not root.
+  cargo-test:
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-slim-bookworm
+      options: --user 1001
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo test --locked
+
   test:
     runs-on: ubuntu-latest
     # The tests use Debian's packages, and create network namespaces.

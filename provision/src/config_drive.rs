@@ -325,6 +325,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs programs"]
     fn a_drive_has_what_its_user_wrote() {
         let script = "#!/bin/sh\r\necho äöü\n";
         let drive = files(json!({

@@ -230,6 +230,7 @@ pub(crate) fn unrequested(dev: &Dev) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_command_that_nobody_asked_for_is_found() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(

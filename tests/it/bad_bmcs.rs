@@ -257,6 +257,7 @@ fn name(machine: u32) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_bad_bmc_is_told_in_last_error_and_no_machine_changes_by_itself() {
     let data = tempfile::tempdir().expect("a directory");
     let mut bench = Bench::start(data.path());
@@ -555,6 +556,7 @@ fn s_server(dir: &Path, name: &str, more: &[&str]) -> (Running, u16) {
 /// wrong passwords, or their server has an obsolete TLS version or an unexpected certificate. The
 /// test checks each error, corrects the passwords, and continues.
 #[test]
+#[ignore = "needs programs"]
 fn real_peers_refuse_and_the_record_says_so() {
     let data = tempfile::tempdir().expect("a directory");
     let peers = tempfile::tempdir().expect("a directory");

@@ -24,6 +24,7 @@ impl Drop for KillOnDrop {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     let dir = tempfile::tempdir().unwrap();
     let certs = dir.path().join("certs");

@@ -8,6 +8,7 @@ use serde_json::json;
 use std::process::Command;
 
 #[test]
+#[ignore = "needs programs"]
 fn machines_are_compared_with_a_baseline_and_brought_to_it() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start(6, data.path());
@@ -149,6 +150,7 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
     let data = tempfile::tempdir().expect("a directory");
     let vendors = ["--redfish=4", "--personality=idrac,ilo,xcc,supermicro"];

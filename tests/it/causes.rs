@@ -55,6 +55,7 @@ fn move_away(dev: &Dev, name: &str) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn an_agent_without_tls_is_refused_with_that_cause() {
     const CAUSE: &str = "TLS is required";
     let data = tempfile::tempdir().unwrap();
@@ -85,6 +86,7 @@ fn an_agent_without_tls_is_refused_with_that_cause() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_machine_that_boots_its_disk_is_missed_with_that_cause() {
     const CAUSE: &str = "has not requested its boot script";
     let data = tempfile::tempdir().unwrap();
@@ -106,6 +108,7 @@ fn a_machine_that_boots_its_disk_is_missed_with_that_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_silent_bmc_is_blamed_and_the_conductor_is_not() {
     const CAUSE: &str = "did not respond";
     let data = tempfile::tempdir().unwrap();

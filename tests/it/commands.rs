@@ -95,6 +95,7 @@ impl Session<'_> {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn every_command_of_the_client_is_answered() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--conductors", "1"]);

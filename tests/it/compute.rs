@@ -17,6 +17,7 @@ fn event_status(dev: &Dev, conductor: u8, node: &str) -> Option<Value> {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_was_killed() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start(2, data.path());

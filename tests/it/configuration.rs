@@ -13,6 +13,7 @@ for name, options in {"DEFAULT": CONF._opts, **{name: group._opts for name, grou
 "#;
 
 #[test]
+#[ignore = "needs programs"]
 fn each_option_of_ironic_is_taken_or_has_a_reason() {
     let ironic = on_path(Path::new("ironic")).expect("run scripts/setup");
     let printed = Command::new(ironic.with_file_name("python3"))
@@ -96,6 +97,7 @@ fn each_command_finds_the_configuration_of_its_computer() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_converted_file_means_what_oslo_config_reads() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let ended = Command::new(root.join(".venv/bin/python"))
@@ -152,6 +154,7 @@ impl Host {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_ends_a_start_is_found_before_and_reported_once() {
     let host = Host::new();
     host.write("baton.toml", "");

@@ -67,6 +67,7 @@ fn bmc(dir: &Path, port: u16) -> (Running, TcpListener) {
     clippy::disallowed_methods,
     reason = "a machine prints in real time, and has no socket of tokio"
 )]
+#[ignore = "needs programs"]
 fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
     let dir = tempfile::tempdir().expect("a directory");
     let (path, port) = (dir.path().display(), Endpoint::loopback().port);
@@ -260,6 +261,7 @@ fn cluster(dir: &Path, conductors: usize, options: &str) -> (Rack, Running, u16)
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn users_of_all_conductors_share_a_console_that_survives_its_conductor() {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut rack, _bmc, _) = cluster(dir.path(), 3, "");
@@ -312,6 +314,7 @@ fn copied() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_history_follows_the_node_but_not_to_a_tenant_who_comes_with_a_takeover() {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut rack, _bmc, _) = cluster(dir.path(), 3, "");
@@ -349,6 +352,7 @@ fn the_history_follows_the_node_but_not_to_a_tenant_who_comes_with_a_takeover() 
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_next_tenant_gets_no_history_and_the_former_one_no_console() {
     let dir = tempfile::tempdir().expect("a directory");
     let (rack, _bmc, _) = cluster(dir.path(), 1, "");
@@ -395,6 +399,7 @@ fn the_next_tenant_gets_no_history_and_the_former_one_no_console() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_console_comes_back_after_a_restart_of_its_bmc() {
     let dir = tempfile::tempdir().expect("a directory");
     let (rack, bmc, port) = cluster(dir.path(), 1, "");
@@ -412,6 +417,7 @@ fn a_console_comes_back_after_a_restart_of_its_bmc() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn unlisted_clients_and_consoles_beyond_the_limit_are_refused() {
     let dir = tempfile::tempdir().expect("a directory");
     let port = Endpoint::loopback().port;
@@ -436,6 +442,7 @@ fn unlisted_clients_and_consoles_beyond_the_limit_are_refused() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_page_and_a_terminal_share_the_console_of_a_simulated_machine() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(

@@ -126,6 +126,7 @@ fn fingerprint(text: &str) -> &str {
 const VENDORS: [&str; 4] = ["idrac", "ilo", "supermicro", "xcc"];
 
 #[test]
+#[ignore = "needs programs"]
 fn ssh_consoles_of_four_vendors_hide_the_shell_and_survive_their_conductor() {
     let data = tempfile::tempdir().unwrap();
     let (dev, nodes) = dev(&data, "3", &VENDORS);
@@ -254,6 +255,7 @@ impl Server {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn openssh_and_dropbear_serve_consoles_with_the_algorithms_of_bmcs() {
     let data = tempfile::tempdir().unwrap();
     let (dev, nodes) = dev(&data, "1", &["generic"; 4]);
@@ -283,6 +285,7 @@ fn openssh_and_dropbear_serve_consoles_with_the_algorithms_of_bmcs() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_rented_node_needs_a_separate_user_for_a_console_behind_the_shell() {
     let data = tempfile::tempdir().unwrap();
     let (dev, nodes) = dev(&data, "1", &["generic"]);
@@ -303,6 +306,7 @@ fn a_rented_node_needs_a_separate_user_for_a_console_behind_the_shell() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn another_host_key_gets_no_password_and_a_refused_one_is_sent_once() {
     let data = tempfile::tempdir().unwrap();
     let (dev, nodes) = dev(&data, "1", &["generic"]);
@@ -347,6 +351,7 @@ fn another_host_key_gets_no_password_and_a_refused_one_is_sent_once() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_graphical_console_is_a_link_where_the_bmc_has_a_viewer() {
     let data = tempfile::tempdir().unwrap();
     let (dev, nodes) = dev(&data, "3", &[&VENDORS[..], &["generic"]].concat());
@@ -386,6 +391,7 @@ fn a_graphical_console_is_a_link_where_the_bmc_has_a_viewer() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn nova_gets_the_screen_of_a_vnc_server_until_the_tenant_changes() {
     let data = tempfile::tempdir().unwrap();
     let (mut dev, nodes) = dev(&data, "1", &["idrac"]);

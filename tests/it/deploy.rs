@@ -34,6 +34,7 @@ pub(crate) fn reaches(dev: &Dev, conductor: u8, name: &str, state: &str) -> Valu
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--step-delay", "200"]);
@@ -86,6 +87,7 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn machines_are_inspected_and_rescued_by_their_agent() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--step-delay", "200"]);
@@ -118,6 +120,7 @@ fn machines_are_inspected_and_rescued_by_their_agent() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_deployment_survives_its_conductor() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--step-delay", "5000"]);
@@ -162,6 +165,7 @@ fn strangers_get_nothing() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_machine_that_nobody_has_enrolled_gets_a_node_when_it_boots() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &[]);

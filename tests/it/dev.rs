@@ -12,6 +12,7 @@ fn is_settled(node: &Value, power: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_killed() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start(6, data.path());
@@ -135,6 +136,7 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_demo_starts_the_machines_that_ran_before_the_outage_of_their_rack() {
     let data = tempfile::tempdir().expect("a directory");
     let arguments = ["--demo", "--sync-interval", "1", "--redfish", "5"];

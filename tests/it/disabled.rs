@@ -12,6 +12,7 @@ fn names(table: &Value) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn nodes_of_disabled_drivers_are_kept_and_stop_nobody() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start_with(

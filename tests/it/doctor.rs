@@ -6,6 +6,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
 #[test]
+#[ignore = "needs programs"]
 fn a_node_that_cannot_be_deployed_is_told_with_every_reason() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &[]);
@@ -62,6 +63,7 @@ fn inspected(dev: &Dev, client: &mut Client, node: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_recorded_machine_can_be_served_again_and_looks_the_same() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--personality", "dell-idrac10"]);

@@ -9,6 +9,7 @@ fn words(line: &str) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_machine_describes_its_bios_settings_and_is_deployed_over_http_boot_and_as_idrac() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start_with(2, data.path(), &["--step-delay", "50", "--conductors", "1"]);

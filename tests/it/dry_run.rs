@@ -53,6 +53,7 @@ fn layout<'a>(volumes: impl IntoIterator<Item = &'a Value>) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_real_steps_do_what_a_dry_run_has_shown() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--redfish=2", "--personality=ilo"]);
@@ -143,6 +144,7 @@ fn the_real_steps_do_what_a_dry_run_has_shown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_baseline_skips_the_files_that_its_dry_run_skips() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--redfish=2"]);

@@ -96,6 +96,7 @@ fn assert_line(text: &str, parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_spreadsheet_becomes_nodes_that_deploy_and_a_second_run_changes_nothing() {
     let site = Site::start(4, "1");
     site.control("machines/1/power", &json!({"state": "on"}));
@@ -293,6 +294,7 @@ fn a_changed_certificate_is_accepted_only_by_its_sha_256() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_conductor_continues_an_interrupted_run() {
     let site = Site::start(6, "3");
     let mut lines = vec!["name,bmc,user,password".to_owned()];

@@ -131,6 +131,7 @@ fn assert_no_refused_login(dev: &Dev) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn streams_report_changes_survive_failures_and_end_with_their_nodes() {
     let data = tempfile::tempdir().unwrap();
     let arguments = ["--redfish=4", "--personality=openbmc,xcc,idrac,ilo"];
@@ -241,6 +242,7 @@ fn forge(url: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn subscriptions_report_changes_are_restored_and_none_is_left_behind() {
     let (data, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let request = CertsRequest {

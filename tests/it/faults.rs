@@ -38,6 +38,7 @@ fn pause(conductor: &Conductor, length: Duration) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_survives_what_happens_to_one_of_its_processes_disks_and_clocks() {
     let dir = tempfile::tempdir().expect("a directory");
     let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();

@@ -37,6 +37,7 @@ fn settle(dev: &Dev, conductor: u8, names: &[String], power: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_conductor_stopped_before_the_packet_and_continued_after_takeover_changes_nothing() {
     stopped_before_the_packet(Duration::ZERO);
 }
@@ -44,6 +45,7 @@ fn a_conductor_stopped_before_the_packet_and_continued_after_takeover_changes_no
 /// A pause far beyond every timeout of sessions, elections and commands. The test runs in parallel
 /// with the other process tests.
 #[test]
+#[ignore = "slow"]
 fn the_same_after_a_minute() {
     stopped_before_the_packet(Duration::from_secs(60));
 }

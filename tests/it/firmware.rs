@@ -159,6 +159,7 @@ impl Machine {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_bios_is_updated_once_although_its_conductor_dies() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", "ilo"]);
@@ -187,6 +188,7 @@ fn a_bios_is_updated_once_although_its_conductor_dies() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1"]);
@@ -314,6 +316,7 @@ fn walk(vendor: &str, task: usize) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn firmware_and_raid_of_four_vendors() {
     std::thread::scope(|scope| {
         for (vendor, task) in [("xcc", 1), ("idrac", 2), ("ilo", 4), ("supermicro", 5)] {

@@ -186,6 +186,7 @@ impl Rehearsal {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn three_commands_install_a_rack() {
     let site = Rehearsal::enroll("");
     let deploy = site.shown("baton deploy");
@@ -252,6 +253,7 @@ fn three_commands_install_a_rack() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_same_command_finishes_a_deployment_whose_conductor_was_killed() {
     let mut site = Rehearsal::enroll("--ipmi 5 --redfish 5");
     let deploy = site.shown("baton deploy");

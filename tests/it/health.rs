@@ -64,6 +64,7 @@ fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(

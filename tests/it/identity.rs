@@ -83,6 +83,7 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_conductor_that_comes_back_under_another_address_is_found_there() {
     let dir = tempfile::tempdir().expect("a directory");
     let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();

@@ -438,6 +438,7 @@ fn a_node_that_cannot_be_imported_stays_as_it_is() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_import_that_is_interrupted_after_any_change_can_be_run_again() {
     let both = Both::start();
     both.ironic

@@ -57,6 +57,7 @@ fn ports(dev: &Dev, conductor: u8, name: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn an_inspection_with_hooks_and_rules_survives_its_conductor() {
     let data = tempfile::tempdir().unwrap();
     let options = [
@@ -139,6 +140,7 @@ fn an_inspection_with_hooks_and_rules_survives_its_conductor() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn only_awaited_machines_boot_the_ramdisk_and_one_without_ports_is_known_by_its_bmc() {
     let data = tempfile::tempdir().unwrap();
     let options = [
@@ -199,6 +201,7 @@ fn only_awaited_machines_boot_the_ramdisk_and_one_without_ports_is_known_by_its_
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_node_without_ports_gets_them_from_an_inspection_and_can_be_deployed() {
     let data = tempfile::tempdir().unwrap();
     let options = [

@@ -288,6 +288,7 @@ fn fast_track_does_not_skip_automated_cleaning_after_a_manual_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_machine_with_disable_power_off_goes_through_all_flows_and_is_never_off() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = start(data.path(), SHORT, false);

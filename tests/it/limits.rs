@@ -58,6 +58,7 @@ fn provide(port: u16) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
     let dir = tempfile::tempdir().unwrap();
     let place = Endpoint::loopback();

@@ -15,6 +15,7 @@ fn recipe() -> &'static str {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_recipe_for_locks_finds_them() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--conductors", "1"]);

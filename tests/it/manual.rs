@@ -113,6 +113,7 @@ fn program_directory() -> String {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_commands_of_the_tutorial_work() {
     let examples = Example::all(&page("tutorial/first-steps.md"));
     let (start, examples) = examples.split_first().expect("commands");
@@ -151,6 +152,7 @@ fn the_commands_of_the_tutorial_work() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn the_guides_enroll_two_machines_and_adopt_one_without_a_command_to_it() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--conductors", "1"]);

@@ -29,6 +29,7 @@ fn assert_refused(conductor: &Conductor, arguments: &[&str], reason: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_conductor_leaves_only_if_the_others_keep_the_majority_and_then_stays_out() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rack = three(dir.path());
@@ -66,6 +67,7 @@ fn a_conductor_leaves_only_if_the_others_keep_the_majority_and_then_stays_out() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_removal_without_a_majority_fails_before_the_command_times_out() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rack = three(dir.path());
@@ -81,6 +83,7 @@ fn a_removal_without_a_majority_fails_before_the_command_times_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_conductor_keeps_its_vote_if_another_fails_while_it_hands_over() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rack = three(dir.path());

@@ -242,6 +242,7 @@ fn arm_machine_with_its_own_url(site: &Site, host: Host<'_>) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn every_kind_of_host_is_provisioned_and_deprovisioned() {
     let ipxe = || json!({"boot_interface": "ipxe"});
     let arm = json!({"properties": {"cpu_arch": "aarch64"}});
@@ -267,6 +268,7 @@ fn every_kind_of_host_is_provisioned_and_deprovisioned() {
 
 /// The simulated machines speak no TLS, so curl takes the place of the BMC and the agent.
 #[test]
+#[ignore = "needs programs"]
 fn virtual_media_are_served_over_tls() {
     let data = tempfile::tempdir().unwrap();
     let files = tempfile::tempdir().unwrap();

@@ -15,6 +15,7 @@ fn sections(cloud: &Simulator) -> String {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     let runtime = tokio::runtime::Runtime::new().expect("threads");
     let cloud = runtime.block_on(Simulator::start(([127, 0, 0, 1], 0).into()));
@@ -145,6 +146,7 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     let runtime = tokio::runtime::Runtime::new().expect("threads");
     let cloud = runtime.block_on(Simulator::start(([127, 0, 0, 1], 0).into()));

@@ -17,16 +17,19 @@ fn run(scenario: &str) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn each_change_is_heard_once_with_the_payload_of_ironic() {
     run("events");
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_broker_in_trouble_delays_only_notifications() {
     run("outages");
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn sensor_readings_are_heard_and_hold_up_nothing_else() {
     run("sensors");
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 #[test]
+#[ignore = "needs programs"]
 fn a_real_nova_creates_uses_and_deletes_servers() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start(1, &data.path().join("baton"));

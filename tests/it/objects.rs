@@ -172,6 +172,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn swift_keeps_drives_and_logs_until_they_expire() {
     let swift = Swift::start();
     let mut site = Site::start(&[
@@ -216,6 +217,7 @@ fn swift_keeps_drives_and_logs_until_they_expire() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_machine_downloads_an_image_of_glance_from_swift() {
     let swift = Swift::start();
     let mut site = Site::start(&[
@@ -263,6 +265,7 @@ fn a_machine_downloads_an_image_of_glance_from_swift() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn images_and_boot_files_come_from_a_server_with_a_private_ca() {
     const OPTION: &str = "BATON__DEFAULT__WEBSERVER_VERIFY_CA";
     let swift = Swift::start();
@@ -297,6 +300,7 @@ fn images_and_boot_files_come_from_a_server_with_a_private_ca() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn an_s3_bucket_keeps_drives_and_logs() {
     let swift = Swift::start();
     let mut site = Site::start(&[

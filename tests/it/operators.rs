@@ -252,6 +252,7 @@ fn a_bulk_action_has_a_line_in_the_audit_log_for_each_node() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn an_api_with_tls_1_3_only_logs_who_reads() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut one = conductor(dir.path(), 1);
@@ -326,6 +327,7 @@ fn assert_private(path: &Path) {
 /// Two of three conductors are lost with their disks. A backup is taken from the third with
 /// `--stale`, which needs no Raft majority, and is restored as a new cluster.
 #[test]
+#[ignore = "slow"]
 fn a_lost_majority_is_replaced_by_what_the_last_one_knows() {
     let dir = tempfile::tempdir().expect("a directory");
     let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();

@@ -18,16 +18,19 @@ fn run(arguments: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn answers_are_those_of_ironic() {
     run(&[]);
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn nodes_move_from_ironic_and_back() {
     run(&["move"]);
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_fleet_moves_from_ironic_is_interrupted_and_goes_back() {
     run(&["fleet"]);
 }

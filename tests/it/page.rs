@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 #[test]
+#[ignore = "needs programs"]
 fn the_page_works_in_a_browser() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start(10, data.path());
@@ -36,6 +37,7 @@ fn the_page_works_in_a_browser() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn machines_are_added_and_deployed_in_a_browser_with_a_login() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start_with(4, data.path(), &["--step-delay", "300"]);
@@ -65,6 +67,7 @@ fn machines_are_added_and_deployed_in_a_browser_with_a_login() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn alerts_come_when_they_should() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let rules = root.join("docs/alerts.test.yml");
@@ -76,6 +79,7 @@ fn alerts_come_when_they_should() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_collector_reads_the_traces() {
     let dir = tempfile::tempdir().expect("a directory");
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));

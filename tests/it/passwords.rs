@@ -53,6 +53,7 @@ fn one_of_each(dev: &Dev) -> [String; 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rotation_survives_a_conductor_that_is_killed_after_the_command() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = start(6, data.path());
@@ -116,6 +117,7 @@ fn a_rotation_survives_a_conductor_that_is_killed_after_the_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn declined_shared_and_outside_changes_are_reported_for_each_node() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = start(2, data.path());

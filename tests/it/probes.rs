@@ -29,6 +29,7 @@ fn wait_for_readiness(conductor: &Conductor, status: u16, text: &str) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_conductor_is_alive_from_its_start_and_ready_only_while_it_can_serve() {
     let dir = tempfile::tempdir().unwrap();
     let places = [(); 3].map(|()| Endpoint::loopback());

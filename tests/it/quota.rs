@@ -6,6 +6,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 #[test]
+#[ignore = "needs programs"]
 fn machines_are_switched_at_the_quota_and_with_more_connections_than_file_descriptors() {
     let dir = tempfile::tempdir().unwrap();
     let mut dev = Dev::start_with(1, &dir.path().join("dev"), &["--conductors", "1"]);

@@ -85,6 +85,7 @@ fn check(version: &Path, conductor: &Conductor, cleared: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_cluster_of_three_opens_what_released_versions_have_stored() {
     // The Raft membership in the stored data has these addresses, so the ports are fixed.
     let places = [17_385, 17_395, 17_405].map(|port| Endpoint {
@@ -121,6 +122,7 @@ fn a_cluster_of_three_opens_what_released_versions_have_stored() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_backup_of_a_released_version_is_restored_whole() {
     for version in versions() {
         let dir = tempfile::tempdir().expect("a directory");

@@ -25,6 +25,7 @@ fn group_of(dev: &Dev, conductor: u8) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reload_reaches_actors_and_cluster_and_is_all_or_nothing() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(6, data.path(), &["--sync-interval", "2"]);

@@ -51,6 +51,7 @@ fn connect_until_logged(conductor: &Conductor, text: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn renewed_certificates_are_used_without_a_restart_and_expired_ones_are_named() {
     let dir = tempfile::tempdir().unwrap();
     let first = issue(dir.path().join("first"), None, CENTURY);

@@ -51,6 +51,7 @@ fn expect(mut command: Command, code: i32, wanted: &str) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_rollout_outlasts_its_client_and_its_driver() {
     let data = tempfile::tempdir().expect("a directory");
     let audit = data.path().join("audit.log");

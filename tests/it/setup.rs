@@ -171,6 +171,7 @@ impl Lab {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_new_site_needs_a_login_and_serves_the_real_client() {
     let lab = Lab::new();
     let printed = succeeds(&mut lab.first("c1"));
@@ -236,6 +237,7 @@ fn a_new_site_needs_a_login_and_serves_the_real_client() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_second_run_keeps_keys_passwords_records_and_edits() {
     let lab = Lab::new();
     succeeds(&mut lab.first("c1"));
@@ -296,6 +298,7 @@ fn a_second_run_keeps_keys_passwords_records_and_edits() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn virtual_media_becomes_the_default_if_it_is_asked_for() {
     let lab = Lab::new();
     succeeds(lab.first("c1").arg("--virtual-media"));
@@ -319,6 +322,7 @@ fn a_conductor_that_was_set_up_by_hand_is_left_alone() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_run_that_is_killed_after_any_step_is_completed_by_the_next() {
     let lab = Lab::new();
     let printed = succeeds(&mut lab.first("whole"));
@@ -412,6 +416,7 @@ fn only_a_verified_pair_of_kernel_and_ramdisk_is_installed() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn two_invited_conductors_join_and_outlast_the_first() {
     let lab = Lab::new();
     fails(

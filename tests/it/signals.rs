@@ -61,6 +61,7 @@ fn a_report_is_bounded_and_sigterm_ends_a_drain_without_a_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drain_finishes_deployments_and_hands_them_over_at_its_timeout() {
     let data = tempfile::tempdir().expect("a directory");
     // The image takes longer than the 5 s after which SIGTERM would hand the deployment over.

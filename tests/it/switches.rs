@@ -11,6 +11,7 @@ use serde_json::json;
 use std::path::Path;
 
 #[test]
+#[ignore = "needs programs"]
 fn the_vlan_follows_a_deployment_and_the_node_waits_for_its_switch() {
     let mut switch = Peer::start();
     let data = tempfile::tempdir().expect("a directory");

@@ -276,6 +276,7 @@ impl Walk<'_> {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_fake_machine_goes_through_every_state_and_fails_every_transition_once() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(0, data.path(), &["--conductors", "1"]);
@@ -301,6 +302,7 @@ fn a_fake_machine_goes_through_every_state_and_fails_every_transition_once() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_driver_hears_what_it_lacks()
  {
     let data = tempfile::tempdir().expect("a directory");

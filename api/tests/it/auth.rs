@@ -143,6 +143,7 @@ fn renew(dir: &Path, age: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn tls_is_spoken_and_a_renewed_certificate_taken_over() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().to_owned();

@@ -120,6 +120,7 @@ async fn json(client: &Client, arguments: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn the_command_line_enrolls_and_manages_nodes() {
     with_server(World::new(), async |endpoint| {
         let at = &Client::start(&endpoint);
@@ -214,6 +215,7 @@ async fn the_command_line_enrolls_and_manages_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn the_command_line_keeps_objects() {
     let world = World::new();
     let node = world.node_after("n1", &["manage", "provide"]).await;
@@ -421,6 +423,7 @@ print("done")
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn the_sdk_drives_a_node() {
     with_server(World::new(), async |endpoint| {
         let python = program("baremetal").with_file_name("python");
@@ -436,6 +439,7 @@ async fn the_sdk_drives_a_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn the_command_line_says_what_is_unavailable_and_tries_again() {
     let world = World::new();
     world.enroll("one").await;

@@ -112,6 +112,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs programs"]
     fn a_drive_that_xorriso_made_is_read() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("openstack/latest");

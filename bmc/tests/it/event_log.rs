@@ -36,6 +36,7 @@ async fn with_events(events: &[[u8; 3]]) -> Sim {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn events_have_the_meaning_that_ipmitool_gives_them() {
     let specific =
         [5, 7, 8, 9, 0x0C, 0x0D, 0x10, 0x12, 0x13, 0x20, 0x23, 0x29].map(|sensor| (sensor, 0x6F));
@@ -71,6 +72,7 @@ async fn events_have_the_meaning_that_ipmitool_gives_them() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_end_of_a_long_log_is_read_and_the_log_is_cleared() {
     let mut events = vec![[0x0C, 0x6F, 0]; 199];
     events.push([0x0C, 0x6F, 0x31]);

@@ -93,6 +93,7 @@ async fn both_suites_read_and_act() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_thousand_machines_answer_through_loss_each_with_its_own_state() {
     const MACHINES: u32 = 1_000;
     let farm = farm(MACHINES).await;

@@ -226,6 +226,7 @@ pub(crate) async fn send(
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn power_is_read_and_changed() {
     let sim = Sim::start().await;
     let (client, target) = (client(), sim.target());
@@ -277,6 +278,7 @@ async fn power_is_read_and_changed() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_suite_is_found_and_the_bmc_named() {
     let sim = Sim::start().await;
     let client = client();
@@ -291,6 +293,7 @@ async fn the_suite_is_found_and_the_bmc_named() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn wrong_credentials_are_refused() {
     let sim = Sim::start().await;
     let client = client();
@@ -311,6 +314,7 @@ async fn wrong_credentials_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_user_without_rights_is_told_so() {
     let sim = Sim::start().await;
     let client = client();
@@ -333,6 +337,7 @@ async fn a_user_without_rights_is_told_so() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_successor_ends_the_session_of_its_predecessor() {
     let sim = Sim::start().await;
     let (old, new, target) = (client(), client(), sim.target());
@@ -349,6 +354,7 @@ async fn a_successor_ends_the_session_of_its_predecessor() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn calls_to_one_bmc_take_turns_and_dropped_ones_leave_no_trace() {
     let sim = Sim::start().await;
     let (client, target) = (client(), sim.target());
@@ -418,6 +424,7 @@ impl Terminal for Reader {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_console_stays_with_its_first_reader_who_gets_all_in_order() {
     let sim = Sim::start().await;
     let read = || {
@@ -450,6 +457,7 @@ async fn the_console_stays_with_its_first_reader_who_gets_all_in_order() {
 /// `ipmi_sim` passes the boot device on to the script that simulates its machine. `ipmi_sim` never
 /// marks the IPMI boot flags as valid, so the client reads back the default boot state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn boot_devices_reach_the_machine() {
     let sim = Sim::start().await;
     let (client, target) = (client(), sim.target());
@@ -475,6 +483,7 @@ async fn boot_devices_reach_the_machine() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
     let add =
         |at| format!("mc_add {at} 1 no-device-sdrs 1 9 8 0x9f 0x0002a2 0xf02\nmc_enable {at}\n");
@@ -548,6 +557,7 @@ async fn blades_share_a_session_and_each_gets_only_its_own_commands() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_password_of_a_blade_is_changed_in_its_bmc() {
     let (sim, client) = (Sim::start().await, client());
     let session = client.open_session(&sim.target(), BUDGET).await.unwrap();
@@ -575,6 +585,7 @@ async fn the_password_of_a_blade_is_changed_in_its_bmc() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_password_of_the_own_user_is_changed() {
     let (sim, client) = (Sim::start().await, client());
     let user = |name, password| sim.target_of(name, password, Some(CipherSuite::Three));

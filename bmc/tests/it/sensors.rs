@@ -134,6 +134,7 @@ fn typed_sensor(
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_client_reads_from_ipmi_sim_what_ipmitool_reads() {
     let analog = [
         ("Plain", 1, [0x00, 1, 0, 0, 1, 0, 0, 0, 0, 0], 41),
@@ -208,6 +209,7 @@ async fn the_client_reads_from_ipmi_sim_what_ipmitool_reads() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn discrete_states_have_the_meaning_that_ipmitool_gives_them() {
     use Health::{Critical, Ok as Fine, Warning};
     /// ipmitool's words for each state of a sensor, and the health in that state.
@@ -256,6 +258,7 @@ async fn discrete_states_have_the_meaning_that_ipmitool_gives_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn each_part_of_a_simulated_machine_can_fail() {
     let ipmi_layout = Layout::Ports {
         address: Ipv4Addr::LOCALHOST.into(),
@@ -296,6 +299,7 @@ async fn each_part_of_a_simulated_machine_can_fail() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_blade_has_its_own_sensors_and_log() {
     let parts = |name, number| {
         let event = format!("sel_add 0x20 2 0 0 0 0 0x20 0 4 8 {number} 0x6f 1 255 255\n");

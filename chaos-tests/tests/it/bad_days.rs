@@ -10,26 +10,31 @@ fn survives(day: BadDay) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn technicians_switch_a_rack_off() {
     survives(BadDay::SwitchedOff);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hold_keeps_a_rack_off_for_planned_work() {
     survives(BadDay::PlannedWork);
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_power_returns_at_once() {
     survives(BadDay::ShortOutage);
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_power_returns_after_all_nodes_have_a_fault() {
     survives(BadDay::LongOutage);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_gives_no_running_machine_away() {
     survives(BadDay::Restore);
 }
@@ -45,21 +50,25 @@ fn a_dozen_survive(day: BadDay) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_leave_a_conductor_without_a_route_and_return() {
     a_dozen_survive(BadDay::BrokenRoute);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dead_rack_moves_no_node_and_gets_few_more_calls() {
     a_dozen_survive(BadDay::DeadRack);
 }
 
 #[test]
+#[ignore = "slow"]
 fn passwords_change_in_either_order_without_a_lockout() {
     a_dozen_survive(BadDay::Rotation);
 }
 
 #[test]
+#[ignore = "slow"]
 fn power_sync_without_its_brake_is_caught() {
     let report = run(Plan {
         plant: Plant::NoBrake,

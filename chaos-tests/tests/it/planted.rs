@@ -20,6 +20,7 @@ fn first_catch(plan: impl Fn(u64) -> Plan, by: &[&str]) -> Option<Plan> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn conductors_that_act_without_a_lease_are_caught() {
     let plan = |seed| Plan {
         fault_mix: FaultMix::Isolating,
@@ -35,6 +36,7 @@ fn conductors_that_act_without_a_lease_are_caught() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disks_that_acknowledge_before_they_sync_are_caught() {
     let plan = |seed| Plan {
         plant: Plant::AckBeforeSync,
@@ -64,36 +66,43 @@ fn assert_caught(plant: Plant, by: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_that_nobody_asked_for_are_caught() {
     assert_caught(Plant::StrayCommand, &["asked_for"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_that_are_older_than_what_a_client_was_told_are_caught() {
     assert_caught(Plant::StaleReads, &["acknowledged"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_goes_its_own_way_is_caught() {
     assert_caught(Plant::Diverge, &["agreement"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn conductors_that_do_not_hear_of_a_takeover_are_caught() {
     assert_caught(Plant::DeafFeed, &["healed"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn machines_that_nobody_reads_are_caught() {
     assert_caught(Plant::NoSync, &["fresh"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_that_are_lost_are_caught() {
     assert_caught(Plant::LoseEvents, &["notified"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_that_two_send_are_caught() {
     assert_caught(Plant::TwoNotifiers, &["notified"]);
 }
@@ -120,11 +129,13 @@ fn assert_caught_in_flows(plant: Plant, invariant: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn flows_that_erase_no_disks_are_caught() {
     assert_caught_in_flows(Plant::SkipErase, "Cleaned");
 }
 
 #[test]
+#[ignore = "slow"]
 fn flows_that_leave_ports_behind_are_caught() {
     assert_caught_in_flows(Plant::SkipCleanUp, "NothingLeft");
 }

@@ -40,6 +40,7 @@ fn one_conductor_alone_loses_nothing_either() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn flows_of_every_kind_complete_and_no_interruption_breaks_an_invariant() {
     // Any change of timing gives a seed another course. So a case that the first five seeds miss
     // is looked for in further ones.

@@ -131,6 +131,7 @@ async fn the_others_go_on_when_the_leader_is_gone_and_it_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn without_a_majority_a_proposal_fails_and_is_never_called_safe_once_sent() {
     let disks = std::array::from_fn::<_, 3, _>(|_| MemDisk::default());
     let mut founders = Founders::start(3, memory(&disks), Compaction::default()).await;
@@ -278,6 +279,7 @@ async fn a_change_of_the_voters_that_was_left_half_done_is_finished() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn voters_are_not_changed_to_a_set_without_a_running_majority() {
     let disks = [(); 5].map(|()| MemDisk::default());
     let mut founders = Founders::start(5, memory(&disks), Compaction::default()).await;

@@ -36,6 +36,7 @@ async fn child(dir: PathBuf) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn kill_9_at_any_moment_loses_nothing_acknowledged() {
     if let Some(dir) = std::env::var_os(DATA) {
         return child(dir.into()).await;

@@ -84,6 +84,7 @@ async fn a_truncated_store_is_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_flipped_bit_is_noticed_or_harmless() {
     let root = tempfile::tempdir().unwrap();
     let original = root.path().join("original");

@@ -266,6 +266,7 @@ async fn second_process(leads: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn more_than_five_are_learners_and_one_of_them_takes_the_vote_of_a_lost_voter() {
     let dir = tempfile::tempdir().unwrap();
     let mut rack = Rack::new(dir.path(), 1);
@@ -373,6 +374,7 @@ async fn one_behind_and_one_reverted(dir: &Path) -> (Rack, BTreeMap<u64, Cluster
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_member_on_a_restored_disk_image_outvotes_nobody_and_is_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rack, mut running) = one_behind_and_one_reverted(dir.path()).await;

@@ -37,6 +37,7 @@ async fn three(transport: Arc<dyn Transport>, ttl: Duration) -> (Founders, Vec<M
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_leader_whose_disk_hangs_gives_up_its_session_and_its_leadership() {
     let (founders, disks) = three(Arc::new(Tcp::default()), TTL * 4).await;
     let id = founders.leader().await;
@@ -94,6 +95,7 @@ async fn a_session_is_renewed_while_all_disks_are_busy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn steady_changes_are_committed_while_all_disks_are_slow() {
     let (founders, disks) = three(Arc::new(Tcp::default()), ENDLESS).await;
     let leader = founders.get(founders.leader().await);

@@ -26,6 +26,7 @@ async fn a_power_cut_loses_nothing_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_power_cut_of_all_members_at_once_loses_nothing_acknowledged() {
     let compaction = Compaction {
         snapshot_every: 40,
@@ -36,6 +37,7 @@ async fn a_power_cut_of_all_members_at_once_loses_nothing_acknowledged() {
 
 /// Each round changes more records than the state machine keeps unwritten (`DIRTY_MAX`).
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_power_cut_loses_nothing_when_the_stored_state_is_ahead_of_the_snapshot() {
     let compaction = Compaction {
         snapshot_every: 2000,
@@ -76,6 +78,7 @@ async fn cut_power_of_all(compaction: Compaction, writes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_failed_sync_is_fatal_and_nothing_is_acknowledged_after_it() {
     let disk = MemDisk::default();
     let cluster = single(Storage::Memory(disk.clone())).await.unwrap();

@@ -53,11 +53,13 @@ fn seeded<F: Future>(test: F) -> impl Future<Output = F::Output> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn sled_passes_openrafts_storage_suite() {
     seeded(Suite::test_all(OnSled)).await.unwrap();
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn memory_passes_openrafts_storage_suite() {
     seeded(Suite::test_all(InMemory { simulated: false }))
         .await
@@ -65,6 +67,7 @@ async fn memory_passes_openrafts_storage_suite() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn memory_without_a_thread_passes_openrafts_storage_suite() {
     seeded(Suite::test_all(InMemory { simulated: true }))
         .await

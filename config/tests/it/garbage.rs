@@ -52,6 +52,7 @@ fn check_value(spec: &Spec, value: &str) -> bool {
 /// most of them in one run. With only those tests, a bug in a new option could stay unnoticed until
 /// a much later run picks that option.
 #[test]
+#[ignore = "slow"]
 fn every_option_shows_a_text_again_or_hides_it_or_refuses_it() {
     let text = r#""rabbit://user:s3cret@broker""#;
     let mut hidden = 0;

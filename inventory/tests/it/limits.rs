@@ -4,6 +4,7 @@ use crate::{assert_has, refusal, rows};
 use baton_inventory::{FILE_BYTES_MAX, ROWS_MAX, read};
 
 #[test]
+#[ignore = "slow"]
 fn the_number_of_rows_is_limited() {
     let mut file = String::from("name,password\n");
     file.extend((0..ROWS_MAX).map(|number| format!("n{number},\n")));

@@ -130,6 +130,7 @@ fn styles_are_not_parsed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_text_that_many_cells_share_is_refused() {
     let row = r#"<row><c t="s"><v>0</v></c></row>"#;
     let file = workbook(&row.repeat(400), &"a".repeat(100_000), STYLES);

@@ -81,6 +81,7 @@ fn client(nova: &NovaSection) -> NovaClient {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn a_real_keystone_gives_tokens_by_each_method_and_its_catalog_leads_to_the_service() {
     let simulator = Simulator::start(SocketAddr::from(([127, 0, 0, 1], 0)))
         .await
@@ -145,6 +146,7 @@ async fn a_real_keystone_gives_tokens_by_each_method_and_its_catalog_leads_to_th
 /// Nova's own schema validates the client's request, and the client parses a response that the
 /// schema allows.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn requests_and_answers_fit_the_schema_that_nova_publishes() {
     let mut child = Command::new(python("nova-status"))
         .arg(script("run_nova.py"))

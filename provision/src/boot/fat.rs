@@ -171,6 +171,7 @@ mod tests {
     use std::process::Command;
 
     #[test]
+    #[ignore = "needs programs"]
     fn mtools_and_fsck_agree_with_it() {
         let large = vec![7; 3_000_000];
         let disk = write(&[Entry::Folder(

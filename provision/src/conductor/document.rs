@@ -151,6 +151,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs programs"]
     fn the_real_agent_erases_as_configured() {
         let erased = |deploy: &DeploySection| {
             let node = NodeRecord::new(NodeId(Uuid::from_u128(7)), "ipmi".into(), WallMs(0));

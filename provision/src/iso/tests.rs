@@ -60,6 +60,7 @@ fn names_that_would_be_one_are_refused() {
 /// Uses so many files that a folder's directory records fill several sectors, and checks both Rock
 /// Ridge and Joliet names.
 #[test]
+#[ignore = "needs programs"]
 fn other_programs_find_every_file() {
     let names: Vec<String> = (0..60)
         .map(|n| format!("openstack/folder.d/file number {n}.json"))

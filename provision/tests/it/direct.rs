@@ -70,6 +70,7 @@ async fn the_url_of_a_project_goes_through_the_conductor() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_first_bytes_decide_whether_the_agent_can_write_an_image() {
     let rig = Fixture::new(short_timeouts());
     std::fs::write(rig.dir.path().join("disk"), disk()).unwrap();

@@ -217,6 +217,7 @@ async fn an_image_arrives_although_its_token_ends_during_the_transfer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn kernels_and_ramdisks_may_be_images_of_glance() {
     for visibility in ["public", "private"] {
         let mut record = record();

@@ -312,6 +312,7 @@ async fn local_files_are_read_again_after_a_change_only() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
     let rig = Fixture::new(short_timeouts());
     let (raw, qcow2) = (rig.dir.path().join("a.raw"), rig.dir.path().join("a.qcow2"));

@@ -15,6 +15,7 @@ fn made_by(rig: &Fixture, command: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn compressed_images_are_unpacked_to_their_end() {
     let rig = Fixture::new(short_timeouts());
     for tool in ["gzip", "xz", "zstd", "pzstd"] {
@@ -43,6 +44,7 @@ async fn compressed_images_are_unpacked_to_their_end() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_file_system_is_written_to_a_partition_only_and_a_disk_never() {
     let rig = Fixture::new(short_timeouts());
     sh(rig.dir.path(), "mkfs.ext4 -q root 4M");

@@ -141,6 +141,7 @@ fn rig(options: &OciSection, private_redirects: bool) -> Fixture {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_tag_or_digest_leads_to_the_disk_for_the_machine() {
     let dir = folder();
     let (registry, options) = with_password(dir.path()).await;
@@ -182,6 +183,7 @@ async fn a_tag_or_digest_leads_to_the_disk_for_the_machine() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_login_is_that_of_the_instance_the_node_or_the_operator() {
     let dir = folder();
     let (registry, mut options) = with_password(dir.path()).await;
@@ -235,6 +237,7 @@ fn token(dir: &Path) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_token_is_fetched_where_the_registry_says_if_that_is_safe() {
     let dir = folder();
     let token = token(dir.path());

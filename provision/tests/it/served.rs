@@ -67,6 +67,7 @@ pub(super) async fn download(serving: &Serving, path: &str, args: &[&str]) -> Ve
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
     let server = files().await;
     let rig = Fixture::new(short_timeouts());
@@ -142,6 +143,7 @@ async fn a_boot_medium_is_read_in_parts_and_boots_both_kinds_of_firmware() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn a_boot_medium_has_the_loader_of_its_architecture_and_the_authority_for_the_agent() {
     let server = FileServer::start([
         ("/kernel", Page::File("kernel".into())),
@@ -180,6 +182,7 @@ async fn a_boot_medium_has_the_loader_of_its_architecture_and_the_authority_for_
 /// Kernels and ramdisks have no checksums. If a resumed download mixed two versions of such a file,
 /// nothing would detect the damage later.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn a_boot_file_is_never_half_of_an_older_one() {
     let (old, new) = (vec![1; 2_000_000], vec![2; 2_000_000]);
     let version =
@@ -209,6 +212,7 @@ async fn a_boot_file_is_never_half_of_an_older_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn a_machine_that_boots_over_the_network_is_known_by_any_of_its_cards() {
     let server = files().await;
     let rig = Fixture::new(short_timeouts());
@@ -248,6 +252,7 @@ async fn a_machine_that_boots_over_the_network_is_known_by_any_of_its_cards() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn images_leave_packed_for_whoever_unpacks_them() {
     let (server, disk) = (files().await, disk());
     let rig = Fixture::new(short_timeouts());
@@ -289,6 +294,7 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn a_key_opens_only_the_files_that_it_was_given_for() {
     let (server, rig) = (files().await, Fixture::new(short_timeouts()));
     let mut images = Vec::new();
@@ -321,6 +327,7 @@ async fn a_key_opens_only_the_files_that_it_was_given_for() {
 
 /// If the conductors share a virtual IP address, the deploy agent's request can reach any of them.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn a_conductor_serves_the_image_that_another_one_has_prepared() {
     let server = FileServer::start([("/a.raw", Page::File(disk()))]).await;
     let (owner, other) = (
@@ -337,6 +344,7 @@ async fn a_conductor_serves_the_image_that_another_one_has_prepared() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn a_kernel_that_cannot_be_had_is_named_in_the_answer() {
     let server = FileServer::start([("/kernel", Page::File(vec![1].into()))]).await;
     let rig = Fixture::new(short_timeouts());

@@ -59,6 +59,7 @@ fn waits(result: Result<(), ProvisionError>, expected: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn ports_have_the_vlans_that_are_wanted_and_no_others() {
     let mut peer = Peer::start();
     let switches = open(&peer, "");
@@ -89,6 +90,7 @@ async fn ports_have_the_vlans_that_are_wanted_and_no_others() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_root_of_the_api_is_the_one_that_the_switch_names_or_the_usual_one() {
     let mut peer = Peer::start();
     for (dialect, wanted, vlan) in [("moved", Instance, 100), ("bare", Nothing, 999)] {
@@ -100,6 +102,7 @@ async fn the_root_of_the_api_is_the_one_that_the_switch_names_or_the_usual_one()
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn sonic_gets_the_untagged_vlan_of_a_trunk_as_access_vlan() {
     let mut peer = Peer::start();
     peer.inject("sonic");
@@ -126,6 +129,7 @@ async fn sonic_gets_the_untagged_vlan_of_a_trunk_as_access_vlan() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn work_has_its_network_and_a_node_may_name_its_own() {
     use ProvisionState::{Cleaning, Rescuing};
     let mut peer = Peer::start();
@@ -151,6 +155,7 @@ async fn work_has_its_network_and_a_node_may_name_its_own() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_port_group_sets_its_link_aggregation() {
     let mut peer = Peer::start();
     let (switches, mut machine) = (open(&peer, ""), machine(&[7, 8]));
@@ -169,6 +174,7 @@ async fn a_port_group_sets_its_link_aggregation() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn wrong_records_are_refused_before_the_switch_is_asked() {
     let mut peer = Peer::start();
     let switches = open(&peer, "");
@@ -214,6 +220,7 @@ async fn wrong_records_are_refused_before_the_switch_is_asked() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn unknown_ports_keep_no_other_port_in_its_network() {
     let mut peer = Peer::start();
     let mut machine = machine(&[1, 42, 2]);
@@ -224,6 +231,7 @@ async fn unknown_ports_keep_no_other_port_in_its_network() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_login_is_tried_once_and_only_at_a_trusted_switch() {
     let mut peer = Peer::start();
     let machine = machine(&[1, 2, 3]);
@@ -242,6 +250,7 @@ async fn a_login_is_tried_once_and_only_at_a_trusted_switch() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn work_waits_for_what_may_pass_and_fails_at_the_rest() {
     let mut peer = Peer::start();
     let (switches, machine) = (open(&peer, ""), machine(&[1]));
@@ -265,6 +274,7 @@ async fn work_waits_for_what_may_pass_and_fails_at_the_rest() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn a_silent_switch_gets_one_connection_and_is_tried_again() {
     let mut peer = Peer::start();
     let mut options = options(&peer, "");
@@ -281,6 +291,7 @@ async fn a_silent_switch_gets_one_connection_and_is_tried_again() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_wrong_file_is_refused_with_the_cause() {
     let peer = Peer::start();
     for (line, expected) in [

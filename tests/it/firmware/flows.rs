@@ -14,6 +14,7 @@ fn raid(level: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_parent_is_not_switched_while_its_child_is_updated() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--redfish", "2"]);
@@ -30,6 +31,7 @@ fn a_parent_is_not_switched_while_its_child_is_updated() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn foreign_disks_are_used_only_after_the_step_that_clears_them() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(
@@ -76,6 +78,7 @@ fn foreign_disks_are_used_only_after_the_step_that_clears_them() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn raid_is_made_in_deployment_and_in_service_with_firmware() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(
@@ -117,6 +120,7 @@ fn raid_is_made_in_deployment_and_in_service_with_firmware() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_baseline_brings_its_firmware() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--redfish", "1"]);

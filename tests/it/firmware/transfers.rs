@@ -23,11 +23,13 @@ fn survives(vendor: &str, trigger: &str, jobs: usize) {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_broken_download_is_begun_anew() {
     survives("xcc", "is being fetched", 2);
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_broken_upload_is_begun_anew_and_installed_once() {
     survives("openbmc", "Uploading", 1);
 }

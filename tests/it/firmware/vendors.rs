@@ -180,6 +180,7 @@ fn clean(dev: &Dev, components: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_vendor_and_fault_ends_as_it_should_without_harm() {
     let fleet = Fleet::start(&CASES.iter().map(|case| case.0).collect::<Vec<_>>());
     // Write all files first, because the cases share them.
@@ -208,6 +209,7 @@ fn each_vendor_and_fault_ends_as_it_should_without_harm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_version_again_is_no_failure() {
     // The first two say that they have the version. The others would write it again, so their step
     // names the version.

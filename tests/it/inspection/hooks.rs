@@ -130,6 +130,7 @@ fn comparable(mut result: Value) -> Value {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn results_are_those_of_ironics_hooks() {
     let folder = tempfile::tempdir().unwrap();
     let mut failed = recorded();

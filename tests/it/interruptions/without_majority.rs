@@ -102,6 +102,7 @@ fn await_recovery(dev: &Dev, count: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restarted_survivor_switches_machines_off_and_the_returning_cluster_starts_none() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = start(data.path());
@@ -169,6 +170,7 @@ fn a_restarted_survivor_switches_machines_off_and_the_returning_cluster_starts_n
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_power_off_whose_conductor_was_killed_is_completed_unless_a_request_is_newer() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = start(data.path());
@@ -202,6 +204,7 @@ fn a_power_off_whose_conductor_was_killed_is_completed_unless_a_request_is_newer
 }
 
 #[test]
+#[ignore = "slow"]
 fn machines_go_off_and_stay_off_although_the_file_cannot_be_written() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = start(data.path());

@@ -167,6 +167,7 @@ impl Clock for Slow {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "slow"]
 async fn a_session_is_renewed_while_thousands_of_node_actors_start() {
     const NODES: usize = 2 * STARTS_MAX;
     local(async {

@@ -436,6 +436,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs programs"]
     fn oslo_policy_judges_two_thousand_rules_the_same() {
         let cases = cases(2000);
         let verdicts = referee::ask(&[], &serde_json::Value::Array(cases.clone()));

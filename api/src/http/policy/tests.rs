@@ -261,6 +261,7 @@ fn compare(policy: &Policy, people: &[Arc<Person>], reference: Value, file: &str
 
 /// Compares with the Ironic that `scripts/setup` installs.
 #[test]
+#[ignore = "needs programs"]
 fn the_default_rules_are_those_of_ironic() {
     let people = people();
     let reference = referee::ask(&["ironic"], &request(&people));
@@ -269,6 +270,7 @@ fn the_default_rules_are_those_of_ironic() {
 
 /// The referee generates the files, and reads them with Ironic's own enforcer.
 #[test]
+#[ignore = "needs programs"]
 fn policy_files_decide_as_in_ironic() {
     let mut people = people();
     people.push(Arc::new(Person {

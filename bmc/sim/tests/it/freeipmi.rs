@@ -27,6 +27,7 @@ async fn ipmipower(hosts: &str, suite: &str, password: &str, action: &str) -> St
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn stat_off_and_on_work_in_both_suites() {
     let farm = farm(2).await;
     for suite in ["3", "17"] {
@@ -56,6 +57,7 @@ async fn stat_off_and_on_work_in_both_suites() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn many_machines_answer_one_sweep() {
     let farm = farm(64).await;
     let hosts: Vec<_> = farm
@@ -77,6 +79,7 @@ async fn many_machines_answer_one_sweep() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn a_wrong_password_is_named() {
     let farm = farm(1).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap().to_string();

@@ -36,6 +36,7 @@ async fn ipmitool(at: SocketAddr, suite: &str, password: &str, command: &[&str])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn power_commands_work_in_both_suites() {
     let farm = farm(ADDRESSES).await;
     for (machine, suite) in [(1, "3"), (2, "17")] {
@@ -86,6 +87,7 @@ async fn power_commands_work_in_both_suites() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn one_port_per_bmc_works_too() {
     let farm = farm(PORTS).await;
     let at = farm.machine(2).unwrap().ipmi.unwrap();
@@ -97,6 +99,7 @@ async fn one_port_per_bmc_works_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn device_id_and_guid_are_readable() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
@@ -114,6 +117,7 @@ async fn device_id_and_guid_are_readable() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn boot_devices_that_ipmitool_sets_are_kept_and_shown() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
@@ -152,6 +156,7 @@ async fn boot_devices_that_ipmitool_sets_are_kept_and_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn a_wrong_password_is_refused() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
@@ -169,6 +174,7 @@ async fn a_wrong_password_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn a_machine_turned_off_behind_the_back_shows_off() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
@@ -179,6 +185,7 @@ async fn a_machine_turned_off_behind_the_back_shows_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn ipmitool_reports_injected_faults() {
     let farm = farm(ADDRESSES).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();
@@ -207,6 +214,7 @@ async fn ipmitool_reports_injected_faults() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs programs"]
 async fn users_are_listed_and_a_password_is_changed() {
     let farm = farm(PORTS).await;
     let at = farm.machine(0).unwrap().ipmi.unwrap();

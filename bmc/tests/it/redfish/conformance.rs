@@ -9,6 +9,7 @@ use std::net::Ipv4Addr;
 use tokio::process::Command;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
 async fn the_simulated_bmcs_follow_the_standard() {
     let config = FarmConfig {
         redfish: 5,

@@ -67,6 +67,7 @@ async fn run(world: &World, machine: &Machine, job: Job) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_volume_is_created_and_deleted_at_controllers_with_quirks() {
     let world = World::of(61, vec![&CISCO, &IDRAC9_5, &IDRAC10, &ILO6]).await;
     let walk = async |machine: &Machine| {

@@ -144,6 +144,7 @@ async fn becomes(client: &RedfishClient, target: &Arc<RedfishTarget>, wanted: Po
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn drives_the_emulator_through_every_power_action() {
     let emulator = Emulator::start(Options::default()).await;
     let (client, target) = (client(), emulator.target(json!({})));
@@ -172,6 +173,7 @@ async fn drives_the_emulator_through_every_power_action() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn tells_the_emulator_what_to_boot_from_and_how() {
     let emulator = Emulator::start(Options::default()).await;
     let (client, target) = (client(), emulator.target(json!({})));
@@ -202,6 +204,7 @@ async fn tells_the_emulator_what_to_boot_from_and_how() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn asks_the_emulator_what_its_machine_is_made_of_and_changes_its_bios() {
     let emulator = Emulator::start(Options::default()).await;
     let (client, target) = (client(), emulator.target(json!({})));
@@ -224,6 +227,7 @@ async fn asks_the_emulator_what_its_machine_is_made_of_and_changes_its_bios() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn logs_in_to_the_emulator_with_basic_and_is_refused_with_a_wrong_password() {
     let emulator = Emulator::start(Options {
         basic_auth: true,
@@ -249,6 +253,7 @@ async fn logs_in_to_the_emulator_with_basic_and_is_refused_with_a_wrong_password
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn speaks_tls_with_the_emulator_with_and_without_a_check() {
     let emulator = Emulator::start(Options {
         tls: true,
@@ -271,6 +276,7 @@ async fn speaks_tls_with_the_emulator_with_and_without_a_check() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_emulator_understands_an_update_and_shows_its_task_and_drives() {
     let emulator = Emulator::start(Options {
         two_systems: true,
@@ -311,6 +317,7 @@ async fn the_emulator_understands_an_update_and_shows_its_task_and_drives() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
 async fn the_emulator_describes_its_bios_settings_and_fetches_an_image_for_http_boot() {
     let emulator = Emulator::start(Options::default()).await;
     let (client, target) = (client(), emulator.target(json!({})));

@@ -116,6 +116,7 @@ fn is_found(bug: Bug, scenario: &Scenario, invariant: Invariant) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_invariant_finds_its_planted_bug() {
     use Invariant::{
         Active, AtRest, Cleaned, JobOnce, JobUndisturbed, NothingLeft, OneNetwork, Password,

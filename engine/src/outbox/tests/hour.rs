@@ -730,6 +730,7 @@ fn the_ledger_catches_successors_that_do_not_wait() {
 /// This test takes two minutes, because few seeds have a handover at the moment that exposes the
 /// bug.
 #[test]
+#[ignore = "slow"]
 fn the_ledger_catches_events_handed_over_while_they_are_under_way() {
     assert_caught(InjectedBug::HandOverInFlight, &["out of order", "told"]);
 }

@@ -354,11 +354,13 @@ fn finds_the_knee(switch: Switch) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_knee_of_a_switch_with_long_queues() {
     finds_the_knee(Switch { queue: 500, ..BUSY });
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_knee_of_a_switch_with_short_queues() {
     finds_the_knee(Switch { queue: 16, ..BUSY });
 }
@@ -366,6 +368,7 @@ fn the_knee_of_a_switch_with_short_queues() {
 /// The pool does not treat round-trip times up to `QUICK` (5 ms) as a sign of overload. The
 /// round-trip times of this switch exceed `QUICK` only when the switch's queue is nearly full.
 #[test]
+#[ignore = "slow"]
 fn the_knee_of_a_quick_switch_with_short_queues() {
     finds_the_knee(Switch {
         queue: 16,

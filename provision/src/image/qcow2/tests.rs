@@ -127,6 +127,7 @@ proptest! {
 /// Converts a raw disk to qcow2 with QEMU, and checks that reading the image gives the raw disk
 /// again.
 #[test]
+#[ignore = "needs programs"]
 fn images_of_qemu_are_read_byte_by_byte() {
     let dir = tempfile::tempdir().unwrap();
     let raw = dir.path().join("raw");

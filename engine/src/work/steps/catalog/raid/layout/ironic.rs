@@ -45,6 +45,7 @@ impl Case {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn baton_chooses_the_disks_that_ironic_chooses() {
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
     let output = Command::new(format!("{root}/.venv/bin/python"))
