@@ -32,6 +32,7 @@ fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
 }
 
 #[test]
+#[ignore = "needs programs"]
 fn a_program_without_ssh_consoles_is_not_packaged() {
     let folder = tempfile::tempdir().expect("a folder");
     let program = folder.path().join("baton");
