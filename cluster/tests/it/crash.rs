@@ -47,7 +47,7 @@ async fn kill_9_at_any_moment_loses_nothing_acknowledged() {
     for round in 0..ROUNDS {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .arg("crash::kill_9_at_any_moment_loses_nothing_acknowledged")
-            .args(["--exact", "--nocapture"])
+            .args(["--exact", "--include-ignored", "--nocapture"])
             .env(DATA, &data)
             .env(FIRST, next.to_string())
             .stdout(Stdio::piped())
