@@ -49,9 +49,6 @@ fn logged(dev: &Dev, name: &str, cause: &str) -> usize {
 /// Has conductor 2 manage the node. Simulated machines and these tests call conductor 1.
 fn move_away(dev: &Dev, name: &str) {
     dev.pin(name, 2);
-    eventually("the move", || {
-        (dev.nodes(2).get(name)?["conductor"] == "conductor-2").then_some(())
-    });
 }
 
 #[test]

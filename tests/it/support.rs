@@ -168,11 +168,15 @@ impl Dev {
     }
 
     /// Pins a node to this conductor: the conductor then manages the node, in place of the
-    /// automatically chosen one.
+    /// automatically chosen one. Waits until it does.
     pub(crate) fn pin(&self, name: &str, conductor: u8) {
         let path = format!("/admin/v1/nodes/{name}/pin");
         let body = format!(r#"{{"conductor": "conductor-{conductor}"}}"#);
         eventually("the pin", || exchange(self.admin(1), "PUT", &path, &body));
+        eventually("the pinned node to move", || {
+            let node = get(self.api(conductor), &format!("/v1/nodes/{name}"))?;
+            (node["conductor"] == format!("conductor-{conductor}")).then_some(())
+        });
     }
 
     /// Sends SIGKILL and waits until `baton dev` reports the exit. Returns the command that

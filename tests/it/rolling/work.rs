@@ -60,10 +60,6 @@ impl Work {
         let [deployed, updated] = [0, 1].map(|n| format!("sim-{:05}", 2 * pair + n));
         for name in [&deployed, &updated] {
             dev.pin(name, owner);
-            eventually("the pinned node to move", || {
-                let conductor = &node(dev, owner, name)["conductor"];
-                (*conductor == format!("conductor-{owner}")).then_some(())
-            });
         }
         let provision = |name: &str, body: Value| {
             let path = format!("{name}/states/provision");
