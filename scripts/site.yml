@@ -38,6 +38,7 @@ nav:
           - how-to/rescue.md
       - Maintain hardware:
           - how-to/firmware.md
+          - how-to/other-tools.md
           - how-to/raid.md
           - how-to/dry-run.md
           - how-to/baselines.md
@@ -147,3 +148,4 @@ nav:
           - adr/0051-use-the-median-of-all-clocks.md
           - adr/0052-journal-each-batch-and-limit-records-by-a-quota.md
           - adr/0053-commit-a-power-off-without-a-majority-afterwards.md
+          - adr/0054-ask-the-bmc-before-each-power-command.md

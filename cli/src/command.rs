@@ -94,6 +94,16 @@ pub enum FleetCommand {
     /// List and break locks of nodes.
     #[command(subcommand)]
     Lock(LockCommand),
+    /// Allow power changes of a machine although its BMC lists a running task, such as a firmware
+    /// update that hangs. If the task does write firmware, a power change can damage the machine.
+    IgnoreUpdate {
+        /// The conductor to connect to.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// Name or UUID of the node.
+        #[arg(add = ArgValueCompleter::new(names))]
+        node: String,
+    },
     /// Add the machines of a spreadsheet or an inventory file. Run it again to continue after a
     /// failure or an interruption. Exits with 1 if any row fails.
     Enroll {
@@ -311,6 +321,11 @@ impl FleetCommand {
                     node,
                     reason,
                 }) => admin.operator()?.break_lock(&node, &reason, warn).await?,
+                Self::IgnoreUpdate { admin, node } => {
+                    let path = format!("/admin/v1/nodes/{node}/ignore-update");
+                    admin.operator()?.post(&path, serde_json::json!({})).await?;
+                    format!("{node} no longer waits for the running tasks of its BMC")
+                }
                 Self::Enroll { admin, args } => {
                     return admin.operator()?.enroll(&args, print, warn).await;
                 }

@@ -80,6 +80,7 @@ impl Config {
                 start_interval: conductor.power_on_interval_ms,
                 paces_requests: conductor.pace_api_power_on,
                 starts_after_outage: conductor.power_on_after_outage,
+                update_timeout: conductor.bmc_update_timeout,
             },
             event_streams: self.redfish.event_streams,
             event_url: self.redfish.event_url.as_deref().map(base_url),

@@ -417,6 +417,9 @@ pub enum LogEvent {
         command: &'static str,
         error: Box<str>,
     },
+    TasksUnreadable {
+        error: Box<str>,
+    },
     Moved {
         from: ProvisionState,
         /// The provision verb that caused the transition. `None` if the verb is unknown: this core

@@ -367,8 +367,8 @@ impl Entry<'_> {
         }
         // All checks have passed. Only from here on is it allowed to change the state.
         record.updated_at = Some(self.at);
-        if is_counted && record.queued.is_some() {
-            self.count_correction(record.id);
+        if is_counted {
+            self.count_correction(&record);
         }
         if let Some((machine, stage)) = of_rollout {
             self.advance(machine, stage, None);

@@ -16,6 +16,10 @@ use serde::{Deserialize, Serialize};
 /// brake and the hold. Below it, each machine is corrected independently and at once.
 pub const LEVEL: u32 = 3;
 
+/// The feature level from which the brake releases itself, and the API recognises Nova's stale
+/// stop of a held node.
+pub const RELEASE_LEVEL: u32 = 4;
+
 /// The maximum number of nodes in one [`CorrectionsCommand`]. Applying a command of that size takes
 /// about a millisecond.
 pub const NODES_MAX: usize = 256;
@@ -29,7 +33,7 @@ pub const RECENT_MAX: usize = 1000;
 pub struct Corrections {
     /// The operator's last hold, which may have expired; see [`Self::hold_at`].
     pub hold: Option<Hold>,
-    /// The nodes that were corrected last, the oldest first.
+    /// The nodes that were corrected or stopped by the brake last, the oldest first.
     pub recent: Vec<(NodeId, WallMs)>,
 }
 

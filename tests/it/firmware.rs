@@ -2,6 +2,7 @@
 //! Conductors are killed during these operations.
 
 mod flows;
+mod foreign;
 mod transfers;
 mod vendors;
 

@@ -64,6 +64,34 @@ fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn power_sync_starts_a_machine_with_a_failed_disk_but_not_with_a_failed_fan() {
+    let data = tempfile::tempdir().expect("a directory");
+    // One machine uses IPMI, the other Redfish.
+    let dev = Dev::start_with(2, data.path(), &["--sync-interval=1"]);
+    let power = || ["sim-00000", "sim-00001"].map(|name| dev.machine(name)["power"].clone());
+    let stops_with = |part: &str| {
+        assert!(dev.baton(1, &["power", "on", "*"]).status.success());
+        let fault =
+            format!(r#"{{"machines": "all", "faults": {{"kind": "broken", "part": "{part}"}}}}"#);
+        exchange(dev.control(), "PUT", "/v1/faults", &fault).expect("a fault");
+        let off = r#"{"machines": "all", "state": "off"}"#;
+        exchange(dev.control(), "PUT", "/v1/power", off).expect("they stop");
+    };
+    stops_with("disk");
+    eventually("the corrections", || {
+        (power() == ["on", "on"]).then_some(())
+    });
+    stops_with("fan");
+    eventually("two held nodes", || {
+        baton(&dev, &["status"])
+            .contains("2 left off because of a hardware fault")
+            .then_some(())
+    });
+    assert_eq!(power(), ["off", "off"]);
+}
+
+#[test]
 #[ignore = "needs programs"]
 fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
     let data = tempfile::tempdir().expect("a directory");

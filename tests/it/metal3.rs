@@ -4,7 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod operator;
-mod web;
+pub(crate) mod web;
 
 use crate::support::{Dev, eventually};
 use operator::Host;

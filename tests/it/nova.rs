@@ -16,6 +16,7 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
         .arg(root.join("tests/openstack/servers.py"))
         .arg(data.path().join("openstack"))
         .arg(format!("http://127.0.0.1:{}", dev.api(1)))
+        .arg(format!("http://127.0.0.1:{}", dev.control()))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -34,6 +35,12 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
          username = \"baton\"\npassword = \"s3cret\"\nproject_name = \"service\"\nregion_name = \"one\"\n\
          user_domain_name = \"Default\"\nproject_domain_name = \"Default\"\n"
     );
+    // There is only one machine, so the brake has to stop the first correction.
+    for conductor in dev.conductors() {
+        let text = std::fs::read_to_string(dev.config(conductor)).expect("readable");
+        let text = text.replace("[conductor]\n", "[conductor]\npower_corrections_max = 0\n");
+        std::fs::write(dev.config(conductor), text).expect("writable");
+    }
     dev.join_cloud("auth_strategy = \"keystone\"", &sections);
     let mut input = cloud.stdin.take().expect("piped");
     writeln!(input).expect("it reads");

@@ -1,10 +1,11 @@
 """Servers of a real Nova on the machines of `baton dev`: created, used and deleted.
 
-usage: [SCENARIOS=NAME,...] servers.py DIRECTORY CONDUCTOR_URL
+usage: [SCENARIOS=NAME,...] servers.py DIRECTORY CONDUCTOR_URL SIMULATOR_URL
 
 Prints the address of Keystone, and goes on when a line comes in: the conductors then ask this Keystone about tokens.
 """
 
+import json
 import os
 import pathlib
 import re
@@ -200,6 +201,36 @@ def in_a_flat_network_and_switched_beside_nova(cloud: Cloud) -> None:
     cloud.delete(server)
 
 
+def simulator(path: str, body: object = None) -> Any:
+    data, method = (json.dumps(body).encode(), "PUT") if body else (None, "GET")
+    request = urllib.request.Request(f"{sys.argv[3]}/v1/machines/0{path}", data, method=method)
+    with urllib.request.urlopen(request) as response:
+        return json.loads(response.read() or "null")
+
+
+def held_by_the_brake(cloud: Cloud) -> None:
+    """The machine is switched behind baton's back. Nova leaves it so, until its tenant decides."""
+    nova, status = cloud.nova, {"on": "ACTIVE", "off": "SHUTOFF"}
+    server = cloud.reaches(cloud.create("held", "flat", "--image=disk", "--network=racks"), "ACTIVE")
+
+    def is_held_until(found: str, request: Callable[[Any], object], wanted: str) -> None:
+        simulator("/power", {"state": found})
+        cloud.reaches(server, status[found])
+        time.sleep(2.5 * COMPARES_EVERY)
+        cloud.reaches(server, status[found])
+        assert simulator("")["power"] == found
+        request(server)
+        cloud.reaches(server, status[wanted])
+        assert simulator("")["power"] == wanted
+
+    is_held_until("off", nova.start_server, "on")
+    is_held_until("off", lambda server: nova.reboot_server(server, "HARD"), "on")
+    nova.stop_server(server)
+    cloud.reaches(server, "SHUTOFF")
+    is_held_until("on", nova.stop_server, "off")
+    cloud.delete(server)
+
+
 def on_a_trunk(cloud: Cloud) -> None:
     neutron = cloud.neutron
     parent, child = (neutron.create_port(network_id=neutron.find_network(name).id) for name in ("home", "tagged"))
@@ -343,6 +374,7 @@ def between_two_projects(cloud: Cloud) -> None:
 SCENARIOS = (
     in_the_network_of_its_tenant,
     in_a_flat_network_and_switched_beside_nova,
+    held_by_the_brake,
     on_a_trunk,
     from_a_volume,
     deleted_while_it_is_deployed,

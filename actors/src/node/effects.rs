@@ -436,6 +436,9 @@ impl NodeActor {
             LogEvent::CommandSkipped { command, error } => {
                 tracing::warn!(%node, command, error = &**error, "the BMC refused an optional command");
             }
+            LogEvent::TasksUnreadable { error } => {
+                tracing::warn!(%node, error = &**error, "cannot check whether the BMC runs an update");
+            }
             LogEvent::Moved { from, event, to } => {
                 let event = event.map(Verb::as_str);
                 tracing::info!(target: STATE_LOG, %node, event, %from, provision_state = %to, "provision state changed");

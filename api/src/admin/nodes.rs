@@ -150,3 +150,18 @@ pub(super) async fn sync(State(admin): AdminState, Path(ident): Path<String>) ->
     admin.request(node.id, NodeRequest::SyncNow).await?;
     Ok(Reply::accepted(None))
 }
+
+/// `POST /admin/v1/nodes/{node}/ignore-update`
+pub(super) async fn ignore_update(
+    State(admin): AdminState,
+    Path(ident): Path<String>,
+) -> AdminResult {
+    let node = admin.node(&ident)?;
+    if admin.ports.state.read().level() < 4 {
+        return Err(AdminError::conflict(
+            "Below feature level 4, nothing waits for updates.",
+        ));
+    }
+    admin.request(node.id, NodeRequest::IgnoreUpdate).await?;
+    Ok(Reply::accepted(None))
+}

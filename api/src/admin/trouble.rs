@@ -141,7 +141,7 @@ impl NodeProblem {
     pub(super) fn help(self) -> &'static str {
         match self {
             Self::Held(HoldReason::Brake, _) => {
-                "Many machines changed at once, so power sync corrects none. Find the cause. `baton corrections resume` switches them back; `baton corrections accept` keeps their state."
+                "Many machines changed at once, so power sync has not corrected these. Find the cause. `baton corrections resume` switches them back; `baton corrections accept` keeps their state."
             }
             Self::Held(HoldReason::Hold, _) => {
                 "After the work, `baton corrections resume` switches them back; `baton corrections accept` keeps their state."

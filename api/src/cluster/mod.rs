@@ -86,6 +86,10 @@ pub struct Deps {
 #[derive(Clone, Copy)]
 pub(crate) struct Paced;
 
+/// Marks the requests of an emergency power-off.
+#[derive(Clone, Copy)]
+pub(crate) struct Emergency;
+
 /// The axum extractor through which handlers get the cluster.
 pub(crate) type Handle = State<Arc<Cluster>>;
 

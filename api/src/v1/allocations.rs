@@ -16,6 +16,7 @@ use crate::resource::select::Selection;
 use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
+use baton_model::machine::Health;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::allocation::{self, Allocate, CHOICES_MAX};
@@ -185,7 +186,8 @@ pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     Ok(created(&call, &ALLOCATIONS, &made))
 }
 
-/// Returns matching nodes in random order, and the error message to use if none can be allocated.
+/// Returns the healthiest matching nodes in random order, and the error message to use if none can
+/// be allocated.
 fn search(
     cluster: &Cluster,
     call: &Call,
@@ -193,7 +195,7 @@ fn search(
     criteria: &allocation::AllocationCriteria,
 ) -> (Vec<NodeId>, Box<str>) {
     let (mut of_class, mut fitting) = (0_usize, Vec::<NodeId>::new());
-    let mut namesake = None;
+    let (mut namesake, mut best) = (None, Health::Critical);
     let mut consider = |node: &NodeRecord| {
         if !criteria.fits_class(node) {
             return;
@@ -203,7 +205,14 @@ fn search(
             if node.name.is_some() && node.name == object.name {
                 namesake = Some(node.id);
             }
-            fitting.push(node.id);
+            let health = node.health().unwrap_or(Health::Ok);
+            if health < best {
+                best = health;
+                fitting.clear();
+            }
+            if health == best {
+                fitting.push(node.id);
+            }
         }
     };
     if criteria.candidates.is_empty() {

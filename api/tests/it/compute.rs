@@ -229,3 +229,50 @@ async fn nova_is_recognised_at_a_held_node_without_compute_user() {
         assert_eq!(response.status, status, "{user}");
     }
 }
+
+#[tokio::test]
+async fn nova_stops_a_held_machine_only_after_it_has_recorded_the_start() {
+    for (outcome, status) in [
+        (None, StatusCode::CONFLICT),
+        (Some(Delivery::Unconfirmed), StatusCode::CONFLICT),
+        (Some(Delivery::Accepted), StatusCode::ACCEPTED),
+    ] {
+        let world = World::with(|_| {});
+        world.cluster.apply(Command::RaiseLevel(4));
+        let (node, instance) = on_instance(&world).await;
+        let held = Held::new(PowerState::Off, HoldReason::Brake, WallMs(0));
+        let (state, cause, notify) = (Some(PowerState::On), PowerCause::Sync, outcome.is_some());
+        let changes = vec![
+            NodeChange::Power {
+                state,
+                cause,
+                notify,
+            },
+            NodeChange::Hold(held.into()),
+        ];
+        world.cluster.act(node, changes);
+        if let Some(outcome) = outcome.map(EventOutcome::Delivered) {
+            let seq = world
+                .cluster
+                .state
+                .read()
+                .outbox_of(instance)
+                .expect("waits")
+                .seq;
+            let done = EventDone {
+                instance,
+                seq,
+                outcome,
+                in_doubt: false,
+            };
+            world.cluster.apply(Command::EventsDone(vec![done]));
+        }
+        let headers = [
+            ("x-openstack-ironic-api-version", "1.115"),
+            ("x-user-name", "nova"),
+        ];
+        let (path, body) = ("/v1/nodes/one/states/power", r#"{"target": "power off"}"#);
+        let response = world.raw(Method::PUT, path, &headers, body).await;
+        assert_eq!(response.status, status, "{outcome:?}");
+    }
+}

@@ -425,6 +425,30 @@ async fn an_active_node_is_backfilled() {
 }
 
 #[tokio::test]
+async fn allocations_take_the_healthiest_machines_first() {
+    use baton_model::node::{edit::NodeEdit, kept::Kept};
+    let world = World::new();
+    let order = ["OK", "Warning", "Critical"]
+        .map(|health| [health; 3])
+        .concat();
+    for (number, health) in order.iter().enumerate().rev() {
+        let node = available(&world, &format!("n{number}"), "gold").await;
+        let edit = NodeEdit::Keep(Kept::field("health", &json!(health)));
+        world.cluster.act(node, vec![NodeChange::Edit(edit)]);
+    }
+    for (number, health) in order.into_iter().enumerate() {
+        let request = json!({"name": format!("a{number}"), "resource_class": "gold"});
+        world.post("/v1/allocations", request).await.expect(201);
+        let made = world
+            .get(&format!("/v1/allocations/a{number}"))
+            .await
+            .json();
+        let path = format!("/v1/nodes/{}", made["node_uuid"].as_str().expect("a node"));
+        assert_eq!(world.get(&path).await.json()["health"], health);
+    }
+}
+
+#[tokio::test]
 async fn the_allocation_of_an_instance_has_its_uuid() {
     let world = World::new();
     let node = world.node_after("one", &["manage", "adopt"]).await;

@@ -284,7 +284,7 @@ impl NodeGateway for Owner {
                 NodeRequest::SyncNow | NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) => {
                     Ok(NodeResponse::Accepted)
                 }
-                NodeRequest::Connect(_) => Ok(NodeResponse::Done),
+                NodeRequest::Connect(_) | NodeRequest::IgnoreUpdate => Ok(NodeResponse::Done),
                 NodeRequest::Password(work) => {
                     if let Some(run) = &mut *self.on_password.lock().expect("not poisoned") {
                         run(node, work);

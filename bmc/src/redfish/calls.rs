@@ -2,6 +2,7 @@
 //! module of its subject, such as `boot` or `media`.
 
 use super::conversation::Conversation;
+use super::sensors::Scope;
 use super::{CallScope, RedfishClient};
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerRead};
@@ -98,6 +99,7 @@ impl Conversation<'_> {
                 let found = Box::pin(self.read_firmware_inventory()).await?;
                 Ok(CallResponse::FirmwareInventory(Box::new(found)))
             }
+            Call::ReadFaults => Box::pin(self.read_faults()).await.map(CallResponse::Faults),
             Call::ReadStorage => self.read_storage().await.map(CallResponse::Storage),
             Call::ReadMedia => self.read_media().await.map(CallResponse::Media),
             Call::ReadResource(path) => self.read_resource(path).await.map(CallResponse::Resource),
@@ -105,7 +107,7 @@ impl Conversation<'_> {
                 self.read_log(source).await?,
             ))),
             Call::ReadSensors(source) => self
-                .read_sensors(source)
+                .read_sensors(source, Scope::All)
                 .await
                 .map(CallResponse::SensorPart),
             Call::Send {

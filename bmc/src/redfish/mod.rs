@@ -38,6 +38,7 @@ mod event_stream;
 mod events;
 mod exchange;
 mod failure;
+mod faults;
 mod findings;
 mod firmware_inventory;
 mod inventory;

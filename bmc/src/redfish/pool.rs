@@ -20,6 +20,7 @@ use super::stream::{Endpoint, Stream};
 use super::tls::TicketSlot;
 use crate::vendor::Vendor;
 use baton_model::driver::redfish::RedfishTarget;
+use baton_model::machine::SensorSource;
 use hyper::Method;
 use hyper::Uri;
 use hyper::header::HeaderValue;
@@ -96,6 +97,8 @@ pub(super) struct Link {
     pub(super) any_encoding: bool,
     /// Whether connections to this BMC can be reused for more than one request.
     pub(super) reuse: Reuse,
+    /// The leak detectors that the last search has found.
+    pub(super) leak_detectors: Box<[SensorSource]>,
     /// An image that the BMC is inserting.
     pub(super) insertion: Option<Box<Insertion>>,
     /// The firmware upload to this BMC that is waiting or in progress.
@@ -127,6 +130,7 @@ impl Link {
             settles_until: None,
             any_encoding: false,
             reuse: Reuse::default(),
+            leak_detectors: Box::default(),
             insertion: None,
             upload: None,
             subscription: None,

@@ -15,12 +15,20 @@ use baton_model::machine::{
 use hyper::Uri;
 use serde_json::Value;
 
+/// Which sensors are wanted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Scope {
+    All,
+    Leaks,
+}
+
 impl Conversation<'_> {
     /// Reads one resource. Returns the sensors in it, and the further resources to read for more
     /// sensors.
     pub(super) async fn read_sensors(
         &mut self,
         source: &SensorSource,
+        scope: Scope,
     ) -> Result<SensorPart, BmcError> {
         let path = match source {
             SensorSource::Resource(path) | SensorSource::Chassis { path, .. } => path.to_string(),
@@ -29,7 +37,13 @@ impl Conversation<'_> {
                 format!("{}/Chassis", self.target.root.trim_end_matches('/'))
             }
             SensorSource::All | SensorSource::Record(_) | SensorSource::Described(_) => {
-                return Ok(of_system(&self.read_system().await?));
+                let system = self.read_system().await?;
+                let mut part = match scope {
+                    Scope::All => of_system(&system),
+                    Scope::Leaks => part(Vec::new(), links(&system, "/Links/Chassis")),
+                };
+                part.more.push(SensorSource::AllChassis);
+                return Ok(part);
             }
         };
         let Some(found) = self.resource(&self.parse_path(&path)?).await? else {
@@ -46,6 +60,7 @@ impl Conversation<'_> {
             {
                 SensorPart::default()
             }
+            _ if scope == Scope::Leaks => towards_leak_detectors(&found, system.path()),
             _ => of_resource(&found, system.path()),
         })
     }
@@ -70,7 +85,7 @@ fn of_system(system: &Value) -> SensorPart {
     let sensors = [
         (
             SensorKind::System,
-            "System",
+            Sensor::OVERALL,
             decode::health(&system["Status"]),
         ),
         (
@@ -80,13 +95,7 @@ fn of_system(system: &Value) -> SensorPart {
         ),
         (SensorKind::Memory, "All memory", memory),
     ];
-    let sensors = sensors.map(|(kind, name, health)| Sensor {
-        kind,
-        name: name.into(),
-        id: None,
-        measure: None,
-        health,
-    });
+    let sensors = sensors.map(|(kind, name, health)| Sensor::of_part(kind, name, health));
     let mut more = links(system, "/Links/Chassis");
     if more.is_empty() {
         // On HPE Cray EX, the ComputerSystem links to no chassis. But a chassis exists, with the
@@ -98,9 +107,7 @@ fn of_system(system: &Value) -> SensorPart {
     // Each memory module costs a request, so the modules are read only if the health in
     // `MemorySummary` is not OK.
     more.extend(link_at(system, "/Memory").filter(|_| memory != Some(Health::Ok)));
-    let mut part = part(sensors.into(), more);
-    part.more.push(SensorSource::AllChassis);
-    part
+    part(sensors.into(), more)
 }
 
 /// `system` is the path of the managed system.
@@ -124,9 +131,9 @@ fn of_resource(resource: &Value, system: &str) -> SensorPart {
             ..value_sensor(one, unit, pointers)
         }
     };
-    let (mut sensors, mut more) = (Vec::new(), decode::members(resource));
+    let (mut sensors, mut more) = (Vec::new(), Vec::new());
     match schema.unwrap_or_default() {
-        "Chassis" => return of_chassis(resource, system),
+        "Chassis" => more = of_chassis(resource),
         "Thermal" => {
             let temperature = |one| member(one, Unit::Celsius, &["/ReadingCelsius"]);
             sensors.extend(list("Temperatures").map(temperature));
@@ -184,7 +191,37 @@ fn of_resource(resource: &Value, system: &str) -> SensorPart {
         "Memory" => sensors.push(with_id(resource, SensorKind::Memory)),
         _ => {}
     }
-    part(sensors, more)
+    let (mut all, leaks) = (
+        part(sensors, more),
+        towards_leak_detectors(resource, system),
+    );
+    all.sensors.extend(leaks.sensors);
+    all.more.extend(leaks.more);
+    all
+}
+
+/// Returns the leak detector that a resource is, or else the links that can lead to one. A chassis
+/// has them in `LeakDetectors`, or in the older `ThermalSubsystem/LeakDetection/LeakDetectors`.
+fn towards_leak_detectors(resource: &Value, system: &str) -> SensorPart {
+    // `Status` says whether the detector works. A broken one is no leak.
+    let detector = resource.get("DetectorState").map(|state| Sensor {
+        health: state.as_str().and_then(Health::from_name),
+        ..health_sensor(resource, SensorKind::Leak)
+    });
+    let mut more = decode::members(resource);
+    more.extend(link_at(resource, "/LeakDetectors"));
+    // DSP2046 prescribes this path. Reading `ThermalSubsystem` itself would list the fans of
+    // `Thermal` again.
+    let thermal = link_at(resource, "/ThermalSubsystem");
+    more.extend(thermal.and_then(|uri| {
+        decode::link(&format!(
+            "{}/LeakDetection",
+            uri.path().trim_end_matches('/')
+        ))
+    }));
+    let mut part = part(Vec::from_iter(detector), more);
+    part.more.extend(chassis::contained(resource, system));
+    part
 }
 
 fn of_drive(drive: &Value) -> Sensor {
@@ -201,7 +238,7 @@ fn of_drive(drive: &Value) -> Sensor {
     sensor
 }
 
-fn of_chassis(chassis: &Value, system: &str) -> SensorPart {
+fn of_chassis(chassis: &Value) -> Vec<Uri> {
     let link = |pointer| link_at(chassis, pointer);
     let mut more = Vec::from_iter(link("/Power").or_else(|| link("/PowerSubsystem")));
     if let Some(thermal) = link("/Thermal") {
@@ -213,9 +250,7 @@ fn of_chassis(chassis: &Value, system: &str) -> SensorPart {
                 .filter_map(link),
         );
     }
-    let mut part = part(Vec::new(), more);
-    part.more.extend(chassis::contained(chassis, system));
-    part
+    more
 }
 
 /// Returns the unit of a sensor, if baton reads sensors of this kind. `ReadingUnits` is preferred

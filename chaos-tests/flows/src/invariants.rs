@@ -26,7 +26,8 @@ pub enum Invariant {
     Active,
     /// A firmware or RAID job is sent at most once.
     JobOnce,
-    /// baton neither changes the power nor sends a job while a firmware or RAID job runs.
+    /// baton neither changes the power nor sends a job while a firmware or RAID job runs, whoever
+    /// began it. Only an operator may switch a machine whose own job was left unfinished.
     JobUndisturbed,
     /// A machine with `disable_power_off` is never switched off.
     StaysOn,
@@ -189,8 +190,9 @@ impl Checker {
                 };
                 let is_by_baton = *is_commanded && requested.is_none();
                 self.was_switched |= !is_by_baton;
+                let is_allowed = !is_commanded || requested.is_some() && node.unfinished.job;
                 Invariant::JobUndisturbed.ensure(
-                    !(is_by_baton && *in_job),
+                    is_allowed || !in_job,
                     format_args!("{edge:?} while a job writes"),
                 )?;
                 Invariant::StaysOn.ensure(

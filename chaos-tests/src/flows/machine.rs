@@ -11,7 +11,7 @@ use baton_flows::invariants::{Checker, Invariant, Violation};
 use baton_flows::machine::{Durations, Event, Machine, System};
 use baton_flows::{nodes, requests};
 use baton_model::env::Mono;
-use baton_model::hardware::bmc_target;
+use baton_model::hardware::{PowerDriver, bmc_target};
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::intent::IntentKind;
@@ -189,6 +189,20 @@ impl FlowMachine {
 
     pub(super) fn runs_ramdisk(&self) -> bool {
         self.machine.system(&self.node) == System::Ramdisk
+    }
+
+    /// Lets another tool begin an update, if the BMC can show that. It stops only an idle instance.
+    pub(super) fn begin_foreign_update(&mut self) {
+        if PowerDriver::of(&self.node) == PowerDriver::Redfish && !self.is_writing() {
+            self.log("gets an update from another tool");
+            let is_idle = self.node.provision_state == State::Active && self.at_rest().is_ok();
+            self.machine
+                .begin_foreign_update(is_idle && !self.node.disable_power_off);
+        }
+    }
+
+    pub(super) const fn is_stopped_for_update(&self) -> bool {
+        self.machine.is_stopped_for_update()
     }
 
     pub(super) fn is_writing(&self) -> bool {

@@ -40,6 +40,9 @@ const ATTEMPTS_MAX: u32 = 6;
 /// this value, about a third of the flows are interrupted.
 const INTERRUPTS_PERCENT: u64 = 3;
 
+/// The chance at each decision that another tool begins an update: about one in a minute.
+const FOREIGN_UPDATES_PERCENT: u64 = 1;
+
 /// The minimum duration of a maintenance. After this time, no job that the previous holder of the
 /// node's lock has sent can still reach the BMC.
 const MAINTENANCE_MS: u64 = 2_000;
@@ -230,7 +233,10 @@ impl User {
         } else {
             self.maintenance_ends = None;
         }
-        if !works {
+        if works && self.randomness.chance(FOREIGN_UPDATES_PERCENT) {
+            machine.begin_foreign_update();
+        }
+        if !works || machine.is_stopped_for_update() {
             return None;
         }
         if node.is_locked() || state.is_working() || state.is_waiting() {

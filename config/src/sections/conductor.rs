@@ -88,6 +88,10 @@ section! {
     /// no matter how many machines are affected. This applies to machines that were on before their
     /// BMCs stopped responding, and are found off afterwards.
     power_on_after_outage: bool = false, live, ours;
+    /// How long a running task of a Redfish BMC, such as a firmware update, prevents power changes.
+    /// The default is the time limit of baton's own updates. 0: switch without asking the BMC for
+    /// its tasks, as Ironic does.
+    bmc_update_timeout: Seconds = 7200, live, ours, max(86_400);
     /// Interval at which baton retries reading the power state of a node with the fault
     /// `power failure`.
     power_failure_recovery_interval: Interval = 300, live;

@@ -30,6 +30,7 @@ pub fn check_request(
         | NodeRequest::Inspect
         | NodeRequest::Probe(_)
         | NodeRequest::Event(_)
+        | NodeRequest::IgnoreUpdate
         | NodeRequest::Console(_)
         | NodeRequest::Heartbeat(_)
         | NodeRequest::Seen(_) => return Ok(()),

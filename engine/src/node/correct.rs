@@ -7,8 +7,10 @@
 
 use super::NodeCore;
 use crate::interface::{Context, Effect};
+use crate::work::safety;
 use baton_model::command::NodeChange;
 use baton_model::corrections::{self, Correction, Limit};
+use baton_model::machine::{Call, Sensor};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
 use baton_model::node::queued::Queued;
@@ -77,13 +79,44 @@ impl NodeCore {
     pub(super) fn update_fault(&self, context: Context<'_>) -> Option<NodeChange> {
         let held = self.record.held.as_deref()?;
         let fault = self.blocking_fault(context, held.expected);
-        let is_known = fault.is_some() || !self.awaits_sensors();
+        let awaits_faults = self.faults.is_none() && self.may_have_fault(context);
+        let is_known = fault.is_some() || !self.awaits_sensors() && !awaits_faults;
         (is_known && fault != held.fault).then(|| {
             NodeChange::Hold(Box::new(Held {
                 fault,
                 ..held.clone()
             }))
         })
+    }
+
+    fn may_have_fault(&self, context: Context<'_>) -> bool {
+        context.has_safeguards() && safety::may_have_fault(&self.record, self.health)
+    }
+
+    /// Asks the BMC for the faults of a held machine that should be on: once, and then for as long
+    /// as it has one.
+    pub(super) fn read_faults(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let is_due = |held: &Held| {
+            held.expected == PowerState::On && (held.fault.is_some() || self.faults.is_none())
+        };
+        if !self.may_have_fault(context) {
+            self.faults = None;
+        } else if self.record.held.as_deref().is_some_and(is_due) {
+            self.start_side_read(None, Call::ReadFaults, out);
+        }
+    }
+
+    pub(super) fn on_faults(
+        &mut self,
+        context: Context<'_>,
+        found: &[Sensor],
+        is_idle: bool,
+        out: &mut Vec<Effect>,
+    ) {
+        self.faults = self.record.held.is_some().then(|| found.into());
+        if is_idle && let Some(change) = self.update_fault(context) {
+            self.propose_if_unchanged(vec![change], out);
+        }
     }
 
     /// Returns a change that adds a hold with the expected state "on". The hold preserves the fact

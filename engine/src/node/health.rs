@@ -7,6 +7,7 @@ use super::{NodeCore, millis};
 use crate::event_log::EventLog;
 use crate::interface::{CallError, Context, Effect};
 use crate::sensors::Readings;
+use crate::work::safety;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
@@ -15,7 +16,6 @@ use baton_model::machine::{
     SensorPart, SensorReport,
 };
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::held::CRITICAL_HEALTH;
 use baton_model::node::kept::Kept;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -104,6 +104,10 @@ impl NodeCore {
             sensing.begin(context);
         }
         let mut report = sensing.readings.report();
+        // Below feature level 4, the conductor that asks may be unable to decode a leak detector.
+        report
+            .sensors
+            .retain(|one| one.kind != SensorKind::Leak || context.level >= 4);
         (report.is_reading, report.log) = (sensing.is_reading(), sensing.log.report.clone());
         if let Some(pause) = pause {
             (report.is_reading, report.problem) = (false, Some(pause.into()));
@@ -160,16 +164,11 @@ impl NodeCore {
         periodic.is_some_and(|one| one.last_response_at.is_none() || one.is_reading())
     }
 
-    /// Returns the known hardware fault that forbids power sync to power the machine on. A critical
-    /// overall health also counts as such a fault, because the failed part is then unknown and
-    /// could be one for cooling or power.
+    /// Returns the known hardware fault that forbids power sync to power the machine on. The start
+    /// itself asks the BMC for further ones.
     pub(super) fn start_fault(&self, context: Context<'_>) -> Option<Box<str>> {
         /// Substrings of the messages with which BMCs log cooling and power faults.
         const KEYWORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
-        let sensor = self.sensors().iter().find(|sensor| {
-            sensor.health == Some(Health::Critical)
-                && !matches!(sensor.kind, SensorKind::Disk | SensorKind::Memory)
-        });
         let recorded = self.record.log_alarm.as_deref();
         let sensing = self.side_reads.sensors.as_ref();
         let read = sensing.and_then(|sensing| sensing.log.alarm(recorded, context.wall));
@@ -177,11 +176,9 @@ impl NodeCore {
             let text = alarm.text.to_lowercase();
             alarm.is_open && KEYWORDS.iter().any(|word| text.contains(word))
         });
-        let is_critical = self.health.max(self.record.health()) == Some(Health::Critical);
-        sensor
-            .map(|sensor| format!("the sensor {} is critical", sensor.name).into())
+        safety::hazard(self.sensors())
             .or_else(|| alarm.map(|alarm| format!("the BMC has logged: {}", alarm.text).into()))
-            .or_else(|| is_critical.then(|| CRITICAL_HEALTH.into()))
+            .or_else(|| safety::start_fault(&self.record, self.faults.as_ref()?))
     }
 
     /// Returns the change that updates `health` to match the last read. Only power sync calls this,
@@ -195,6 +192,11 @@ impl NodeCore {
         {
             health = health.max(sensing.readings.worst(recorded));
         }
+        // A BMC need not include a leak in the health of the system.
+        let leak = self
+            .sensor_digest()
+            .and_then(|digest| digest.worst[SensorKind::Leak as usize]);
+        let health = health.max(leak);
         let health = health.filter(|_| context.settings.health);
         (health != recorded).then(|| {
             let field = Kept::field("health", &health.map(Health::as_str).into());

@@ -49,7 +49,7 @@ use crate::timeline::NodeTimeline;
 use crate::work::{Contact, Work, WorkEvent};
 use baton_model::env::Mono;
 use baton_model::ids::{Ticket, WallMs};
-use baton_model::machine::{CallResponse, Health};
+use baton_model::machine::{CallResponse, Health, Sensor};
 use baton_model::node::held::HoldReason;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::Verb;
@@ -220,6 +220,8 @@ pub struct NodeCore {
     events: Option<Box<Events>>,
     /// The health that came with the last read of the power state.
     health: Option<Health>,
+    /// The response to `Call::ReadFaults`, while the node is held.
+    faults: Option<Box<[Sensor]>>,
     /// The most recent actions and observations.
     timeline: NodeTimeline,
 }
@@ -291,6 +293,7 @@ impl NodeCore {
             waiting_since: context.now,
             login: LoginStatus::default(),
             health: None,
+            faults: None,
             timeline: NodeTimeline::default(),
         }
     }
@@ -379,6 +382,9 @@ impl NodeCore {
     }
 
     fn waiting_for(&self, now: Mono) -> Option<Box<str>> {
+        if let Some(task) = self.contact.updates.blocking() {
+            return Some(format!("the end of the BMC's task {task}").into());
+        }
         let text = match &self.phase {
             Phase::Idle => {
                 let rack = self.record.queued.as_ref()?.rack.as_ref()?;

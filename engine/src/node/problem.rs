@@ -1,5 +1,5 @@
-//! Problems that the node's record does not show: a boot that does not proceed, and a BMC that has
-//! just stopped responding.
+//! Problems that the node's record does not show: an update that prevents power changes, a boot
+//! that does not proceed, and a BMC that has just stopped responding.
 
 use super::NodeCore;
 use crate::interface::{Context, Effect, LogEvent};
@@ -42,6 +42,8 @@ impl NodeCore {
         let boot = self
             .boot_problem()
             .map(|text| LiveProblem::Boot(text.into()));
-        boot.or(silence.map(LiveProblem::Bmc))
+        let update = self.contact.updates.blocking();
+        let update = update.map(|task| LiveProblem::Update(task.into()));
+        update.or(boot).or(silence.map(LiveProblem::Bmc))
     }
 }

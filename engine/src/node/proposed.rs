@@ -110,6 +110,10 @@ impl NodeCore {
             }
             AfterCommit::FinishWork(work) => {
                 out.extend(work.response_effect());
+                // A correction that an update has prevented is no step towards a power fault.
+                if self.contact.updates.blocking().is_some() {
+                    self.failures = 0;
+                }
                 self.due = self.next_due(context);
             }
         }

@@ -40,6 +40,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::WatchEvents(_)
         | Call::ReadTask(_)
         | Call::ReadTasks
+        | Call::ReadFaults
         | Call::ReadSensors(_)
         | Call::ReadLog(_)
         | Call::Send { .. }

@@ -13,6 +13,7 @@ use crate::pool::Priority;
 use crate::work::steps;
 use crate::work::{self, NodeView, Rules, WorkKind, early_end};
 use baton_model::command::NodeChange;
+use baton_model::corrections::RELEASE_LEVEL;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId};
@@ -73,6 +74,21 @@ impl NodeCore {
                 }
                 out.push(Effect::accept(caller));
             }
+            NodeRequest::IgnoreUpdate => out.push(match self.contact.updates.blocking() {
+                Some(task) => {
+                    self.contact.updates.ignore();
+                    let message = format!("an operator has overridden the task {task}");
+                    self.timeline.add(context.wall, message.into());
+                    Effect::accept(caller)
+                }
+                None => {
+                    let text = format!(
+                        "No power change of node {} has met a task that still runs.",
+                        self.record.id
+                    );
+                    Effect::refuse(caller, Refused::new(409, text))
+                }
+            }),
             // The actor manages the console and handles these requests before they reach the core.
             NodeRequest::Console(_) => {
                 out.push(Effect::refuse(caller, Refused::no_console(self.record.id)));
@@ -264,6 +280,7 @@ impl NodeCore {
         let rules = Rules {
             allows_unmanaged: context.settings.inspection.allows_unmanaged,
             parent: context.parent,
+            has_old_api: context.level < RELEASE_LEVEL,
             wait_step_max: Some(context.settings.limits.wait_step_seconds),
             provided: context.settings.provided,
         };

@@ -8,6 +8,8 @@
 //! | boot state, firmware | after verification, or a deployment that sets the boot mode | never |
 //! | BIOS registry | once the core is idle after BIOS settings were stored | without capacity |
 //! | vendor | after a power state read that matches the record | until the record has a vendor |
+//! | tasks | periodically, while one prevents power changes | never |
+//! | hardware faults | after a power state read of a held node | never |
 //! | sensors, event log | in rounds; see `health.rs` | if the response is lost |
 
 use super::health::SensorState;
@@ -44,6 +46,8 @@ enum Topic {
     Vendor,
     Registry,
     Boot,
+    Tasks,
+    Faults,
     Other,
 }
 
@@ -149,9 +153,19 @@ impl NodeCore {
             Call::Identify => (Topic::Vendor, Priority::Sync),
             _ if self.side_reads.is_full() => return,
             Call::ReadBiosRegistry => (Topic::Registry, Priority::Recovery),
+            Call::ReadTasks => (Topic::Tasks, Priority::Sync),
+            Call::ReadFaults => (Topic::Faults, Priority::Sync),
             Call::ReadBoot => (Topic::Boot, Priority::Recovery),
             _ => (Topic::Other, Priority::Recovery),
         };
+        let is_running = self
+            .side_reads
+            .in_flight
+            .iter()
+            .any(|read| read.topic == topic);
+        if is_running && matches!(topic, Topic::Tasks | Topic::Faults) {
+            return;
+        }
         let priority = caller.map_or(priority, |_| Priority::User);
         self.side_reads.in_flight.push(SideRead {
             ticket: self.contact.call(call, priority, out),
@@ -161,14 +175,25 @@ impl NodeCore {
         });
     }
 
-    /// Makes the next sensor call if it is due. Runs at the end of every `NodeCore::step`, in any
-    /// phase.
+    /// Makes the calls for sensors and tasks that are due. Runs at the end of every
+    /// `NodeCore::step`, in any phase.
     pub(super) fn advance_side_reads(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if let Some(call) = self.next_sensor_call(context)
             && self.side_reads.sensors_due <= context.now
         {
             self.side_reads.reset_sensors(context.now + READ_LOST_AFTER);
             self.start_side_read(None, call, out);
+        }
+        if self
+            .contact
+            .updates
+            .refresh_at()
+            .is_some_and(|at| at <= context.now)
+        {
+            self.contact.updates.observe(context, None);
+            if context.is_owner {
+                self.start_side_read(None, Call::ReadTasks, out);
+            }
         }
         if self.side_reads.in_flight.is_empty() {
             self.side_reads.in_flight.shrink_to_fit();
@@ -237,6 +262,8 @@ impl NodeCore {
                 return;
             }
             _ if !is_current => {}
+            (Topic::Tasks, _) => self.contact.record_tasks(context, &result),
+            (_, Ok(CallResponse::Faults(found))) => self.on_faults(context, found, is_idle, out),
             (_, Ok(CallResponse::Boot(state))) => reads.boot_state = Some(*state),
             (_, Ok(CallResponse::Firmware(found))) => reads.firmware = Some(found.clone().into()),
             (Topic::Registry, Ok(CallResponse::BiosRegistry(Some(found))))
@@ -300,6 +327,9 @@ impl NodeCore {
             && (boot::wants_secure_boot(node) || boot::mode_to_set(node).is_some());
         if is_verified || is_set_up {
             self.query_boot_and_firmware(out);
+        }
+        if old.held != self.record.held || reconfigured {
+            self.faults = None;
         }
         if reconfigured {
             let reads = &mut self.side_reads;

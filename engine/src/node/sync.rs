@@ -50,6 +50,7 @@ impl NodeCore {
             && context.settings.sync_interval.is_some()
             && PowerDriver::of(&self.record) != PowerDriver::None
             && !context.is_only_observed(&self.record)
+            && self.contact.updates.blocking().is_none()
         {
             Watch::Sync
         } else {
@@ -65,7 +66,8 @@ impl NodeCore {
             let interval = context.settings.recovery_interval;
             interval.map(|_| ReadPurpose::Recovery)
         } else if self.record.wants_power_sync() {
-            let purpose = if context.is_only_observed(&self.record) {
+            let is_updated = self.contact.updates.blocking().is_some();
+            let purpose = if is_updated || context.is_only_observed(&self.record) {
                 ReadPurpose::Observe
             } else {
                 ReadPurpose::Sync
@@ -166,7 +168,9 @@ impl NodeCore {
     /// power state of a node that was put into maintenance meanwhile.
     pub(super) fn purpose_applies(&self, context: Context<'_>, purpose: ReadPurpose) -> bool {
         match purpose {
-            ReadPurpose::Sync | ReadPurpose::Confirm(_) => context.is_synced(&self.record),
+            ReadPurpose::Sync | ReadPurpose::Confirm(_) => {
+                context.is_synced(&self.record) && self.contact.updates.blocking().is_none()
+            }
             ReadPurpose::Observe => self.record.wants_power_sync(),
             ReadPurpose::Recovery => needs_recovery(&self.record),
         }
@@ -231,6 +235,7 @@ impl NodeCore {
         }
         self.was_unreachable = false;
         let mut changes = Vec::from_iter(self.health_change(context));
+        self.read_faults(context, out);
         changes.extend(self.update_fault(context));
         changes.extend(self.log_alarm_change(context));
         // Ironic clears any `last_error` here. baton keeps the error of a failed provision state,

@@ -14,6 +14,7 @@ mod events;
 mod fencing;
 mod flash_guard;
 mod handover;
+mod hardware_faults;
 mod health;
 mod inspection;
 mod job_lists;
@@ -25,6 +26,7 @@ mod requests;
 mod rules;
 mod second_opinion;
 mod steps;
+mod updates;
 
 use super::*;
 use crate::interface::{CallError, LogEvent, Probed};
@@ -89,6 +91,7 @@ struct World {
     breaker_resets: u32,
     task: Option<Task>,
     listed_tasks: Option<Vec<ListedTask>>,
+    task_reads: u32,
     firmware_inventory: FirmwareInventory,
     storage: Vec<Controller>,
     /// Whether the machine executes power commands. `pending` holds the power state that the last
@@ -222,6 +225,7 @@ impl World {
             breaker_resets: 0,
             task: None,
             listed_tasks: None,
+            task_reads: 0,
             firmware_inventory: FirmwareInventory::default(),
             storage: Vec::new(),
             identified: 0,
@@ -443,7 +447,11 @@ impl World {
                 };
                 Ok(CallResponse::FirmwareInventory(Box::new(found)))
             }
-            Call::ReadTasks => Ok(CallResponse::Tasks(self.listed_tasks.clone())),
+            Call::ReadTasks => {
+                self.task_reads += 1;
+                Ok(CallResponse::Tasks(self.listed_tasks.clone()))
+            }
+            Call::ReadFaults => Ok(self.hardware.faults()),
             Call::ReadBiosRegistry => Ok(self.registry.clone()),
             Call::ReadInventory => Ok(CallResponse::Inventory(Box::new(self.inventory.clone()))),
             Call::Provision(call) => self.agent.respond(self.now, call),

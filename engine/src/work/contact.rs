@@ -6,13 +6,14 @@
 //! response to its call.
 
 use super::boot_watch::BootWatch;
-use crate::interface::Effect;
+use super::updates::Updates;
+use crate::interface::{CallError, Context, Effect};
 use crate::pool::Priority;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcSession, Call, PowerRead, PowerReading};
+use baton_model::machine::{BmcSession, Call, CallResponse, PowerRead, PowerReading};
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
@@ -50,6 +51,7 @@ pub(crate) struct Contact {
     pub(crate) last_heartbeat: Option<Mono>,
     /// Set while the machine boots the deploy agent, and after an agent was refused.
     pub(crate) boot: Option<Box<BootWatch>>,
+    pub(crate) updates: Updates,
 }
 
 impl Contact {
@@ -78,6 +80,26 @@ impl Contact {
             reading: Some(read.power),
             session: read.session.clone(),
         });
+    }
+
+    /// Takes the result of `Call::ReadTasks`.
+    pub(crate) fn record_tasks(
+        &mut self,
+        context: Context<'_>,
+        result: &Result<CallResponse, CallError>,
+    ) {
+        let listed = match result {
+            Ok(CallResponse::Tasks(listed)) => Some(listed.as_deref().unwrap_or_default()),
+            _ => None,
+        };
+        self.updates.observe(context, listed);
+    }
+
+    /// Notes that another call has just used the BMC session of the last read.
+    pub(super) const fn keep_session(&mut self, now: Mono) {
+        if let Some(seen) = &mut self.last_read {
+            (seen.at, seen.reading) = (now, None);
+        }
     }
 
     /// Drops the cached reading and BMC session. Called when the BMC settings have changed or the

@@ -31,6 +31,7 @@ mod runner;
 pub(crate) mod safety;
 pub mod steps;
 mod tear_down;
+mod updates;
 mod verify;
 
 pub(crate) use agent::WORK_LIMIT;
@@ -105,6 +106,12 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// little, and a user who has mistyped the BMC's address gets the error soon.
     fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
         view.default_retry_timeout()
+    }
+
+    /// Returns how long a power command waits for an update before the work fails. With `None`, it
+    /// outlasts a task that never ends, but not an endless series of tasks.
+    fn update_wait_max(&self, _: NodeView<'_>) -> Option<Duration> {
+        None
     }
 
     /// Whether releasing the lock now could harm the machine. If so, a failed call is retried until
@@ -236,6 +243,7 @@ pub(super) fn of_request(
         | NodeRequest::Inspect
         | NodeRequest::Probe(_)
         | NodeRequest::Event(_)
+        | NodeRequest::IgnoreUpdate
         | NodeRequest::Console(_)
         | NodeRequest::Ask(_)
         | NodeRequest::Heartbeat(_)
@@ -262,6 +270,8 @@ pub struct Rules {
     pub provided: Provided,
     /// Whether it is allowed to inspect a machine with a ramdisk that baton does not serve.
     pub allows_unmanaged: bool,
+    /// Whether the request may come through a version that does not recognise Nova's stale stop.
+    pub has_old_api: bool,
 }
 
 /// The contents of the Raft entry that takes the lock.

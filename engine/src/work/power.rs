@@ -13,10 +13,9 @@ use baton_model::command::NodeChange;
 use baton_model::corrections::Correction;
 use baton_model::hardware::{PowerDriver, Slot, fake, supported_power_requests};
 use baton_model::machine::{
-    BmcCommand, Call, CallResponse, Flow, Health, PowerAction, PowerReading,
+    BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading, Sensor,
 };
 use baton_model::node::edit::Refused;
-use baton_model::node::held::CRITICAL_HEALTH;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::power::{Caller, FAILED, PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::ProvisionState;
@@ -56,7 +55,7 @@ impl Power {
         match self.caller {
             None => PowerCause::Sync,
             Some(Caller::Compute) => PowerCause::Compute,
-            Some(Caller::Operator | Caller::Relative) => PowerCause::User,
+            Some(Caller::Operator | Caller::Relative | Caller::Emergency) => PowerCause::User,
         }
     }
 
@@ -114,25 +113,40 @@ impl Power {
         Next::Done(changes)
     }
 
-    /// Checks whether the machine's health has become critical while a power-on by power sync was
-    /// queued. If so, returns a `Correction` (a pending power change by power sync) that names the
-    /// fault. The power-on then waits for an operator's decision.
-    fn new_fault(self, view: NodeView<'_>, response: &CallResponse) -> Option<Correction> {
-        let (settings, CallResponse::Power(read)) = (view.context.settings, response) else {
-            return None;
+    /// Whether this starts a machine that has gone off by itself, without an operator's request,
+    /// and its BMC may know a hardware fault.
+    fn checks_faults(self, view: NodeView<'_>, response: &CallResponse) -> bool {
+        let (node, CallResponse::Power(read)) = (view.node, response) else {
+            return false;
         };
-        let applies = self.is_by_sync()
-            && self.request == PowerRequest::On
+        let is_held = node
+            .held
+            .as_ref()
+            .is_some_and(|held| held.expected == PowerState::On);
+        (self.is_by_sync() || self.caller == Some(Caller::Compute) && is_held)
+            && self.request.target() == PowerState::On
             && view.context.has_safeguards()
             && read.power == PowerReading::Off
-            && read.health == Some(Health::Critical);
-        applies.then(|| Correction {
+            && safety::may_have_fault(node, read.health)
+    }
+
+    /// Starts the machine, or holds the node if a hardware fault forbids that.
+    fn on_faults(self, view: NodeView<'_>, faults: &[Sensor]) -> Next {
+        let Some(fault) = safety::start_fault(view.node, faults) else {
+            return self.actions(view, Some(PowerState::Off));
+        };
+        let error = self
+            .caller
+            .map(|_| self.failure_message(view.node, &fault, false));
+        let mut changes = vec![NodeChange::Correct(Correction {
             expected: PowerState::On,
             limit: None,
             is_paced: true,
-            fault: Some(CRITICAL_HEALTH.into()),
-            notify: settings.notify,
-        })
+            fault: Some(fault),
+            notify: view.context.settings.notify,
+        })];
+        changes.extend(error.map(|error| NodeChange::LastError(Some(error.into()))));
+        Next::Done(changes)
     }
 
     /// Returns the changes by which a power request affects other operations on the node: a pending
@@ -239,7 +253,7 @@ impl WorkKind for Power {
         }
         safety::check_not_writing(node, self.caller)?;
         if self.caller == Some(Caller::Compute) {
-            hold_rules::check_compute(node, request)?;
+            hold_rules::check_compute(node, request, rules.has_old_api)?;
         }
         plan::plan(node, request, None, None, &Default::default()).map(drop)
     }
@@ -292,6 +306,9 @@ impl WorkKind for Power {
     }
 
     fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
+        if let CallResponse::Faults(faults) = read.response {
+            return Ok(self.on_faults(view, faults));
+        }
         let seen = read.power();
         let target = self.request.target();
         let is_reached =
@@ -299,8 +316,8 @@ impl WorkKind for Power {
         if let Some(write) = self.interrupted(view) {
             return Ok(self.after_interruption(view, write, seen, is_reached));
         }
-        if let Some(fault) = self.new_fault(view, read.response) {
-            return Ok(Next::Done(vec![NodeChange::Correct(fault)]));
+        if self.checks_faults(view, read.response) {
+            return Ok(Next::Run(vec![Action::call(Call::ReadFaults)]));
         }
         if self.request.is_reboot() || !is_reached {
             return Ok(self.actions(view, seen));
@@ -323,6 +340,14 @@ impl WorkKind for Power {
     /// Retries for as long as the timeout of the request.
     fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
         self.timeout.unwrap_or(view.context.settings.change_timeout)
+    }
+
+    /// Power sync does not wait: the update may return the machine to its recorded state.
+    fn update_wait_max(&self, view: NodeView<'_>) -> Option<Duration> {
+        Some(
+            self.caller
+                .map_or(Duration::ZERO, |_| self.retry_timeout(view)),
+        )
     }
 
     fn min_retry_delay(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Option<Duration> {

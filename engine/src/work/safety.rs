@@ -1,13 +1,16 @@
 //! Rules for changing the power of a machine. They apply to every kind of work (operation that
 //! holds a node's lock).
 //!
-//! The runner of all work calls [`check_command`] before it sends any command, so a new kind of
-//! work cannot miss the rules. The validation of requests uses the same rules, to refuse a request
-//! before the lock is taken.
+//! The runner of all work calls [`check_command`] and [`awaits_updates`] before it sends any
+//! command, so a new kind of work cannot miss the rules. The validation of requests uses the same
+//! rules, to refuse a request before the lock is taken.
 
 use super::steps;
-use baton_model::machine::{BmcCommand, PowerAction};
+use crate::interface::Context;
+use baton_model::hardware::PowerDriver;
+use baton_model::machine::{BmcCommand, Health, PowerAction, Sensor, SensorKind};
 use baton_model::node::edit::Refused;
+use baton_model::node::emergency;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::Caller;
 use baton_model::node::record::NodeRecord;
@@ -28,19 +31,81 @@ pub(super) fn check_command(
     ) {
         check_power_off(node, action)?;
     }
-    let caller = match node.intent.as_ref().map(|intent| &intent.kind) {
-        Some(IntentKind::Power { caller, .. }) => *caller,
-        Some(IntentKind::Command(_)) => Some(Caller::Operator),
-        _ => None,
-    };
+    let caller = caller_of(node);
     check_not_writing(node, caller)?;
     // While the node's parent or one of its children has a firmware update, refuse the power
     // change. Requests from an operator are exempt. So are requests from the parent or a child,
     // because that node has already checked its own state.
-    if relative_flashes && !matches!(caller, Some(Caller::Operator | Caller::Relative)) {
+    if relative_flashes && matches!(caller, None | Some(Caller::Compute)) {
         return Err(refusal(node, "its parent or a child has a firmware update"));
     }
     Ok(())
+}
+
+/// Returns for whom the node is locked; `None` for baton's own work.
+fn caller_of(node: &NodeRecord) -> Option<Caller> {
+    match node.intent.as_ref()?.kind {
+        IntentKind::Power { caller, .. } => caller,
+        IntentKind::Command(_) => Some(Caller::Operator),
+        _ => None,
+    }
+}
+
+/// Whether the command may be sent only while the BMC lists no running update.
+pub(super) fn awaits_updates(
+    node: &NodeRecord,
+    context: Context<'_>,
+    command: &BmcCommand,
+) -> bool {
+    let is_emergency = match caller_of(node) {
+        Some(Caller::Emergency) => true,
+        // This is how operators stop a machine during baton's own job.
+        Some(Caller::Operator) => node.unfinished.job,
+        Some(Caller::Compute | Caller::Relative) | None => false,
+    };
+    matches!(command, BmcCommand::Power(action) if *action != PowerAction::Nmi)
+        && PowerDriver::of(node) == PowerDriver::Redfish
+        && !context.settings.safeguards.update_timeout.is_zero()
+        // Below this level, an emergency power-off looks like any other request.
+        && context.level >= emergency::LEVEL
+        && !is_emergency
+}
+
+/// Describes the first sensor that forbids an automatic start. A machine can run with a failed disk
+/// or memory module, but even a small leak can cause a short circuit.
+pub(crate) fn hazard(sensors: &[Sensor]) -> Option<Box<str>> {
+    sensors.iter().find_map(|sensor| {
+        let name = &sensor.name;
+        match (sensor.kind, sensor.health?) {
+            (_, Health::Ok) | (SensorKind::Disk | SensorKind::Memory, _) => None,
+            (SensorKind::Leak, _) => Some(format!("the detector {name} reports a leak").into()),
+            (_, Health::Critical) if !sensor.is_overall() => {
+                Some(format!("the sensor {name} is critical").into())
+            }
+            _ => None,
+        }
+    })
+}
+
+/// Whether `Call::ReadFaults` can find anything. `health` is that of the last power state read,
+/// which over IPMI already shows every fault.
+pub(crate) fn may_have_fault(node: &NodeRecord, health: Option<Health>) -> bool {
+    PowerDriver::of(node) == PowerDriver::Redfish
+        || health.max(node.health()) == Some(Health::Critical)
+}
+
+/// Returns what forbids an automatic start, given the response to `Call::ReadFaults`. Critical
+/// health does, unless a failed part explains it. The recorded health counts too, because a machine
+/// that has overheated looks healthy once it is off.
+pub(crate) fn start_fault(node: &NodeRecord, faults: &[Sensor]) -> Option<Box<str>> {
+    let critical = || {
+        faults
+            .iter()
+            .filter(|one| one.health == Some(Health::Critical))
+    };
+    let is_critical = node.health() == Some(Health::Critical) || critical().next().is_some();
+    let is_unexplained = is_critical && critical().all(Sensor::is_overall);
+    hazard(faults).or_else(|| is_unexplained.then(|| "the BMC reports critical health".into()))
 }
 
 /// Refuses a power-off for a node with `disable_power_off`: the BMC of such a machine is
@@ -60,7 +125,7 @@ pub(super) fn check_power_off(node: &NodeRecord, request: impl Display) -> Resul
 /// a step that must not be interrupted. A power request from an operator is still allowed, because
 /// it serves as the emergency stop. `caller` is `None` for baton's own work.
 pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Result<(), Refused> {
-    if caller == Some(Caller::Operator) {
+    if caller.is_some_and(Caller::is_operator) {
         return Ok(());
     }
     if node.unfinished.job {

@@ -9,7 +9,7 @@
 
 use super::Entry;
 use crate::command::{NodeChange, Reply};
-use crate::corrections::{Correction, Corrections, CorrectionsCommand, Hold};
+use crate::corrections::{Correction, Corrections, CorrectionsCommand, Hold, RELEASE_LEVEL};
 use crate::ids::NodeId;
 use crate::node::edit::clip;
 use crate::node::held::{Held, HoldReason};
@@ -28,7 +28,8 @@ impl Entry<'_> {
     ) -> Option<NodeChange> {
         let (expected, corrections) = (correction.expected, self.state.corrections());
         let is_braked = correction.limit.is_some_and(|limit| {
-            self.state.is_braked() || !corrections.allows(record.id, limit, self.at)
+            self.state.level() < RELEASE_LEVEL && self.state.is_braked()
+                || !corrections.allows(record.id, limit, self.at)
         });
         let reason = if correction.fault.is_some() {
             HoldReason::Fault
@@ -61,9 +62,14 @@ impl Entry<'_> {
         });
     }
 
-    pub(super) fn count_correction(&mut self, node: NodeId) {
-        let at = self.at;
-        self.corrections().count(node, at);
+    /// Counts a difference towards the limit. Those that the brake has stopped count too, so that
+    /// it stays engaged for as long as an incident goes on.
+    pub(super) fn count_correction(&mut self, node: &NodeRecord) {
+        let is_stopped = self.state.level() >= RELEASE_LEVEL && node.is_held_for(HoldReason::Brake);
+        if node.queued.is_some() || is_stopped {
+            let at = self.at;
+            self.corrections().count(node.id, at);
+        }
     }
 
     pub(super) fn decide_corrections(&mut self, command: CorrectionsCommand) -> Reply {

@@ -61,7 +61,7 @@ impl Entry<'_> {
             record.enqueue(Queued {
                 request: PowerRequest::Off,
                 timeout_s: None,
-                caller: Some(Caller::Operator),
+                caller: Some(Caller::Emergency),
                 rack: None,
                 serial: self.position.serial(),
             });

@@ -74,6 +74,9 @@ pub enum Call {
     /// Finds out how the BMC's events can be received, and creates or checks baton's subscription.
     #[serde(serialize_with = "Since::<3>::variant")]
     WatchEvents(Box<EventRequest>),
+    /// Reads the leak detectors and, if the machine's health is critical, which parts have failed.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    ReadFaults,
 }
 
 impl Call {
@@ -92,6 +95,7 @@ impl Call {
             Self::WatchEvents(_) => "subscribe to events",
             Self::ReadResource(_) => "get resource",
             Self::ReadSensors(_) => "get sensors",
+            Self::ReadFaults => "get hardware faults",
             Self::ReadLog(_) => "get event log",
             Self::ReadTask(_) => "get task",
             Self::ReadTasks => "list tasks",
@@ -143,6 +147,7 @@ impl Call {
             | Self::ReadFirmwareInventory
             | Self::ReadTask(_)
             | Self::ReadTasks
+            | Self::ReadFaults
             | Self::ReadStorage
             | Self::ReadMedia
             | Self::ReadResource(_)
@@ -166,6 +171,7 @@ impl Call {
             | Self::ReadInventory
             | Self::ReadFirmwareInventory
             | Self::ReadTasks
+            | Self::ReadFaults
             | Self::ReadStorage => true,
             Self::Send { command, .. } => command.is_laborious(),
             _ => false,

@@ -11,7 +11,7 @@ use super::health::Health;
 use super::indicator::Indicator;
 use super::job::{Controller, FirmwareFile, Receipt};
 use super::power::PowerReading;
-use super::sensor::{SensorPart, SensorReport};
+use super::sensor::{Sensor, SensorPart, SensorReport};
 use super::task::{ListedTask, Task};
 use crate::json::Json;
 use crate::level::Since;
@@ -95,6 +95,9 @@ pub enum CallResponse {
     /// Response to `WatchEvents`.
     #[serde(serialize_with = "Since::<3>::variant")]
     Events(EventSource),
+    /// Response to `ReadFaults`: the sensors and parts that are not healthy.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Faults(Vec<Sensor>),
 }
 
 impl CallResponse {

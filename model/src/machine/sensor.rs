@@ -7,6 +7,7 @@
 use super::event_log::LogReport;
 use super::health::Health;
 use crate::ids::WallMs;
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 
 /// The kind of part or quantity that a sensor monitors.
@@ -26,11 +27,14 @@ pub enum SensorKind {
     Memory,
     /// A voltage.
     Voltage,
+    /// A detector of leaking coolant.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    Leak,
 }
 
 impl SensorKind {
     /// All kinds, in the order of their discriminants.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::System,
         Self::Temperature,
         Self::Fan,
@@ -38,6 +42,7 @@ impl SensorKind {
         Self::Disk,
         Self::Memory,
         Self::Voltage,
+        Self::Leak,
     ];
 
     /// Returns the name used in the admin API and in metrics.
@@ -51,6 +56,7 @@ impl SensorKind {
             Self::Disk => "disk",
             Self::Memory => "memory",
             Self::Voltage => "voltage",
+            Self::Leak => "leak",
         }
     }
 }
@@ -154,6 +160,26 @@ pub struct Sensor {
 }
 
 impl Sensor {
+    /// The name under which baton lists the health of the whole machine.
+    pub const OVERALL: &str = "System";
+
+    /// Creates a sensor that has no id and no value.
+    pub fn of_part(kind: SensorKind, name: impl Into<Box<str>>, health: Option<Health>) -> Self {
+        Self {
+            kind,
+            name: name.into(),
+            id: None,
+            measure: None,
+            health,
+        }
+    }
+
+    /// Whether this is the health of the whole machine, and not that of a part.
+    #[must_use]
+    pub fn is_overall(&self) -> bool {
+        self.kind == SensorKind::System && self.id.is_none() && &*self.name == Self::OVERALL
+    }
+
     /// Whether the sensor has neither a value nor a health, as for an empty slot.
     #[must_use]
     pub const fn is_blank(&self) -> bool {

@@ -74,9 +74,6 @@ impl HoldReason {
     }
 }
 
-/// The fault text if the BMC does not report which part has failed.
-pub const CRITICAL_HEALTH: &str = "the BMC reports critical health";
-
 impl Held {
     /// A hold without a hardware fault.
     pub const fn new(expected: PowerState, reason: HoldReason, since: WallMs) -> Self {

@@ -79,7 +79,7 @@ impl NodeRecord {
         let decides = |held: &Held| match work {
             IntentKind::Power {
                 request, caller, ..
-            } => *caller == Some(Caller::Operator) && request.target() != held.expected,
+            } => caller.is_some_and(Caller::is_operator) && request.target() != held.expected,
             IntentKind::Provision { .. } => true,
             IntentKind::Command(_) | IntentKind::Connect(_) | IntentKind::Password(_) => false,
         };
@@ -126,14 +126,21 @@ pub fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     Err(Refused::new(409, text))
 }
 
-/// Refuses Nova's request to bring a held node into its expected power state. Nova sends such
-/// requests automatically, to enforce the state that it has recorded, and they would bypass the
-/// hold. baton cannot tell them from requests of Nova's users, so it refuses both. The exception is
-/// a hold after an outage: Nova is then allowed to power on a machine that has no hardware fault.
-pub fn check_compute(node: &NodeRecord, request: PowerRequest) -> Result<(), Refused> {
+/// Refuses Nova's request to bring a held node into its expected power state, if that can do harm.
+///
+/// Nova starts a machine only for a user, so only a hardware fault forbids a start. But it also
+/// stops each machine that it believes to be off, which would bypass the hold. `may_be_stale` says
+/// whether Nova may still believe that.
+pub fn check_compute(
+    node: &NodeRecord,
+    request: PowerRequest,
+    may_be_stale: bool,
+) -> Result<(), Refused> {
     let forbids = |held: &&Held| {
         request.target() == held.expected
-            && (held.reason != HoldReason::Outage || held.fault.is_some())
+            && (held.fault.is_some()
+                || held.reason == HoldReason::Restore
+                || held.expected == PowerState::Off && may_be_stale)
     };
     let Some(held) = node.awaiting_decision().filter(forbids) else {
         return Ok(());
@@ -143,7 +150,7 @@ pub fn check_compute(node: &NodeRecord, request: PowerRequest) -> Result<(), Ref
          corrections`.",
         node.id,
         show(node.power_state),
-        held.reason.explanation()
+        held.fault.as_deref().unwrap_or(held.reason.explanation())
     );
     Err(Refused::new(409, text))
 }

@@ -1,5 +1,6 @@
 //! Power states and power requests, with Ironic's names.
 
+use crate::level::Since;
 use crate::machine::PowerReading;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -175,6 +176,17 @@ pub enum Caller {
     /// The conductor of a parent or child node, while it carries out a request for that parent or
     /// child.
     Relative,
+    /// An operator's emergency power-off, which does not wait for the tasks of the BMC.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    Emergency,
+}
+
+impl Caller {
+    /// Whether a person or a tool has made the request, in an emergency or not.
+    #[must_use]
+    pub const fn is_operator(self) -> bool {
+        matches!(self, Self::Operator | Self::Emergency)
+    }
 }
 
 /// Why the recorded power state changed; kept with the change and shown to operators.

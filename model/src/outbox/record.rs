@@ -129,6 +129,12 @@ impl OutboxEvent {
         self.status == EventStatus::Waiting
     }
 
+    /// Whether Nova has recorded the change, as far as baton knows.
+    #[must_use]
+    pub fn is_recorded(&self) -> bool {
+        matches!(self.status, EventStatus::Delivered { how, .. } if how != Delivery::Unconfirmed)
+    }
+
     /// Whether an operator has to decide about it.
     #[must_use]
     pub const fn is_dead(&self) -> bool {

@@ -71,6 +71,9 @@ pub enum NodeRequest {
     /// Somebody has pushed a Redfish event to the node's URL with this token.
     #[serde(serialize_with = "Since::<3>::variant")]
     Event(Uuid),
+    /// Stop waiting for the tasks that the BMC is known to run.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    IgnoreUpdate,
 }
 
 /// The owner's response to a request.

@@ -31,6 +31,9 @@ pub enum LiveProblem {
     Boot(Box<str>),
     /// The BMC did not respond to the last call.
     Bmc(Box<str>),
+    /// A task of the BMC has prevented a power change, and still runs.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Update(Box<str>),
 }
 
 /// The statistics of a conductor's sync pool, which schedules all its calls to BMCs. A *job* is one

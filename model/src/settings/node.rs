@@ -93,6 +93,8 @@ pub struct Safeguards {
     pub paces_requests: bool,
     /// `power_on_after_outage`
     pub starts_after_outage: bool,
+    /// `bmc_update_timeout`; zero if baton does not ask the BMC for updates.
+    pub update_timeout: Duration,
 }
 
 impl Default for Safeguards {
@@ -105,6 +107,7 @@ impl Default for Safeguards {
             start_interval: Duration::from_millis(500),
             paces_requests: false,
             starts_after_outage: false,
+            update_timeout: Duration::from_secs(7200),
         }
     }
 }

@@ -46,8 +46,7 @@ impl PowerIndex {
 }
 
 impl ClusterState {
-    /// Whether the brake is engaged. The brake stays engaged while any node that it has stopped
-    /// still awaits an operator's decision.
+    /// Whether any node that the brake has stopped still awaits an operator's decision.
     #[must_use]
     pub fn is_braked(&self) -> bool {
         self.power.braked.len() > 0

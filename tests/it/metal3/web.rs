@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 pub(super) const ISO: &[u8] = b"an ISO image";
 
-pub(super) struct Web {
+pub(crate) struct Web {
     pub(super) host: String,
     paths: Arc<Mutex<Vec<String>>>,
 }
@@ -27,7 +27,7 @@ fn content(path: &str) -> Option<Vec<u8>> {
 }
 
 impl Web {
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let host = listener.local_addr().unwrap().to_string();
         let paths = Arc::<Mutex<Vec<String>>>::default();
@@ -50,7 +50,7 @@ impl Web {
         Self { host, paths }
     }
 
-    pub(super) fn url(&self, path: &str) -> String {
+    pub(crate) fn url(&self, path: &str) -> String {
         format!("http://{}{path}", self.host)
     }
 

@@ -89,7 +89,7 @@ impl Group {
             count: self.count,
             since: self.since.and_then(time),
             names: self.names,
-            select: Some(select.to_owned()),
+            select: (!select.is_empty()).then(|| select.to_owned()),
             help,
             decisions: &[],
         })
@@ -232,6 +232,11 @@ async fn live(admin: &Admin, has_outage: bool) -> Vec<Problem> {
                 let select = format!("state={}", state.replace(' ', "-"));
                 let help = "`baton node NAME` shows the details. When the cause is corrected, the boot goes on or is repeated once.";
                 (format!("{state}: {}", pattern(text)), select, help)
+            }
+            LiveProblem::Update(_) => {
+                let what = "not switched while the BMC runs an update";
+                let help = "`baton node NAME` shows the task. Wait for its end. If it hangs, `baton ignore-update NAME` overrides it.";
+                (what.to_owned(), String::new(), help)
             }
             LiveProblem::Bmc(_) if is_listed || node.maintenance => continue,
             LiveProblem::Bmc(text) => {

@@ -8,10 +8,11 @@ use super::super::locks::break_current;
 use super::forward::{Forwarder, Refusal};
 use super::{Admin, power};
 use axum::http::{Method, StatusCode};
+use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
-use baton_model::node::emergency::obstacle;
+use baton_model::node::emergency::{LEVEL, obstacle};
 use baton_model::node::intent::IntentKind;
-use baton_model::node::power::PowerRequest;
+use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use serde_json::json;
@@ -31,6 +32,7 @@ const ATTEMPTS_MAX: u32 = 10;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 pub(super) async fn switch_off(admin: &Admin, api: &Forwarder, node: NodeId) -> Result<(), String> {
+    let api = &api.for_emergency();
     let mut attempt = 1;
     while let Err(refusal) = request(admin, api, node).await? {
         let is_final = matches!(
@@ -63,20 +65,33 @@ async fn request(
     }
 }
 
-/// Whether the node is locked by an operation other than a hard power-off.
-fn is_in_the_way(node: &NodeRecord) -> bool {
-    node.intent.as_ref().is_some_and(|intent| {
-        !matches!(intent.kind, IntentKind::Power { request, .. } if request == PowerRequest::Off)
-    })
+/// Whether the node is locked by an operation other than a hard power-off. An ordinary power-off
+/// over Redfish is in the way too, because it can be waiting for an update.
+fn is_in_the_way(node: &NodeRecord, level: u32) -> bool {
+    let may_wait = level >= LEVEL && PowerDriver::of(node) == PowerDriver::Redfish;
+    node.intent
+        .as_ref()
+        .is_some_and(|intent| match intent.kind {
+            IntentKind::Power {
+                request: PowerRequest::Off,
+                caller,
+                ..
+            } => {
+                // The request of a parent is usually part of the same emergency.
+                may_wait && !matches!(caller, Some(Caller::Emergency | Caller::Relative))
+            }
+            _ => true,
+        })
 }
 
 /// Ends the operation that is running on the node. A failure to end it is not returned here: the
 /// API then refuses the power request and gives the reason.
 async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), String> {
+    let level = admin.ports.state.read().level();
     // A firmware job can begin at any moment. So `break_current` evaluates this condition on a
     // revision of the node record, and breaks the lock only if the record still has that revision.
     let may_break = |node: &NodeRecord| {
-        is_in_the_way(node)
+        is_in_the_way(node, level)
             && obstacle(node).is_none()
             && api.may(&admin.ports.policy, "baremetal:node:set_power_state", node)
     };

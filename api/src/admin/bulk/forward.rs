@@ -4,7 +4,7 @@
 //! their requests the same way.
 
 use crate::audit::{AuditLog, AuditedCall};
-use crate::cluster::{Paced, node_tenancy};
+use crate::cluster::{Emergency, Paced, node_tenancy};
 use crate::http::identity::Identity;
 use crate::http::policy::{Access, Action, Policy};
 use crate::http::service::PublicApi;
@@ -76,6 +76,12 @@ impl Forwarder {
             head.extensions.insert(audit);
         }
         Self::new(api, &head)
+    }
+
+    pub(super) fn for_emergency(&self) -> Self {
+        let mut marked = self.clone();
+        Arc::make_mut(&mut marked.head).extensions.insert(Emergency);
+        marked
     }
 
     async fn respond(&self, method: Method, path: &str, body: &Value) -> Response {

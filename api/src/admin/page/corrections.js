@@ -38,7 +38,7 @@ export const decisions = (verbs, select) => verbs.map((verb) => button(DECISIONS
 export const corrections = (report) => {
   const until = report.hold?.until && ` until ${new Date(report.hold.until).toLocaleString()}`;
   const notes = [
-    report.hold ? `held${until || ''}: ${report.hold.reason}` : report.braked ? 'stopped by the brake' : 'not held',
+    report.hold ? `held${until || ''}: ${report.hold.reason}` : report.braked ? 'some were stopped by the brake' : 'not held',
     report.total > 0 && `${count(report.total)} wait for a decision`,
     report.unreachable > 0 && `${count(report.unreachable)} more once their BMCs respond`,
     report.queued > 0 && `${count(report.queued)} queued`,

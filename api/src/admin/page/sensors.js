@@ -2,7 +2,7 @@
 
 import { count, drawer, el, section, since, span, table, tag } from './draw.js';
 
-const KINDS = { system: 'System', temperature: 'Temperatures', fan: 'Fans', power: 'Power', disk: 'Disks', memory: 'Memory', voltage: 'Voltages' };
+const KINDS = { system: 'System', temperature: 'Temperatures', fan: 'Fans', power: 'Power', disk: 'Disks', memory: 'Memory', leak: 'Leak detectors', voltage: 'Voltages' };
 const HIGHEST = { temperature: 'Highest temperature', fan: 'Fastest fan', power: 'Highest power reading' };
 const TONES = { Warning: 'warn', Critical: 'bad' };
 /** A kind with more readings is folded until somebody opens it. */

@@ -2,7 +2,7 @@
 //! conductor carries out.
 
 use super::states_location;
-use crate::cluster::{Cluster, Handle, Paced};
+use crate::cluster::{Cluster, Emergency, Handle, Paced};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
@@ -10,8 +10,9 @@ use axum::Extension;
 use baton_model::corrections;
 use baton_model::machine::{BmcCommand, PowerAction};
 use baton_model::node::edit::Refused;
-use baton_model::node::power::{PowerRequest, show};
+use baton_model::node::power::{PowerRequest, PowerState, show};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::{emergency, hold_rules};
 use baton_model::port::node::{Caller, NodeRequest};
 use serde_json::Value;
 
@@ -27,6 +28,7 @@ const KNOWN_REQUESTS: &str =
 pub(crate) async fn set(
     cluster: Handle,
     paced: Option<Extension<Paced>>,
+    emergency: Option<Extension<Emergency>>,
     call: Call,
 ) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["target", "timeout"])?;
@@ -43,10 +45,15 @@ pub(crate) async fn set(
         let refused = Refused::in_state(node.id, target, show(node.power_state));
         ApiError::bad(format!("{refused} {KNOWN_REQUESTS}"))
     })?;
-    let caller = if call.access.is_compute() {
-        check_race(&cluster, &node, request)?;
-        Caller::Compute
-    } else if node.held.is_some() && paced.is_none() && may_be_compute(&call) {
+    let caller = if emergency.is_some() && cluster.state().level() >= emergency::LEVEL {
+        Caller::Emergency
+    } else if call.access.is_compute()
+        || node.held.is_some() && paced.is_none() && may_be_compute(&call)
+    {
+        if call.access.is_compute() || request.target() == PowerState::Off {
+            check_race(&cluster, &node, request)?;
+        }
+        hold_rules::check_compute(&node, request, !is_known_to_compute(&cluster, &node))?;
         Caller::Compute
     } else {
         Caller::Operator
@@ -85,9 +92,18 @@ pub(crate) async fn inject_nmi(cluster: Handle, call: Call) -> Result<Reply, Api
 
 /// Whether the caller looks like Nova by its role or user name. This guess protects held nodes even
 /// if `[notifier] compute_user` is not set. A node is held if its machine is in an unexpected power
-/// state and baton waits for an operator's decision. Nova must not power such a machine on or off.
+/// state and baton waits for an operator's decision.
 fn may_be_compute(call: &Call) -> bool {
     call.access.is_service() || call.user.as_deref() == Some("nova")
+}
+
+/// Whether Nova has recorded the node's power state.
+fn is_known_to_compute(cluster: &Cluster, node: &NodeRecord) -> bool {
+    let state = cluster.state();
+    let event = node
+        .instance_uuid
+        .and_then(|instance| state.event_of(instance));
+    event.is_some_and(|event| event.is_recorded() && Some(event.state) == node.power_state)
 }
 
 /// Refuses a power request from Nova that would undo a power change that Nova has not processed

@@ -38,6 +38,10 @@ impl IpmiClient {
                     session: ids.map(|ids| BmcSession::Ipmi(ids.bmc)),
                 }))
             }
+            Call::ReadFaults => {
+                let status = self.query(target, Job::PowerState, ChassisStatus::decode, budget);
+                Ok(CallResponse::Faults(status.await?.faults().collect()))
+            }
             Call::Identify => self
                 .identify(target, budget)
                 .await

@@ -11,7 +11,7 @@ use super::packet::AuthType;
 use super::raw::{RAW_DATA_MAX, RawCommand};
 use super::reader::Reader;
 use baton_model::driver::ipmi::Privilege;
-use baton_model::machine::{Health, PowerReading};
+use baton_model::machine::{Health, PowerReading, Sensor, SensorKind};
 
 /// Wire numbers of privilege levels (§6.8; table 22-15 Get Channel Authentication Capabilities).
 pub trait PrivilegeNumber: Sized {
@@ -447,8 +447,19 @@ impl ChassisStatus {
     /// is not required to report faults in these flags.
     #[must_use]
     pub fn health(&self) -> Option<Health> {
-        (self.overload || self.power_fault || self.drive_fault || self.cooling_fault)
-            .then_some(Health::Critical)
+        self.faults().next()?.health
+    }
+
+    /// Returns the fault flags that are set.
+    pub fn faults(&self) -> impl Iterator<Item = Sensor> + use<> {
+        let flags = [
+            (self.overload, SensorKind::Power, "Power Overload"),
+            (self.power_fault, SensorKind::Power, "Main Power Fault"),
+            (self.cooling_fault, SensorKind::Fan, "Cooling/Fan Fault"),
+            (self.drive_fault, SensorKind::Disk, "Drive Fault"),
+        ];
+        let set = flags.into_iter().filter(|(is_set, ..)| *is_set);
+        set.map(|(_, kind, name)| Sensor::of_part(kind, name, Some(Health::Critical)))
     }
 
     /// The power state.

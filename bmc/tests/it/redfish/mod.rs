@@ -11,6 +11,7 @@ mod conformance;
 mod event_log;
 mod events;
 mod fake;
+mod faults;
 mod jobs;
 mod login;
 mod media;

@@ -8,11 +8,11 @@ use super::{Calls as _, client, target};
 use baton_model::machine::{BmcError, Call, CallResponse, Job, TaskState};
 use serde_json::{Value, json};
 
-fn link(path: &str) -> Value {
+pub(super) fn link(path: &str) -> Value {
     json!({"@odata.id": path})
 }
 
-fn members(paths: &[&str]) -> Value {
+pub(super) fn members(paths: &[&str]) -> Value {
     json!({"Members": paths.iter().copied().map(link).collect::<Value>()})
 }
 

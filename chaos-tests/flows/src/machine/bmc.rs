@@ -23,6 +23,14 @@ impl Machine {
         call: &Call,
     ) -> Result<CallResponse, BmcError> {
         let (bmc, operation) = (NAME.into(), call.operation());
+        if self.now < self.foreign.restarts_until {
+            let (reason, retry_after) = ("it restarts".into(), None);
+            return Err(BmcError::Busy {
+                bmc,
+                reason,
+                retry_after,
+            });
+        }
         Ok(match call {
             Call::ReadPower | Call::LogIn => {
                 if let Some(id) = session.take_if(|_| *call == Call::LogIn) {
@@ -53,13 +61,14 @@ impl Machine {
             Call::ReadBiosRegistry => CallResponse::BiosRegistry(None),
             Call::ReadInventory => agent::inventory(),
             Call::ReadTask(path) => CallResponse::Task(self.jobs.task(path)),
-            Call::ReadTasks => CallResponse::Tasks(Some(self.jobs.list())),
+            Call::ReadTasks => CallResponse::Tasks(Some(self.list_tasks())),
             Call::ReadFirmwareInventory => {
                 CallResponse::FirmwareInventory(Box::new(FirmwareInventory {
                     findings: self.findings(),
                     ..FirmwareInventory::default()
                 }))
             }
+            Call::ReadFaults => CallResponse::Faults(Vec::new()),
             Call::ReadStorage => CallResponse::Storage(self.jobs.controllers(self.is_on)),
             _ => {
                 return Err(BmcError::Unsupported {
@@ -119,7 +128,9 @@ impl Machine {
             BmcCommand::SetPassword(new) => self.set_password(new)?,
             BmcCommand::ResetBios => self.next_bios = Some(Map::new()),
             BmcCommand::Job(job) => {
-                let was_writing = self.is_writing();
+                // The other jobs are the remedy for a foreign task that hangs.
+                let was_writing =
+                    self.jobs.next_event().is_some() || job.1.writes() && self.is_known_to_write();
                 let (description, receipt) = self.jobs.accept(&job.1, self.now);
                 self.record(Event::Job(description));
                 if was_writing {

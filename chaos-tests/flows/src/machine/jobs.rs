@@ -245,7 +245,7 @@ impl Machine {
     /// Whether a firmware or RAID job is writing to the hardware now.
     #[must_use]
     pub fn is_writing(&self) -> bool {
-        self.jobs.next_event().is_some()
+        self.jobs.next_event().or(self.foreign.ends_at).is_some()
     }
 
     /// Whether the BMC has accepted this job, and lists it.

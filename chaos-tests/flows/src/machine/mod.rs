@@ -7,6 +7,7 @@
 mod account;
 mod agent;
 mod bmc;
+mod foreign_update;
 mod jobs;
 mod network;
 
@@ -20,6 +21,7 @@ use baton_model::machine::{BootDevice, BootOrder};
 use baton_model::node::live::Source;
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk, boots_from_volume, is_medium_url};
 use baton_model::node::record::NodeRecord;
+use foreign_update::ForeignUpdate;
 use jobs::Jobs;
 pub use jobs::Vendor;
 use serde_json::{Map, Value};
@@ -114,6 +116,7 @@ pub struct Machine {
     sessions: BTreeSet<u32>,
     last_session: u32,
     jobs: Jobs,
+    foreign: ForeignUpdate,
     connections: Connections,
     /// The step at which the agent will fail. It fails only one time.
     failing_step: Option<String>,
@@ -142,6 +145,7 @@ impl Machine {
             sessions: BTreeSet::new(),
             last_session: 0,
             jobs: Jobs::new(durations.job),
+            foreign: ForeignUpdate::default(),
             connections: Connections::of(node),
             failing_step: None,
             hanging_boots: 0,
@@ -205,6 +209,7 @@ impl Machine {
     pub fn advance(&mut self, now: Mono, node: &NodeRecord) -> Option<Heartbeat> {
         self.now = now;
         self.jobs.advance(now);
+        self.advance_foreign_update();
         if let Some((_, device)) = self.self_test.take_if(|(end, _)| *end <= now) {
             self.system = self.load(device, node);
             if self.system == System::Ramdisk {
@@ -219,10 +224,15 @@ impl Machine {
     pub fn next_event(&self) -> Option<Mono> {
         let self_test = self.self_test.map(|(end, _)| end);
         let agent = self.agent.as_ref().and_then(Agent::next_event);
-        [self_test, agent, self.jobs.next_event()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self_test,
+            agent,
+            self.jobs.next_event(),
+            self.foreign.ends_at,
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     fn record(&mut self, event: Event) {
@@ -236,7 +246,7 @@ impl Machine {
         self.record(Event::Power {
             edge,
             is_commanded,
-            in_job: self.is_writing(),
+            in_job: self.is_known_to_write(),
         });
         self.is_on = edge != Edge::Off;
         (self.system, self.agent, self.self_test) = (System::Nothing, None, None);

@@ -9,6 +9,7 @@ use crate::world::{LateCall, Point, World};
 use baton_engine::interface::{CallError, Effect, Input};
 use baton_flows::invariants::{Invariant, Violation};
 use baton_flows::requests::{power, verb};
+use baton_model::hardware::PowerDriver;
 use baton_model::ids::RequestId;
 use baton_model::machine::{
     AgentCall, BmcCommand, BmcError, Call, Flow, ProvisionCall, ProvisionError,
@@ -56,6 +57,8 @@ pub(crate) enum Fault {
     Power(PowerRequest),
     /// Somebody switches a booting machine off at the rack.
     PowerButton,
+    /// Another tool updates firmware, and then restarts the BMC.
+    ForeignUpdate,
     /// The node is in maintenance for half a minute. Meanwhile its steps pause if `pauses` is true,
     /// and fail otherwise.
     Maintenance {
@@ -73,7 +76,7 @@ pub(crate) enum Promise {
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 18] = [
+    pub(crate) const ALL: [Self; 19] = [
         Self::Lost,
         Self::NoReply,
         Self::Refused,
@@ -90,6 +93,7 @@ impl Fault {
         Self::Power(PowerRequest::Off),
         Self::Power(PowerRequest::Reboot),
         Self::PowerButton,
+        Self::ForeignUpdate,
         Self::Maintenance { pauses: true },
         Self::Maintenance { pauses: false },
     ];
@@ -112,6 +116,7 @@ impl Fault {
             Self::BreakBefore | Self::BreakAfter => node.is_locked(),
             Self::Maintenance { .. } => true,
             Self::Abort | Self::Undeploy | Self::Power(_) => meets_request,
+            Self::ForeignUpdate => call.is_some() && PowerDriver::of(node) == PowerDriver::Redfish,
             Self::PowerButton => *point == Point::Wait && Ramdisk::is_awaited(node),
         }
     }
@@ -199,6 +204,13 @@ impl Fault {
             }
             Self::Power(action) => request(power(action, Caller::Operator)),
             Self::PowerButton => world.machine.switch_off_by_hand(),
+            Self::ForeignUpdate => {
+                // Below this level, baton does not ask the BMC.
+                if world.state.level() >= 4 {
+                    world.machine.begin_foreign_update(false);
+                }
+                return Ok(Promise::Completes);
+            }
             Self::BreakAfter => {
                 break_lock(world)?;
                 world.recover();

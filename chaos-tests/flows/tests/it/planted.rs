@@ -29,6 +29,8 @@ pub(crate) enum Bug {
     /// A provisioning operation that ends while a BMC job runs does not put the node into
     /// maintenance.
     ForgetJob,
+    /// The BMC is not asked for its tasks.
+    SkipTasks,
     /// A reset is sent as a power cycle.
     CycleForReset,
     /// A request that powers the machine off is recorded as if the machine stayed on.
@@ -57,6 +59,7 @@ impl Bug {
             | (Self::KeepTenantPort, Call::Provision(ProvisionCall::Connect(Network::Nothing))) => {
                 true
             }
+            (Self::SkipTasks, Call::ReadTasks) => true,
             (_, Call::Send { command, .. }) => match (self, &*command) {
                 (Self::SendJobTwice, BmcCommand::Job(_))
                 | (Self::SetPasswordTwice, BmcCommand::SetPassword(_)) => {
@@ -124,6 +127,11 @@ fn each_invariant_finds_its_planted_bug() {
     };
     let (deploy, undeploy) = (scenarios::deploy(), scenarios::undeploy());
     let firmware = steps::one("firmware.update", "redfish", Flow::Service).expect("a scenario");
+    // From level 4 on, the check of the tasks would hide `ForgetJob`.
+    let unchecked = Scenario {
+        level: 3,
+        ..firmware.clone()
+    };
     let always_on = deploy.with_power_off_disabled();
     let service = scenarios::service("service", &["deploy.burnin_cpu"], deploy.goal);
     let rotation = crate::passwords::rotation();
@@ -139,7 +147,8 @@ fn each_invariant_finds_its_planted_bug() {
         (Bug::KeepToken, &service, Active),
         (Bug::NoRestart, &always_on, Active),
         (Bug::SendJobTwice, &firmware, JobOnce),
-        (Bug::ForgetJob, &firmware, JobUndisturbed),
+        (Bug::ForgetJob, &unchecked, JobUndisturbed),
+        (Bug::SkipTasks, &deploy, JobUndisturbed),
         (Bug::CycleForReset, &always_on, StaysOn),
         (Bug::ForgetPowerOff, &deploy, StaysOff),
         (Bug::KeepTenantPort, &undeploy, OneNetwork),

@@ -14,7 +14,7 @@ use baton_model::node::held::HoldReason;
 use baton_model::state::Stored;
 
 const INSTANCE: Uuid = Uuid::from_u128(9);
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(100));
 
 type Event = fn(&mut World);
@@ -25,13 +25,22 @@ fn running() -> World {
     world
 }
 
+pub(super) fn running_with_redfish() -> World {
+    let mut world = World::new(|node| {
+        node.instance_uuid = Some(INSTANCE);
+        node.interfaces.power = "redfish".into();
+    });
+    world.commit(Command::RaiseLevel(4));
+    world
+}
+
 impl World {
-    fn decide(&mut self, command: CorrectionsCommand) {
+    pub(super) fn decide(&mut self, command: CorrectionsCommand) {
         self.commit(Command::Corrections(command));
         self.deliver_record();
     }
 
-    fn hold(&mut self, until: Option<WallMs>) {
+    pub(super) fn hold(&mut self, until: Option<WallMs>) {
         let reason = "work on the rack".into();
         self.decide(CorrectionsCommand::Hold { reason, until });
     }
@@ -56,7 +65,7 @@ impl World {
 
     /// Like `others_differ`, and also removes the starts of those machines from the queue, as if
     /// they had been carried out.
-    fn others_were_corrected(&mut self, numbers: std::ops::Range<u128>) {
+    pub(super) fn others_were_corrected(&mut self, numbers: std::ops::Range<u128>) {
         self.others_differ(numbers.clone());
         for number in numbers {
             let id = NodeId(Uuid::from_u128(100 + number));
@@ -75,16 +84,16 @@ impl World {
         assert!(matches!(reply, Reply::Done { .. }), "{reply:?}");
     }
 
-    fn is_switched_off(&mut self) {
+    pub(super) fn is_switched_off(&mut self) {
         self.bmc = Ok(PowerReading::Off);
         self.interval();
     }
 
-    fn held_for(&self) -> Option<HoldReason> {
+    pub(super) fn held_for(&self) -> Option<HoldReason> {
         self.record().awaiting_decision().map(|held| held.reason)
     }
 
-    fn status_of(&mut self, request: NodeRequest) -> u16 {
+    pub(super) fn status_of(&mut self, request: NodeRequest) -> u16 {
         self.request(1, request);
         self.advance(SECOND * 3);
         match self.responses.pop().unwrap().1 {
@@ -94,7 +103,7 @@ impl World {
         }
     }
 
-    fn nova_requests(&mut self, request: PowerRequest) -> u16 {
+    pub(super) fn nova_requests(&mut self, request: PowerRequest) -> u16 {
         self.status_of(NodeRequest::Power {
             request,
             timeout_s: None,
@@ -143,9 +152,8 @@ fn beyond_the_limit_a_machine_stays_off_until_an_operator_resumes() {
     world.advance(SECOND * 3600);
     assert_eq!((world.index, &world.commands), (index, &Vec::new()));
     assert!(world.reads >= reads + 29, "reading goes on");
-    assert_eq!(world.nova_requests(PowerRequest::On), 409);
     assert_eq!(world.nova_requests(PowerRequest::Off), 202);
-    assert!(world.state.is_braked(), "time does not release the brake");
+    assert!(world.state.is_braked(), "the node stays held");
 
     world.decide(CorrectionsCommand::Resume(vec![NODE]));
     world.advance(SECOND * 5);
@@ -157,13 +165,51 @@ fn beyond_the_limit_a_machine_stays_off_until_an_operator_resumes() {
 }
 
 #[test]
-fn an_engaged_brake_outlasts_its_window_and_old_corrections_do_not() {
+fn at_level_3_an_engaged_brake_outlasts_its_window_and_old_corrections_do_not() {
     for (others, is_corrected) in [(5, true), (6, false)] {
         let mut world = running();
         world.others_were_corrected(0..others);
         world.advance(SECOND * 700);
         world.is_switched_off();
         assert_eq!(world.commands == vec![ON], is_corrected);
+    }
+}
+
+#[test]
+fn the_brake_releases_itself_after_a_quiet_window_and_held_nodes_stay_held() {
+    for goes_on in [false, true] {
+        let mut world = running_with_redfish();
+        world.others_were_corrected(0..8);
+        world.advance(SECOND * 400);
+        if goes_on {
+            world.others_were_corrected(8..13);
+        }
+        world.advance(SECOND * 300);
+        world.is_switched_off();
+        assert_eq!(world.commands.is_empty(), goes_on);
+        assert!(world.state.is_braked());
+    }
+}
+
+#[test]
+fn a_tenant_starts_and_reboots_a_held_machine() {
+    let causes: [Event; 2] = [
+        |world| world.others_were_corrected(0..5),
+        |world| world.hold(None),
+    ];
+    for cause in causes {
+        for request in [
+            PowerRequest::On,
+            PowerRequest::Reboot,
+            PowerRequest::SoftReboot,
+        ] {
+            let mut world = running_with_redfish();
+            cause(&mut world);
+            world.is_switched_off();
+            assert!(world.held_for().is_some());
+            assert_eq!(world.nova_requests(request), 202);
+            assert_eq!((&world.commands, &world.record().held), (&vec![ON], &None));
+        }
     }
 }
 

@@ -16,6 +16,8 @@ pub(super) struct Hardware {
     /// The health that comes with each power state read.
     pub(super) health: Option<Health>,
     pub(super) fan: Option<Health>,
+    /// The parts that have failed.
+    pub(super) failed: Vec<SensorKind>,
     has_no_end: bool,
     error: Option<CallError>,
     calls: usize,
@@ -24,6 +26,12 @@ pub(super) struct Hardware {
 }
 
 impl Hardware {
+    pub(super) fn faults(&self) -> CallResponse {
+        let part = |kind: &SensorKind| Sensor::of_part(*kind, "Part 1", Some(Health::Critical));
+        let overall = Sensor::of_part(SensorKind::System, Sensor::OVERALL, self.health);
+        CallResponse::Faults(self.failed.iter().map(part).chain([overall]).collect())
+    }
+
     pub(super) fn log(&self) -> CallResponse {
         CallResponse::LogPart(Box::new(LogPart {
             changed: Some((self.entries.len() as u64, LogSource::Summary(0))),

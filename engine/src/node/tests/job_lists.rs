@@ -14,7 +14,7 @@ const WITH_RESTART: [&str; 3] = [FLASH, "power off", "power on"];
 
 impl World {
     /// Sets the BMC's list: the fingerprint and the state of each task.
-    fn lists(&mut self, tasks: &[(u32, TaskState)]) {
+    pub(super) fn lists(&mut self, tasks: &[(u32, TaskState)]) {
         let tasks = tasks.iter().map(|&(fingerprint, state)| ListedTask {
             fingerprint,
             is_reused: fingerprint == UPDATE_SERVICE,

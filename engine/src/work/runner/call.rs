@@ -175,6 +175,13 @@ impl Work {
                 self.on_end_session_result(deadline, result.map(drop), ctx)
             }
             WorkState::OpeningSession { .. } => self.on_open_session_result(result.map(drop), ctx),
+            WorkState::CheckingUpdates {
+                pending, time_left, ..
+            } => {
+                self.deadline = now + *time_left;
+                let pending = pending.clone();
+                self.on_updates_result(pending, &result, ctx)
+            }
             WorkState::Sent { pending, .. } => {
                 let pending = pending.clone();
                 if matches!(pending.command, BmcCommand::Job(_)) {

@@ -11,6 +11,7 @@ mod end;
 mod fence;
 mod retry;
 mod send;
+mod update_check;
 
 use super::early_end::Cause;
 use super::steps::resume_error;
@@ -130,6 +131,12 @@ enum WorkState {
     OpeningSession {
         ticket: Ticket,
         pending: PendingCommand,
+    },
+    /// Reading the BMC's tasks before a power command. The work has `time_left` afterwards.
+    CheckingUpdates {
+        ticket: Ticket,
+        pending: PendingCommand,
+        time_left: Duration,
     },
     /// A command is in flight.
     Sent {
@@ -295,7 +302,9 @@ impl Work {
         let waits_for_bmc = match &self.state {
             WorkState::Calling { call, .. } => !matches!(call, Call::Provision(_)),
             WorkState::Fencing(_) | WorkState::AwaitingPower { .. } => true,
-            WorkState::Sending { .. } | WorkState::OpeningSession { .. } => true,
+            WorkState::Sending { .. }
+            | WorkState::OpeningSession { .. }
+            | WorkState::CheckingUpdates { .. } => true,
             _ => false,
         };
         waits_for_bmc && self.caller.is_none()
@@ -319,6 +328,7 @@ impl Work {
         match &self.state {
             WorkState::Fencing(Fencing::InFlight { ticket: asked, .. })
             | WorkState::OpeningSession { ticket: asked, .. }
+            | WorkState::CheckingUpdates { ticket: asked, .. }
             | WorkState::Sent { ticket: asked, .. }
             | WorkState::FinalPowerRead { ticket: asked, .. }
             | WorkState::AwaitingRelatives(asked) => *asked == ticket,
@@ -381,6 +391,7 @@ impl Work {
             WorkState::Calling { call, .. } => {
                 return format!("the response of the BMC to `{}`", call.operation()).into();
             }
+            WorkState::CheckingUpdates { .. } => "the BMC to list its tasks",
             WorkState::OpeningSession { .. } => "the response of the BMC to a power state read",
             WorkState::Sending { pending, .. } | WorkState::Sent { pending, .. } => {
                 return format!("the BMC to accept `{}`", pending.command).into();
@@ -434,6 +445,7 @@ impl Work {
             // The work has ended, so its overall deadline no longer applies.
             WorkState::Closing { at, .. } => return (*at).max(now),
             WorkState::OpeningSession { .. }
+            | WorkState::CheckingUpdates { .. }
             | WorkState::Sent { .. }
             | WorkState::SavingAcceptance
             | WorkState::AwaitingRelatives(_) => self.deadline,

@@ -7,6 +7,7 @@ use crate::interface::{CallError, LogEvent};
 use crate::work::early_end::Cause;
 use crate::work::{CommandFailure, Next, Remedy, safety};
 use baton_model::command::NodeChange;
+use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{BmcCommand, BmcError, Call};
 use baton_model::node::boot;
@@ -30,15 +31,25 @@ pub(super) struct PendingCommand {
     /// Whether the command sets a one-time boot device in place of a persistent one that the BMC
     /// has declined. baton then sets the device again before each start of the machine.
     emulates_persistence: bool,
+    pub(super) check: UpdateCheck,
+}
+
+/// The progress of asking the BMC for running updates before one command.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct UpdateCheck {
+    pub(super) valid_until: Mono,
+    pub(super) waits_since: Option<Mono>,
+    pub(super) failures: u8,
 }
 
 impl PendingCommand {
-    pub(super) const fn new(command: BmcCommand, is_optional: bool) -> Self {
+    pub(super) fn new(command: BmcCommand, is_optional: bool) -> Self {
         Self {
             command,
             is_optional,
             tries: 0,
             emulates_persistence: false,
+            check: UpdateCheck::default(),
         }
     }
 }
@@ -60,11 +71,12 @@ impl Work {
         self.send(ctx)
     }
 
-    /// Sends the pending command if four conditions hold:
+    /// Sends the pending command if these conditions hold:
     ///
     /// - The command passes `safety::check_command`.
     /// - This conductor's lease (its time-limited right to manage nodes) is valid.
     /// - A BMC session is open.
+    /// - For a power change, the BMC has just listed no running update.
     /// - The command has been announced with that session.
     ///
     /// Otherwise opens a session, announces the command, waits or fails, depending on what is
@@ -84,6 +96,11 @@ impl Work {
         let Some(session) = ctx.contact.session(ctx.now()) else {
             return self.open_session(ctx);
         };
+        if ctx.now() >= pending.check.valid_until
+            && safety::awaits_updates(ctx.node, ctx.context, &pending.command)
+        {
+            return self.check_updates(pending.clone(), ctx);
+        }
         let view = ctx.view(self.taken_over);
         let kind = self.kind.as_ref();
         let Some(command) = kind.and_then(|kind| kind.prepare_command(view, &pending.command))
@@ -118,9 +135,16 @@ impl Work {
             return Transition::Save(changes);
         }
         ctx.contact.invalidate();
-        let pending = pending.clone();
+        let mut pending = pending.clone();
+        // If the command fails, an update may be the reason, so a retry needs a new check.
+        pending.check.valid_until = Mono(0);
         let ticket = ctx.call(Call::Send { command, session });
         self.state = WorkState::Sent { ticket, pending };
+        Transition::Wait
+    }
+
+    pub(super) fn send_at(&mut self, at: Mono, pending: PendingCommand) -> Transition {
+        self.state = WorkState::Sending { at, pending };
         Transition::Wait
     }
 
@@ -129,9 +153,7 @@ impl Work {
         | WorkState::OpeningSession { pending, .. }
         | WorkState::Sent { pending, .. } = &self.state
         {
-            let at = ctx.now() + pause;
-            let pending = pending.clone();
-            self.state = WorkState::Sending { at, pending };
+            return self.send_at(ctx.now() + pause, pending.clone());
         }
         Transition::Wait
     }
@@ -230,9 +252,7 @@ impl Work {
                     // packets of that session. So open a new session for the retry.
                     ctx.contact.forget();
                 }
-                let at = ctx.now() + pause;
-                self.state = WorkState::Sending { at, pending };
-                return Transition::Wait;
+                return self.send_at(ctx.now() + pause, pending);
             }
         }
         match kind.on_command_failure(ctx.view(self.taken_over), refusal) {

@@ -1,0 +1,71 @@
+//! Tests of the search for hardware faults. The links are those of a recorded NVIDIA GB200, whose
+//! system does not name the chassis with the leak detectors, and those of DSP2046.
+
+use super::fake::{FakeBmc, json_response};
+use super::server::{Server, http_response};
+use super::tasks::{link, members};
+use super::{Calls as _, client, target};
+use baton_model::machine::{Call, CallResponse};
+use serde_json::{Value, json};
+
+/// Returns the names of the faults. A resource that is `null` is served as invalid JSON.
+async fn faults(health: &str, chassis: Value, mut resources: Value) -> Vec<String> {
+    let bmc = FakeBmc::new();
+    let system = bmc.state().system_path;
+    resources[system] = json!({"PowerState": "Off", "Status": {"Health": health}, "Storage": link("/disks"), "Links": {"Chassis": [link("/BMC_0")]}});
+    resources["/redfish/v1/Chassis"] = members(&["/BMC_0", "/Chassis_0"]);
+    resources["/Chassis_0"] = chassis;
+    resources["/Chassis_0"]["Links"] = json!({"ComputerSystems": [link(system)]});
+    let server = Server::plain(move |seen| match resources.get(&seen.path) {
+        Some(Value::Null) => http_response(200, &[], "{"),
+        Some(resource) => json_response(resource),
+        None => bmc.respond(seen),
+    })
+    .await;
+    let (client, target) = (client(), target(&server.origin, json!({})));
+    let first = client.call_once(&target, Call::ReadFaults).await;
+    assert_eq!(first, client.call_once(&target, Call::ReadFaults).await);
+    let Ok(CallResponse::Faults(found)) = first else {
+        panic!("{first:?}")
+    };
+    found.into_iter().map(|one| one.name.into()).collect()
+}
+
+#[tokio::test]
+async fn a_leak_is_found_in_both_places_and_a_broken_detector_is_none() {
+    let resources = json!({
+        "/ThermalSubsystem/LeakDetection": {"LeakDetectors": link("/detectors")},
+        "/detectors": members(&["/dry", "/broken", "/wet"]),
+        "/dry": {"Name": "Manifold", "DetectorState": "OK"},
+        "/broken": {"Name": "Tray", "DetectorState": "Unavailable", "Status": {"Health": "Critical"}},
+        "/wet": {"Name": "ColdPlate", "DetectorState": "Critical", "Status": {"Health": "OK"}},
+    });
+    for chassis in [
+        json!({"ThermalSubsystem": link("/ThermalSubsystem")}),
+        json!({"LeakDetectors": link("/detectors")}),
+    ] {
+        assert_eq!(
+            faults("OK", chassis.clone(), resources.clone()).await,
+            ["ColdPlate"]
+        );
+        assert_eq!(
+            faults("Critical", chassis, resources.clone()).await,
+            ["System", "ColdPlate"]
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_disk_explains_critical_health_only_if_all_parts_were_read() {
+    let mut resources = json!({
+        "/disks": members(&["/failed", "/other"]),
+        "/failed": {"@odata.type": "#Drive.v1_0_0.Drive", "Name": "Disk 1", "Status": {"Health": "Critical"}},
+    });
+    assert!(faults("OK", json!({}), resources.clone()).await.is_empty());
+    assert_eq!(
+        faults("Critical", json!({}), resources.clone()).await,
+        ["System", "Disk 1"]
+    );
+    resources["/other"] = Value::Null;
+    assert_eq!(faults("Critical", json!({}), resources).await, ["System"]);
+}

@@ -1,0 +1,64 @@
+//! Tests of the hardware faults that are read before an automatic start.
+
+use super::corrections::{SECOND, running_with_redfish};
+use super::*;
+use baton_model::corrections::CorrectionsCommand;
+use baton_model::machine::SensorKind::{Disk, Fan, Leak, Memory};
+
+#[test]
+fn only_a_failed_disk_or_memory_module_allows_a_correction() {
+    for (health, failed, is_started) in [
+        (Health::Ok, vec![], true),
+        (Health::Ok, vec![Leak], false),
+        (Health::Critical, vec![], false),
+        (Health::Critical, vec![Disk], true),
+        (Health::Critical, vec![Memory], true),
+        (Health::Critical, vec![Disk, Fan], false),
+    ] {
+        let mut world = running_with_redfish();
+        (world.hardware.health, world.hardware.failed) = (Some(health), failed.clone());
+        world.interval();
+        world.is_switched_off();
+        assert_eq!(world.commands == [ON], is_started, "{failed:?}");
+        assert_eq!(world.held_for(), (!is_started).then_some(HoldReason::Fault));
+    }
+}
+
+#[test]
+fn a_leak_outlasts_a_takeover_and_keeps_the_machine_off_until_it_is_dry_and_resumed() {
+    for others in [0, 5] {
+        let mut world = running_with_redfish();
+        world.others_were_corrected(0..others);
+        world.hardware.failed = vec![Leak];
+        world.is_switched_off();
+        world.interval();
+        let index = world.index;
+        world.rebuild();
+        world.advance(SECOND * 600);
+        assert_eq!(world.index, index, "the fault is never dropped");
+        assert_eq!(world.nova_requests(PowerRequest::On), 409);
+        world.decide(CorrectionsCommand::Resume(vec![NODE]));
+        world.hardware.failed.clear();
+        world.advance(SECOND * 600);
+        assert_eq!(world.commands, []);
+        world.decide(CorrectionsCommand::Resume(vec![NODE]));
+        world.advance(SECOND * 5);
+        assert_eq!(world.commands, [ON]);
+    }
+}
+
+#[test]
+fn a_leak_that_begins_during_a_hold_stops_a_tenant_but_not_an_operator() {
+    let mut world = running_with_redfish();
+    world.hold(None);
+    world.is_switched_off();
+    world.interval();
+    world.hardware.failed = vec![Leak];
+    world.nova_requests(PowerRequest::On);
+    assert!(world.error().unwrap().contains("Part 1 reports a leak"));
+    assert_eq!(world.record().target_power_state, None);
+    assert_eq!(world.commands, []);
+    world.power(1, PowerRequest::On);
+    world.advance(SECOND * 5);
+    assert_eq!(world.commands, [ON]);
+}
