@@ -46,10 +46,8 @@ fn logged(dev: &Dev, name: &str, cause: &str) -> usize {
         .count()
 }
 
-/// Has conductor 2 manage the node. Simulated machines and these tests call conductor 1.
-fn move_away(dev: &Dev, name: &str) {
-    dev.pin(name, 2);
-}
+/// Manages the nodes, while simulated machines and these tests call conductor 1.
+const OTHER_CONDUCTOR: u8 = 2;
 
 #[test]
 #[ignore = "needs programs"]
@@ -63,7 +61,7 @@ fn an_agent_without_tls_is_refused_with_that_cause() {
     let dev = Dev::start_configured(2, data.path(), &["--redfish", "2"], &options);
     let mut client = Client::start(&dev, 1);
     let (waits, fails) = (machine(&dev, &mut client, "redfish"), "sim-00001");
-    move_away(&dev, &waits);
+    dev.pin(&waits, OTHER_CONDUCTOR);
     client.run(&["node", "set", &waits, "--boot-interface", "ipxe"]);
     client.run(&["node", "deploy", &waits]);
     client.run(&["node", "set", fails, "--inspect-interface", "agent"]);
@@ -91,7 +89,7 @@ fn a_machine_that_boots_its_disk_is_missed_with_that_cause() {
     let dev = Dev::start_configured(2, data.path(), &[], &options);
     let mut client = Client::start(&dev, 1);
     let name = machine(&dev, &mut client, "redfish");
-    move_away(&dev, &name);
+    dev.pin(&name, OTHER_CONDUCTOR);
     // With `noop`, baton leaves the boot order as it is.
     let interfaces = ["--boot-interface", "ipxe", "--management-interface", "noop"];
     client.run(&[&["node", "set", &name][..], &interfaces].concat());
@@ -121,7 +119,7 @@ fn a_silent_bmc_is_blamed_and_the_conductor_is_not() {
         )
     };
     for name in names {
-        move_away(&dev, name);
+        dev.pin(name, OTHER_CONDUCTOR);
         exchange(dev.control(), "PUT", &faults(name), r#"{"kind": "silent"}"#).unwrap();
         sync(name).unwrap();
     }

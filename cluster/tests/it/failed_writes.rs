@@ -111,7 +111,7 @@ fn inject(fault: &str, step: usize) -> bool {
         copy(&original, &store);
         let child = Command::new(std::env::current_exe().unwrap())
             .arg("failed_writes::a_panic_leaves_a_batch_whole_or_absent")
-            .args(["--exact", "--nocapture"])
+            .args(["--exact", "--include-ignored", "--nocapture"])
             .envs([("LD_PRELOAD", &library), ("FAULT_STORE", &store)])
             .envs([
                 ("FAULT", fault),
