@@ -203,9 +203,11 @@ fn of_resource(resource: &Value, system: &str) -> SensorPart {
 /// Returns the leak detector that a resource is, or else the links that can lead to one. A chassis
 /// has them in `LeakDetectors`, or in the older `ThermalSubsystem/LeakDetection/LeakDetectors`.
 fn towards_leak_detectors(resource: &Value, system: &str) -> SensorPart {
-    // `Status` says whether the detector works. A broken one is no leak.
+    // A broken detector is no leak. NVIDIA shows one as `Critical` too, but in the state `Degraded`
+    // (its dbus-sensors, `LeakDetectSensor.cpp`; a recorded GB200).
+    let works = resource["Status"]["State"] != "Degraded";
     let detector = resource.get("DetectorState").map(|state| Sensor {
-        health: state.as_str().and_then(Health::from_name),
+        health: state.as_str().filter(|_| works).and_then(Health::from_name),
         ..health_sensor(resource, SensorKind::Leak)
     });
     let mut more = decode::members(resource);

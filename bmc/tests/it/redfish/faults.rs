@@ -35,9 +35,10 @@ async fn faults(health: &str, chassis: Value, mut resources: Value) -> Vec<Strin
 async fn a_leak_is_found_in_both_places_and_a_broken_detector_is_none() {
     let resources = json!({
         "/ThermalSubsystem/LeakDetection": {"LeakDetectors": link("/detectors")},
-        "/detectors": members(&["/dry", "/broken", "/wet"]),
+        "/detectors": members(&["/dry", "/broken", "/degraded", "/wet"]),
         "/dry": {"Name": "Manifold", "DetectorState": "OK"},
         "/broken": {"Name": "Tray", "DetectorState": "Unavailable", "Status": {"Health": "Critical"}},
+        "/degraded": {"Name": "Hose", "DetectorState": "Critical", "Status": {"Health": "Critical", "State": "Degraded"}},
         "/wet": {"Name": "ColdPlate", "DetectorState": "Critical", "Status": {"Health": "OK"}},
     });
     for chassis in [
