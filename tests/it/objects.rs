@@ -28,6 +28,11 @@ struct Swift {
 
 impl Swift {
     fn start() -> Self {
+        Self::with_digest("sha256")
+    }
+
+    /// Starts a Swift that accepts only this digest in temporary URLs.
+    fn with_digest(digest: &str) -> Self {
         let (root, dir) = (
             Path::new(env!("CARGO_MANIFEST_DIR")),
             tempfile::tempdir().unwrap(),
@@ -35,7 +40,8 @@ impl Swift {
         let mut python = Command::new(root.join(".venv/bin/python"));
         python
             .arg(root.join("tests/it/run_swift.py"))
-            .arg(dir.path());
+            .arg(dir.path())
+            .arg(digest);
         let mut process = Running(python.stdout(Stdio::piped()).spawn().unwrap());
         let line = BufReader::new(process.0.stdout.take().unwrap())
             .lines()
@@ -219,7 +225,8 @@ fn swift_keeps_drives_and_logs_until_they_expire() {
 #[test]
 #[ignore = "needs programs"]
 fn a_machine_downloads_an_image_of_glance_from_swift() {
-    let swift = Swift::start();
+    // As Ceph 16 does. The other tests have only SHA-256.
+    let swift = Swift::with_digest("sha1");
     let mut site = Site::start(&[
         ("BATON__AGENT__IMAGE_DOWNLOAD_SOURCE", "swift"),
         ("BATON__GLANCE__AUTH_TYPE", "none"),

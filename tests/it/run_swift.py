@@ -1,4 +1,6 @@
-"""The real Swift in one process, with tempauth, temporary URLs and its S3 API: `run_swift.py DIRECTORY`.
+"""The real Swift in one process, with tempauth, temporary URLs and its S3 API: `run_swift.py DIRECTORY DIGEST`.
+
+Temporary URLs must be signed with DIGEST.
 
 Prints its URL, its URL without TLS, and a token; its certificate is DIRECTORY/cert.pem. In place of Glance,
 `/v2/images/ID` returns the file DIRECTORY/image.json, and the data of an image is only in Swift.
@@ -52,6 +54,7 @@ def proxy(options: dict[str, str]) -> Any:
         "user_test_tester": "testing .admin",
         "fernet_key_1": Fernet.generate_key().decode(),
         "active_fernet_key_id": "1",
+        "allowed_digests": sys.argv[2],
     }
     app = Application(options)
     for middleware in (tempauth, s3api, tempurl, listing_formats):

@@ -79,7 +79,10 @@ impl DirectDownloads {
                     image: image.to_string().into(),
                     reason: format!("{reason} (see the options `swift_*` in [glance])").into(),
                 };
-                let url = temp_urls.sign(found.id).await.map_err(unusable)?;
+                let url = temp_urls
+                    .sign(&self.swift_web, found.id)
+                    .await
+                    .map_err(unusable)?;
                 match self.examine(&self.swift_web, &url, &found.spec, node).await {
                     Err(ImageError::Web(error)) => Err(unusable(error.to_string())),
                     examined => examined,

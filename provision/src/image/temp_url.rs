@@ -1,7 +1,7 @@
 //! [`TempUrls`]: temporary URLs of the images that Glance stores in Swift.
 
 use crate::objects::{self, Account, ServiceLogin, Swift};
-use crate::web::WebAddress;
+use crate::web::{Web, WebAddress};
 use baton_config::sections::GlanceSection;
 use baton_model::env::Clock;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ impl TempUrls {
     }
 
     /// Returns a URL of the image that is valid from now on.
-    pub(super) async fn sign(&self, image: Uuid) -> Result<WebAddress, String> {
+    pub(super) async fn sign(&self, web: &Web, image: Uuid) -> Result<WebAddress, String> {
         let options = &self.options;
         let own = match &self.swift {
             Some(swift) => swift.account().await?,
@@ -41,11 +41,10 @@ impl TempUrls {
             key: key.map(|key| key.expose().as_bytes().to_vec()).or(own.key),
         };
         let until = objects::now(&*self.clock) + options.swift_temp_url_duration;
-        account.temp_url(
-            &container(options, image),
-            &image.to_string(),
-            until.as_second(),
-        )
+        let (container, name) = (container(options, image), image.to_string());
+        account
+            .temp_url(web, &container, &name, until.as_second())
+            .await
     }
 }
 

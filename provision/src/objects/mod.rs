@@ -76,15 +76,17 @@ impl Container {
         now: Timestamp,
         lifetime: Duration,
     ) -> Result<WebAddress, String> {
-        in_time(async {
-            let address = match self {
-                Self::Swift(swift) => swift.temp_url(name, (now + lifetime).as_second()).await?,
-                Self::S3(s3) => s3.presign(&Method::GET, name, now, lifetime)?,
-            };
-            self.put(name, content, now, lifetime).await?;
-            Ok(address)
-        })
-        .await
+        match self {
+            Self::Swift(swift) => {
+                let until = (now + lifetime).as_second();
+                in_time(swift.share(name, content, lifetime, until)).await
+            }
+            Self::S3(s3) => {
+                let address = s3.presign(&Method::GET, name, now, lifetime)?;
+                in_time(s3.put(name, content, now)).await?;
+                Ok(address)
+            }
+        }
     }
 }
 

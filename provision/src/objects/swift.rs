@@ -3,7 +3,7 @@
 
 use super::{ServiceLogin, remedy};
 use crate::net::escape;
-use crate::signing::sign;
+use crate::signing::{sign, sign_with_sha1};
 use crate::web::{Web, WebAddress};
 use baton_model::port::service::Service;
 use bytes::Bytes;
@@ -23,27 +23,57 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    /// Signs a URL at which an object can be read until `until`, in seconds of Unix time.
-    pub(crate) fn temp_url(
+    fn key(&self) -> Result<&[u8], &'static str> {
+        self.key.as_deref().ok_or(
+            "the account in Swift has no key for temporary URLs; set one with `openstack object store account set --property \
+             Temp-URL-Key=...`",
+        )
+    }
+
+    /// Signs a URL at which an existing object can be read until `until`, in seconds of Unix time.
+    ///
+    /// Swift deprecates SHA-1 and can be configured to refuse it, while Ceph 16 accepts nothing
+    /// else. So SHA-1 is used only if the store refuses SHA-256.
+    pub(crate) async fn temp_url(
         &self,
+        web: &Web,
         container: &str,
         name: &str,
         until: i64,
     ) -> Result<WebAddress, String> {
-        let key = self.key.as_ref().ok_or(
-            "the account in Swift has no key for temporary URLs; set one with `openstack object store account set --property \
-             Temp-URL-Key=...`",
-        )?;
+        let key = self.key()?;
         let object = below(&self.url, &[container, name])?;
         let path = object.path();
         // Sign only the path from `/v1/` on. A prefix before that belongs to a proxy, so Swift does
         // not see it when it verifies the signature.
         let path = percent_decode_str(&path[path.find("/v1/").unwrap_or(0)..]).decode_utf8_lossy();
-        let signature = HEXLOWER.encode(&sign(key, &format!("GET\n{until}\n{path}")));
-        Ok(WebAddress::parse(&format!(
-            "{object}?temp_url_sig={signature}&temp_url_expires={until}"
-        ))?)
+        let text = format!("GET\n{until}\n{path}");
+        let signed = |signature: Vec<u8>| {
+            let signature = HEXLOWER.encode(&signature);
+            WebAddress::parse(&format!(
+                "{object}?temp_url_sig={signature}&temp_url_expires={until}"
+            ))
+        };
+        let (sha256, sha1) = (
+            signed(sign(key, &text))?,
+            signed(sign_with_sha1(key, &text))?,
+        );
+        let needs_sha1 = is_refused(web, &sha256).await? && !is_refused(web, &sha1).await?;
+        Ok(if needs_sha1 { sha1 } else { sha256 })
     }
+}
+
+/// Whether the store refuses the signature of a URL. A signature for `GET` also allows `HEAD`.
+async fn is_refused(web: &Web, url: &WebAddress) -> Result<bool, String> {
+    let sent = web.send_with_retries(Method::HEAD, url, Bytes::new()).await;
+    let status = sent
+        .map_err(|reason| format!("{url}: {reason}"))?
+        .response
+        .status();
+    Ok(matches!(
+        status,
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN
+    ))
 }
 
 pub(crate) struct Swift {
@@ -81,10 +111,22 @@ impl Swift {
             .map(drop)
     }
 
-    /// Returns a URL at which an object can be read without a login until `until`, in seconds of
-    /// Unix time.
-    pub(super) async fn temp_url(&self, name: &str, until: i64) -> Result<WebAddress, String> {
-        self.account().await?.temp_url(&self.container, name, until)
+    /// Stores an object, and returns a URL at which it can be read without a login until `until`,
+    /// in seconds of Unix time.
+    pub(super) async fn share(
+        &self,
+        name: &str,
+        content: Bytes,
+        lifetime: Duration,
+        until: i64,
+    ) -> Result<WebAddress, String> {
+        let account = self.account().await?;
+        // Without a key, the upload would be in vain.
+        account.key()?;
+        self.put(name, content, lifetime).await?;
+        account
+            .temp_url(&self.web, &self.container, name, until)
+            .await
     }
 
     /// Reads the account of the login.
