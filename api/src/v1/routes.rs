@@ -331,7 +331,7 @@ pub(crate) fn routes() -> Routes {
         .add(POST, "/nodes/{node}/vmedia", "baremetal:node:vmedia:attach", hidden(89),
             Partly("CDs, which the BMC fetches itself"), nodes::vmedia::insert)
         .add(DELETE, "/nodes/{node}/vmedia", "baremetal:node:vmedia:detach", hidden(89),
-            Partly("CDs"), nodes::vmedia::eject)
+            Partly("Redfish only"), nodes::vmedia::eject)
         .add(GET, "/nodes/{node}/vendor_passthru/methods", "baremetal:node:vendor_passthru", None, Full, nodes::passthru::methods)
         .add(GET, "/nodes/{node}/vendor_passthru", "baremetal:node:vendor_passthru", None, Full, nodes::passthru::call)
         .add(POST, "/nodes/{node}/vendor_passthru", "baremetal:node:vendor_passthru", None, Full, nodes::passthru::call)

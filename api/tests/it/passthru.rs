@@ -3,6 +3,7 @@
 
 use crate::world::World;
 use axum::http::Method;
+use baton_model::command::Command;
 use baton_model::machine::{BmcCommand, Component, Indicator, IndicatorState};
 use baton_model::port::node::NodeRequest;
 use serde_json::json;
@@ -170,4 +171,25 @@ async fn lights_of_a_bmc_are_listed_shown_and_switched() {
             .fault()
             .contains("get_supported_indicators")
     );
+}
+
+#[tokio::test]
+async fn only_the_named_virtual_media_are_ejected() {
+    let world = world().await;
+    for (level, query, kinds) in [
+        (3, "?device_types=floppy", Some("floppy")),
+        (3, "?device_types=disk,cdrom", Some("cd")),
+        (4, "?device_types=disk,cdrom,disk", Some("cd,usb")),
+        (4, "", None),
+    ] {
+        world.cluster.apply(Command::RaiseLevel(level));
+        world
+            .delete(&format!("/v1/nodes/red/vmedia{query}"))
+            .await
+            .expect(204);
+        assert_eq!(
+            commands(&world).pop(),
+            Some(BmcCommand::EjectMedia(kinds.map(Into::into)))
+        );
+    }
 }

@@ -34,6 +34,14 @@ pub(super) fn has_media(drive: &Value) -> bool {
     }
 }
 
+/// Whether the medium is a CD. A drive for several types does not say which one it holds, so the
+/// name of the image decides.
+pub(super) fn has_cd(drive: &Value) -> bool {
+    let url = drive["Image"].as_str().unwrap_or_default();
+    let path = url.split_once('?').map_or(url, |(path, _)| path);
+    fitness(drive, "CD").is_some() && path.to_ascii_lowercase().ends_with(".iso")
+}
+
 /// Returns the minimal body of an `InsertMedia` request.
 pub(super) fn insertion(image: &str) -> Map<String, Value> {
     Map::from_iter([("Image".to_owned(), image.into())])

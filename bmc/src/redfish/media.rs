@@ -83,23 +83,30 @@ impl Conversation<'_> {
 
     // --- Out -------------------------------------------------------------------------------------
 
-    /// Ejects the media from the drives of the type `kind`, or from all drives if `kind` is `None`.
-    /// An empty drive is left alone.
-    pub(super) async fn eject_media(&mut self, kind: Option<&str>) -> Result<(), BmcError> {
-        let kind = match kind {
-            None => None,
-            Some(word) => {
-                let known = TYPES.iter().find(|(known, _)| *known == word);
-                let refusal = format!("boot_device is cd, dvd, usb or floppy, not {word}");
-                Some(known.ok_or_else(|| self.unsupported(&refusal))?.1)
-            }
-        };
+    /// Ejects the media of the comma-separated `kinds`, or all media if `kinds` is `None`. An empty
+    /// drive is left alone.
+    pub(super) async fn eject_media(&mut self, kinds: Option<&str>) -> Result<(), BmcError> {
+        let mut types = Vec::new();
+        for word in kinds.into_iter().flat_map(|kinds| kinds.split(',')) {
+            let known = TYPES.iter().find(|(known, _)| *known == word);
+            let refusal = format!("boot_device is cd, dvd, usb or floppy, not {word}");
+            types.push(known.ok_or_else(|| self.unsupported(&refusal))?.1);
+        }
         let mut media = self.media().await?;
-        media.retain(|media| kind.is_none_or(|kind| drive::fitness(media, kind).is_some()));
+        media.retain(|media| {
+            kinds.is_none()
+                || types
+                    .iter()
+                    .any(|kind| drive::fitness(media, kind).is_some())
+        });
         if media.is_empty() {
             return Err(self.unsupported("it has no such virtual media"));
         }
-        self.link.insertion = None;
+        if kinds.is_none() || types.iter().any(|kind| matches!(*kind, "CD" | "DVD")) {
+            self.link.insertion = None;
+        } else {
+            media.retain(|media| !drive::has_cd(media));
+        }
         for media in media.iter().filter(|media| drive::has_media(media)) {
             let Err(error) = self.eject(media).await else {
                 continue;

@@ -14,15 +14,15 @@ use baton_model::node::record::NodeRecord;
 use baton_model::url::Url;
 use serde_json::Value;
 
-/// Kinds of virtual media.
-const MEDIA: [&str; 3] = ["cdrom", "disk", "floppy"];
+/// The device types of the API, each with its kind in [`BmcCommand::EjectMedia`].
+const MEDIA: [(&str, &str); 3] = [("cdrom", "cd"), ("disk", "usb"), ("floppy", "floppy")];
 
-fn check(device: &str) -> Result<(), ApiError> {
-    if MEDIA.contains(&device) {
-        Ok(())
-    } else {
-        Err(ApiError::bad(format!("'{device}' is not one of {MEDIA:?}")))
-    }
+fn kind_of(device: &str) -> Result<&'static str, ApiError> {
+    let found = MEDIA.iter().find(|(name, _)| *name == device);
+    found.map(|(_, kind)| *kind).ok_or_else(|| {
+        let names = MEDIA.map(|(name, _)| name);
+        ApiError::bad(format!("'{device}' is not one of {names:?}"))
+    })
 }
 
 /// Refuses a lessee's request to insert a medium unless the node is deployed. Only an undeployment
@@ -39,7 +39,7 @@ fn check_insert(call: &Call, node: &NodeRecord) -> Result<(), ApiError> {
     )))
 }
 
-/// Sends the command to insert or eject the BMC's virtual CD.
+/// Sends the command to insert or eject virtual media.
 async fn change(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<Reply, ApiError> {
     let node = cluster.node(call).await?;
     if matches!(command, BmcCommand::InsertMedia(_)) {
@@ -87,7 +87,7 @@ pub(crate) async fn list(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 pub(crate) async fn insert(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["device_type", "image_url", "image_download_source"])?;
     let device = arguments.text("device_type")?;
-    check(device)?;
+    kind_of(device)?;
     let image = arguments.text("image_url")?;
     if !image.contains("://") {
         return Err(ApiError::bad("image_url is not a URL"));
@@ -100,17 +100,28 @@ pub(crate) async fn insert(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     change(&cluster, &call, command).await
 }
 
-/// `DELETE …/vmedia`; the devices are in the query or in a body.
+/// `DELETE …/vmedia`; the devices are in the query or in a body. Without any, all are ejected.
 pub(crate) async fn eject(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["device_types"])?;
-    match arguments.get("device_types") {
-        None => {}
-        Some(Value::String(list)) => list.split(',').try_for_each(check)?,
+    let devices = match arguments.get("device_types") {
+        None => Vec::new(),
+        Some(Value::String(list)) => list.split(',').collect(),
         Some(Value::Array(list)) => list
             .iter()
-            .try_for_each(|item| check(item.as_str().unwrap_or_default()))?,
+            .map(|item| item.as_str().unwrap_or_default())
+            .collect(),
         Some(_) => return Err(ApiError::bad("device_types must be a list")),
+    };
+    let mut kinds = devices
+        .into_iter()
+        .map(kind_of)
+        .collect::<Result<Vec<_>, _>>()?;
+    kinds.sort_unstable();
+    kinds.dedup();
+    if cluster.state().level() < 4 {
+        // The node's conductor may understand only one kind. The CD comes first.
+        kinds.truncate(1);
     }
-    let command = BmcCommand::EjectMedia(Some("cd".into()));
+    let command = BmcCommand::EjectMedia((!kinds.is_empty()).then(|| kinds.join(",").into()));
     change(&cluster, &call, command).await
 }

@@ -183,6 +183,31 @@ async fn a_drive_that_does_not_tell_whether_it_is_full_is_taken_by_its_image() {
     assert_eq!(ejections.load(Ordering::SeqCst), 1);
 }
 
+#[tokio::test]
+async fn ejecting_a_floppy_leaves_the_cd() {
+    let drives = json!([
+        {"MediaTypes": ["CD"], "Image": "http://files.example/a"},
+        {"MediaTypes": ["Floppy"], "Image": "http://files.example/b.img"},
+        {"MediaTypes": ["CD", "Floppy", "USBStick"], "Image": "http://files.example/c.ISO?x"},
+        {"MediaTypes": ["CD", "USBStick"], "Image": "http://files.example/d.img"},
+    ]);
+    let server = with_drives(drives, |seen| {
+        seen.path
+            .ends_with("/eject")
+            .then(|| http_response(204, &[], ""))
+    })
+    .await;
+    let target = target(&server.origin, json!({}));
+    for (kinds, expected) in [("floppy", "1"), ("floppy,usb", "13"), ("cd,usb", "023")] {
+        assert_eq!(client().send(&target, eject(Some(kinds))).await, Ok(()));
+        let lines = server.take_lines();
+        let ejected = lines
+            .iter()
+            .filter_map(|line| line.strip_suffix("/eject")?.chars().last());
+        assert_eq!(String::from_iter(ejected), expected, "{kinds}");
+    }
+}
+
 /// The URL of a ramdisk image contains a secret token, and some BMCs quote the URL in their error
 /// message.
 #[tokio::test]
