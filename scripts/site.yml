@@ -25,6 +25,7 @@ nav:
           - how-to/from-ironic.md
       - Add machines:
           - how-to/enroll.md
+          - how-to/old-tls.md
           - how-to/adopt.md
           - how-to/inspection.md
       - Deploy machines:
@@ -149,3 +150,4 @@ nav:
           - adr/0052-journal-each-batch-and-limit-records-by-a-quota.md
           - adr/0053-commit-a-power-off-without-a-majority-afterwards.md
           - adr/0054-ask-the-bmc-before-each-power-command.md
+          - adr/0056-use-openssl-only-for-old-bmcs.md

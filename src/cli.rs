@@ -32,12 +32,13 @@ pub(crate) const EXIT_STORE: u8 = 74;
 /// cluster's data format that this binary knows.
 ///
 /// Scripts depend on the text: they read the version number as the second word of the output, and
-/// `scripts/package` refuses a build whose output contains "without SSH".
+/// `scripts/package` refuses a build whose output contains "without".
 static VERSION: LazyLock<String> = LazyLock::new(|| {
-    let missing = if baton_bmc::HAS_SSH {
-        ""
-    } else {
-        ", without SSH consoles"
+    let missing = match (baton_bmc::HAS_SSH, baton_bmc::HAS_OPENSSL) {
+        (true, true) => "",
+        (true, false) => ", without OpenSSL",
+        (false, true) => ", without SSH consoles",
+        (false, false) => ", without SSH consoles and OpenSSL",
     };
     format!(
         "{} (feature level {LEVEL}){missing}",

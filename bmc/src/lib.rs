@@ -17,3 +17,6 @@ pub mod vendor;
 
 /// Whether this build has serial consoles over SSH: the cargo feature `ssh`.
 pub const HAS_SSH: bool = cfg!(feature = "ssh");
+
+/// Whether this build reaches old BMCs through OpenSSL.
+pub const HAS_OPENSSL: bool = cfg!(feature = "openssl");

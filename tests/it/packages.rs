@@ -27,16 +27,22 @@ fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
     let depends = field.arg("--field").arg(root.join(package)).arg("Depends");
     let depends = depends.output().expect("it starts").stdout;
     assert!(String::from_utf8_lossy(&depends).contains("ca-certificates"));
+    assert!(String::from_utf8_lossy(&depends).contains("libssl3 (>= 3."));
     let printed = run("tests/ansible/run", package);
     assert!(printed.contains("conductors  2 of 3 up"), "{printed}");
 }
 
 #[test]
 #[ignore = "needs programs"]
-fn a_program_without_ssh_consoles_is_not_packaged() {
+fn a_program_without_ssh_consoles_or_openssl_is_not_packaged() {
+    is_not_packaged("SSH consoles");
+    is_not_packaged("OpenSSL");
+}
+
+fn is_not_packaged(missing: &str) {
     let folder = tempfile::tempdir().expect("a folder");
     let program = folder.path().join("baton");
-    let script = "#!/bin/sh\necho 'baton 0.3.0 (feature level 3), without SSH consoles'\n";
+    let script = format!("#!/bin/sh\necho 'baton 0.3.0 (feature level 3), without {missing}'\n");
     std::fs::write(&program, script).expect("it is written");
     std::fs::set_permissions(&program, Permissions::from_mode(0o700)).expect("it is executable");
     let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/package");
@@ -46,7 +52,7 @@ fn a_program_without_ssh_consoles_is_not_packaged() {
         .expect("it starts");
     let stderr = String::from_utf8_lossy(&ended.stderr);
     assert!(
-        !ended.status.success() && stderr.contains("--features ssh"),
+        !ended.status.success() && stderr.contains("--features ssh,openssl"),
         "{stderr}"
     );
 }

@@ -37,16 +37,16 @@ fn cargo_run_in_the_root_means_baton() {
 }
 
 /// Cargo unifies features across the workspace's default members, so any of those members could
-/// enable the feature `ssh` by accident.
+/// enable a feature by accident.
 #[test]
-fn only_the_feature_ssh_builds_the_ssh_library() {
-    let builds_russh = |features: &str| {
+fn only_their_features_build_the_ssh_library_and_openssl() {
+    let builds = |library: &str, edges: &str, features: &str| {
         let output = Command::new(env!("CARGO"))
             .args([
                 "tree",
                 "--offline",
                 "--edges",
-                "normal",
+                edges,
                 "--features",
                 features,
             ])
@@ -54,8 +54,10 @@ fn only_the_feature_ssh_builds_the_ssh_library() {
             .output()
             .expect("cargo runs");
         assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stdout).contains(" russh v")
+        String::from_utf8_lossy(&output.stdout).contains(&format!(" {library} v"))
     };
-    assert!(!builds_russh(""));
-    assert!(builds_russh("ssh"));
+    assert!(!builds("russh", "normal", ""));
+    assert!(builds("russh", "normal", "ssh"));
+    // `cargo test` must not need its headers either.
+    assert!(!builds("openssl-sys", "normal,build,dev", ""));
 }

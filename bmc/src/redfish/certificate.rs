@@ -1,5 +1,4 @@
-//! The fingerprint and the subject of an X.509 certificate (RFC 5280 §4.1), for an operator who
-//! decides whether to trust it.
+//! The fingerprint, subject and public key of an X.509 certificate of any version (RFC 5280 §4.1).
 
 use baton_model::text::one_line;
 use sha2::{Digest as _, Sha256};
@@ -9,6 +8,9 @@ const SUBJECT_CHARS_MAX: usize = 200;
 
 /// The DER tag of the optional field `version`.
 const VERSION: u8 = 0xA0;
+
+/// The object identifier `rsaEncryption` (RFC 3279 §2.3.1).
+const RSA: [u8; 9] = [0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 1];
 
 /// The attributes that are shown, by the last number of their identifiers 2.5.4.n (RFC 4519).
 const ATTRIBUTES: [(u8, &str); 3] = [(3, "CN"), (11, "OU"), (10, "O")];
@@ -21,10 +23,9 @@ pub(super) fn fingerprint(certificate: &[u8]) -> String {
 
 /// Returns the subject, such as `CN=bmc7, O=Example`; empty if the certificate is malformed.
 pub(super) fn subject(certificate: &[u8]) -> String {
-    let signed = values(certificate).take(1).flat_map(values).take(1);
-    let fields = signed.flat_map(elements).filter(|(tag, _)| *tag != VERSION);
-    // Serial number, signature algorithm, issuer and validity come first.
-    let subject = fields.skip(4).take(1).map(|(_, value)| value);
+    let subject = fields_from_subject(certificate)
+        .take(1)
+        .map(|field| field.value);
     let attributes = subject.flat_map(values).flat_map(values);
     let shown = attributes.filter_map(|attribute| {
         let mut parts = values(attribute);
@@ -37,12 +38,42 @@ pub(super) fn subject(certificate: &[u8]) -> String {
     one_line(&shown.collect::<Vec<_>>().join(", "), SUBJECT_CHARS_MAX)
 }
 
-fn values(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    elements(bytes).map(|(_, value)| value)
+/// Returns the encoded `SubjectPublicKeyInfo`.
+pub(super) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
+    Some(fields_from_subject(certificate).nth(1)?.encoded)
 }
 
-/// Returns tag and content of each DER element in `bytes`, up to the first malformed one.
-fn elements(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+/// Returns the size of the key, if it is an RSA key.
+pub(super) fn rsa_bits(certificate: &[u8]) -> Option<usize> {
+    let mut parts = values(public_key(certificate)?).flat_map(values);
+    values(parts.next()?).next().filter(|id| *id == RSA)?;
+    // A bit string begins with the number of its unused bits.
+    let modulus = values(parts.next()?.get(1..)?).flat_map(values).next()?;
+    Some(modulus.len() * 8 - modulus.first()?.leading_zeros() as usize)
+}
+
+fn fields_from_subject(certificate: &[u8]) -> impl Iterator<Item = Element<'_>> {
+    let signed = values(certificate).take(1).flat_map(values).take(1);
+    let fields = signed
+        .flat_map(elements)
+        .filter(|field| field.tag != VERSION);
+    // Serial number, signature algorithm, issuer and validity come first.
+    fields.skip(4)
+}
+
+struct Element<'a> {
+    tag: u8,
+    value: &'a [u8],
+    /// Tag, length and value.
+    encoded: &'a [u8],
+}
+
+fn values(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    elements(bytes).map(|element| element.value)
+}
+
+/// Returns the DER elements in `bytes`, up to the first malformed one.
+fn elements(mut bytes: &[u8]) -> impl Iterator<Item = Element<'_>> {
     std::iter::from_fn(move || {
         let (tag, length, rest) = match bytes {
             [tag, length @ 0..=0x7F, rest @ ..] | [tag, 0x81, length, rest @ ..] => {
@@ -52,8 +83,13 @@ fn elements(mut bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
             _ => return None,
         };
         let (value, rest) = rest.split_at_checked(length.into())?;
+        let encoded = &bytes[..bytes.len() - rest.len()];
         bytes = rest;
-        Some((tag, value))
+        Some(Element {
+            tag,
+            value,
+            encoded,
+        })
     })
 }
 
@@ -92,7 +128,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_damaged_certificate_gives_a_bounded_subject(
+        fn a_damaged_certificate_gives_bounded_results(
             changes in prop::collection::vec((0..200_usize, any::<u8>()), 0..4),
             length in 0..600_usize,
         ) {
@@ -102,6 +138,7 @@ mod tests {
             }
             damaged.truncate(length);
             prop_assert!(subject(&damaged).chars().count() <= SUBJECT_CHARS_MAX + 1);
+            prop_assert!(rsa_bits(&damaged).is_none_or(|bits| bits < length * 8));
         }
     }
 }

@@ -64,6 +64,10 @@ mod system;
 mod task;
 mod task_lists;
 mod tls;
+mod tls_error;
+mod tls_handshake;
+#[cfg(feature = "openssl")]
+mod tls_openssl;
 mod upload;
 mod virtual_cd;
 

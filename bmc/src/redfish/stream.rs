@@ -1,10 +1,10 @@
 //! A connection to a BMC: TCP, with TLS where the address says `https`.
 
 use super::ConnectError;
-use super::tls::{self, TicketSlot, TlsConfigs};
+use super::tls::{TicketSlot, TlsConfigs};
+use super::tls_handshake::{Handshake, Io};
 use baton_model::driver::redfish::RedfishTarget;
 use rustls::HandshakeKind;
-use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, ServerName};
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
@@ -16,8 +16,6 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 /// Maximum addresses of one host name that are tried: enough for IPv4 and IPv6, with one spare
 /// address each.
@@ -27,11 +25,6 @@ const ADDRESSES_MAX: usize = 4;
 pub(super) struct Stream {
     io: Io,
     _counted: Counted,
-}
-
-enum Io {
-    Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
 }
 
 /// A guard that counts one open connection until it is dropped.
@@ -109,18 +102,7 @@ impl Connector<'_> {
         target: &RedfishTarget,
     ) -> Result<(Stream, Option<HandshakeKind>), ConnectError> {
         let endpoint = Endpoint::of(target);
-        let tcp = tokio::time::timeout(self.timeout, connect_tcp(&endpoint))
-            .await
-            .map_err(|_elapsed| {
-                ConnectError::Unreachable(format!(
-                    "no TCP connection within {} ms",
-                    self.timeout.as_millis()
-                ))
-            })??;
-        // Disable Nagle's algorithm. A power command is one small packet, which must not wait for
-        // more data.
-        tcp.set_nodelay(true)
-            .map_err(|error| ConnectError::Unreachable(error.to_string()))?;
+        let tcp = self.open_tcp(&endpoint).await?;
         let _counted = Counted::new(self.open);
         if !endpoint.tls {
             let io = Io::Plain(tcp);
@@ -134,24 +116,38 @@ impl Connector<'_> {
         let name = ServerName::try_from(endpoint.host)
             .map_err(|error| ConnectError::Misconfigured(format!("redfish_address: {error}")))?
             .to_owned();
-        // Clone the shared configuration to give it this BMC's own store for TLS session tickets.
-        // All its other parts stay shared.
-        let mut config = shared.config.clone();
-        let store: Arc<TicketSlot> = Arc::clone(self.tickets);
-        config.resumption = Resumption::store(store);
-        let tls = TlsConnector::from(Arc::new(config))
-            .connect(name, tcp)
+        let handshake = Handshake {
+            target,
+            name,
+            shared,
+            tickets: self.tickets,
+        };
+        let io = Box::pin(handshake.run(tcp, || self.open_tcp(&endpoint)))
             .await
-            .map_err(|error| {
-                self.tls.force_reload(&target.verify_ca, target.tls_minimum);
-                tls::explain(&error, target)
-            })?;
-        let kind = tls.get_ref().1.handshake_kind();
-        let io = Io::Tls(Box::new(tls));
-        let stream = Stream { io, _counted };
-        // A resumed session would show the rejected certificate again, whichever the BMC has then.
-        tls::check_pin(target, stream.certificates()).inspect_err(|_| self.tickets.clear())?;
-        Ok((stream, kind))
+            .inspect_err(|_| self.tls.force_reload(&target.verify_ca, target.tls_minimum))?;
+        let kind = match &io {
+            Io::Plain(_) => None,
+            Io::Tls(tls) => tls.get_ref().1.handshake_kind(),
+            #[cfg(feature = "openssl")]
+            Io::OpenSsl(_) => Some(HandshakeKind::Full),
+        };
+        Ok((Stream { io, _counted }, kind))
+    }
+
+    async fn open_tcp(&self, endpoint: &Endpoint<'_>) -> Result<TcpStream, ConnectError> {
+        let tcp = tokio::time::timeout(self.timeout, connect_tcp(endpoint))
+            .await
+            .map_err(|_elapsed| {
+                ConnectError::Unreachable(format!(
+                    "no TCP connection within {} ms",
+                    self.timeout.as_millis()
+                ))
+            })??;
+        // Disable Nagle's algorithm. A power command is one small packet, which must not wait for
+        // more data.
+        tcp.set_nodelay(true)
+            .map_err(|error| ConnectError::Unreachable(error.to_string()))?;
+        Ok(tcp)
     }
 }
 
@@ -193,6 +189,8 @@ impl Stream {
         match &self.io {
             Io::Plain(_) => &[],
             Io::Tls(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),
+            #[cfg(feature = "openssl")]
+            Io::OpenSsl(tls) => &tls.chain,
         }
     }
 
@@ -202,6 +200,8 @@ impl Stream {
         let tcp = match &self.io {
             Io::Plain(tcp) => tcp,
             Io::Tls(tls) => tls.get_ref().0,
+            #[cfg(feature = "openssl")]
+            Io::OpenSsl(tls) => tls.stream.get_ref(),
         };
         let probes = TcpKeepalive::new()
             .with_time(Duration::from_secs(30))
@@ -214,6 +214,8 @@ impl Stream {
         match &mut self.io {
             Io::Plain(tcp) => Pin::new(tcp),
             Io::Tls(tls) => Pin::new(tls.as_mut()),
+            #[cfg(feature = "openssl")]
+            Io::OpenSsl(tls) => Pin::new(&mut tls.stream),
         }
     }
 
@@ -245,6 +247,8 @@ impl AsyncRead for Stream {
                 }
                 read => read,
             },
+            #[cfg(feature = "openssl")]
+            Io::OpenSsl(tls) => Pin::new(&mut tls.stream).poll_read(cx, buffer),
         }
     }
 }
@@ -267,7 +271,8 @@ impl AsyncWrite for Stream {
     }
 
     fn is_write_vectored(&self) -> bool {
-        true
+        // OpenSSL would send the head and the body of a request in separate packets.
+        matches!(self.io, Io::Plain(_) | Io::Tls(_))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

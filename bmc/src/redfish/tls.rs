@@ -1,5 +1,4 @@
-//! TLS to BMCs: certificate verification, session resumption, and error messages for failed
-//! handshakes.
+//! TLS to BMCs: certificate verification and session resumption.
 //!
 //! All BMCs with the same verify mode (CA setting and minimum TLS version) share one client
 //! configuration. Each BMC has its own [`TicketSlot`] for its TLS session ticket. So a ticket is
@@ -15,7 +14,8 @@
 //! certificate, also that of a resumed session, before anything is sent.
 
 use super::ConnectError;
-use super::certificate::fingerprint;
+use super::certificate::{fingerprint, public_key, rsa_bits};
+use super::tls_error::{self, UnsupportedKey};
 use baton_config::tls::{AnyCertificate, SYSTEM_BUNDLES};
 use baton_model::driver::redfish::{CERTIFICATE_KEY, RedfishTarget, TlsMinimum, VerifyCa};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -24,14 +24,15 @@ use rustls::client::{
 };
 use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::{
-    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, NamedGroup,
+    CertificateError, ClientConfig, DigitallySignedStruct, NamedGroup, PeerMisbehaved,
     RootCertStore, SignatureScheme, version,
 };
 use std::collections::HashMap;
 use std::fmt;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -48,9 +49,8 @@ const CA_RELOAD_AFTER: Duration = Duration::from_secs(10);
 const CA_FILES_MAX: usize = 4096;
 /// Largest CA file that is read; Mozilla's whole bundle has 0.25 MiB.
 const CA_FILE_BYTES_MAX: u64 = 4 << 20;
-/// The advice in the error for a BMC that supports only obsolete TLS.
-const TOO_OLD: &str = "the BMC seems to support only TLS 1.0 or 1.1, or RSA key exchange, which baton does not \
-    support; update its firmware, or enable TLS 1.2 with ECDHE";
+/// The sizes of RSA keys whose signatures rustls verifies.
+const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 
 /// The client configurations, one per verify mode, made when first needed.
 pub(super) struct TlsConfigs {
@@ -68,12 +68,47 @@ type Mode = (VerifyCa, TlsMinimum);
 pub(super) struct TlsConfig {
     pub(super) config: ClientConfig,
     verifier: Arc<dyn ServerCertVerifier>,
+    trust: Trust,
+    pub(super) minimum: TlsMinimum,
+}
+
+impl TlsConfig {
+    /// Checks the certificates of a handshake that did not use this configuration.
+    pub(super) fn verify(
+        &self,
+        target: &RedfishTarget,
+        name: &ServerName<'_>,
+        chain: &[CertificateDer<'_>],
+    ) -> Result<(), ConnectError> {
+        let [own, issuers @ ..] = chain else {
+            return Err(ConnectError::Tls("the BMC showed no certificate".into()));
+        };
+        self.verifier
+            .verify_server_cert(own, issuers, name, &[], UnixTime::now())
+            .map_err(|error| tls_error::rejected(&error, target))?;
+        let relies_on_ca = matches!(&self.trust, Trust::Cas(listed) if !listed.contains(own));
+        if relies_on_ca
+            && !uses_openssl_options(target)
+            && let Some(bits) = rsa_bits(own).filter(|bits| bits < RSA_BITS.start())
+        {
+            return Err(ConnectError::Tls(format!(
+                "{}; renew it, or pin it with {CERTIFICATE_KEY}",
+                UnsupportedKey::Rsa(bits)
+            )));
+        }
+        check_pin(target, chain)
+    }
+}
+
+/// Whether the node sets options that only OpenSSL can follow.
+pub(super) const fn uses_openssl_options(target: &RedfishTarget) -> bool {
+    target.allows_tls_1_1 || target.tls_ciphers.is_some()
 }
 
 struct CachedConfig {
     config: Arc<TlsConfig>,
-    trust: Trust,
-    /// When `trust` was last compared with the files; `None` after a failed handshake.
+    /// When the trusted certificates were last compared with the files; `None` after a failed
+    /// handshake.
     checked_at: Option<Instant>,
 }
 
@@ -126,17 +161,16 @@ impl TlsConfigs {
         let mut all = self.lock();
         // Keep the configuration if the certificates are unchanged, because TLS session tickets are
         // valid only for the configuration under which they were received.
-        if let Some(cached) = all.get(&mode).filter(|made| made.trust == trust) {
+        if let Some(cached) = all.get(&mode).filter(|made| made.config.trust == trust) {
             return Ok(Arc::clone(&cached.config));
         }
         all.remove(&mode);
-        let config = Arc::new(client_config(&trust, mode.1)?);
+        let config = Arc::new(client_config(trust, mode.1)?);
         if all.len() >= CONFIGS_MAX {
             all.clear();
         }
         let cached = CachedConfig {
             config: Arc::clone(&config),
-            trust,
             checked_at: Some(Instant::now()),
         };
         all.insert(mode, cached);
@@ -152,14 +186,10 @@ impl TlsConfigs {
         chain: &[CertificateDer<'static>],
     ) -> bool {
         let config = self.get(&target.verify_ca, target.tls_minimum).await;
-        let (Ok(config), Ok(name), [own, issuers @ ..]) =
-            (config, ServerName::try_from(host), chain)
-        else {
+        let (Ok(config), Ok(name)) = (config, ServerName::try_from(host)) else {
             return false;
         };
-        let verifier = &config.verifier;
-        let verified = verifier.verify_server_cert(own, issuers, &name, &[], UnixTime::now());
-        verified.is_ok() && check_pin(target, chain).is_ok()
+        config.verify(target, &name, chain).is_ok()
     }
 
     /// Forces a reload of the CA files before the next connection, so that a corrected file takes
@@ -194,12 +224,14 @@ impl TlsConfigs {
     }
 }
 
-fn client_config(trust: &Trust, minimum: TlsMinimum) -> Result<TlsConfig, String> {
-    let verifier: Arc<dyn ServerCertVerifier> = match trust {
+fn client_config(trust: Trust, minimum: TlsMinimum) -> Result<TlsConfig, String> {
+    let algorithms = crypto::ring::default_provider().signature_verification_algorithms;
+    let verifier: Arc<dyn ServerCertVerifier> = match &trust {
         Trust::Any => Arc::new(AnyCertificate),
-        Trust::OwnKey => Arc::new(KeyCheck(
-            crypto::ring::default_provider().signature_verification_algorithms,
-        )),
+        Trust::OwnKey => Arc::new(Verifier {
+            cas: None,
+            algorithms,
+        }),
         Trust::Cas(certificates) => {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(certificates.iter().cloned());
@@ -208,7 +240,8 @@ fn client_config(trust: &Trust, minimum: TlsMinimum) -> Result<TlsConfig, String
                 format!("redfish_verify_ca holds no usable CA certificate: {error}")
             })?;
             let pinned = Arc::clone(certificates);
-            Arc::new(CaCheck { chain, pinned })
+            let cas = Some(CaCheck { chain, pinned });
+            Arc::new(Verifier { cas, algorithms })
         }
     };
     let versions: &[&rustls::SupportedProtocolVersion] = match minimum {
@@ -219,7 +252,12 @@ fn client_config(trust: &Trust, minimum: TlsMinimum) -> Result<TlsConfig, String
         .dangerous()
         .with_custom_certificate_verifier(Arc::clone(&verifier))
         .with_no_client_auth();
-    Ok(TlsConfig { config, verifier })
+    Ok(TlsConfig {
+        config,
+        verifier,
+        trust,
+        minimum,
+    })
 }
 
 /// Checks that the first of these certificates is the pinned one, if `target` has one.
@@ -320,7 +358,26 @@ struct CaCheck {
     pinned: Certificates,
 }
 
-impl ServerCertVerifier for CaCheck {
+/// Checks that the key of the certificate has signed the handshake. Without that check, anybody
+/// could show a copy of a pinned certificate. Only the key is parsed for it, because rustls refuses
+/// certificates of version 1 and those with unknown critical extensions.
+#[derive(Debug)]
+struct Verifier {
+    /// `None` accepts any certificate, and leaves the rest to [`check_pin`].
+    cas: Option<CaCheck>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+fn supported_key(certificate: &[u8]) -> Result<SubjectPublicKeyInfoDer<'_>, UnsupportedKey> {
+    match rsa_bits(certificate) {
+        Some(bits) if !RSA_BITS.contains(&bits) => Err(UnsupportedKey::Rsa(bits)),
+        _ => public_key(certificate)
+            .map(Into::into)
+            .ok_or(UnsupportedKey::Other),
+    }
+}
+
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -329,11 +386,12 @@ impl ServerCertVerifier for CaCheck {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if self.pinned.iter().any(|pinned| pinned == end_entity) {
-            return Ok(ServerCertVerified::assertion());
+        match &self.cas {
+            Some(CaCheck { chain, pinned }) if !pinned.contains(end_entity) => {
+                chain.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+            }
+            _ => Ok(ServerCertVerified::assertion()),
         }
-        self.chain
-            .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
     }
 
     fn verify_tls12_signature(
@@ -342,7 +400,21 @@ impl ServerCertVerifier for CaCheck {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.chain.verify_tls12_signature(message, cert, dss)
+        let key = supported_key(cert)?;
+        let key = webpki::RawPublicKeyEntity::try_from(&key).or(Err(UnsupportedKey::Other))?;
+        let mut offered = self.algorithms.mapping.iter();
+        let (_, algorithms) = offered
+            .find(|(scheme, _)| *scheme == dss.scheme)
+            .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+        // In TLS 1.2, a scheme does not name the curve, so there is an algorithm for each.
+        for algorithm in *algorithms {
+            match key.verify_signature(*algorithm, message, dss.signature()) {
+                Ok(()) => return Ok(HandshakeSignatureValid::assertion()),
+                Err(webpki::Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_)) => {}
+                Err(_) => return Err(CertificateError::BadSignature.into()),
+            }
+        }
+        Err(UnsupportedKey::Other.into())
     }
 
     fn verify_tls13_signature(
@@ -351,51 +423,16 @@ impl ServerCertVerifier for CaCheck {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.chain.verify_tls13_signature(message, cert, dss)
+        crypto::verify_tls13_signature_with_raw_key(
+            message,
+            &supported_key(cert)?,
+            dss,
+            &self.algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chain.supported_verify_schemes()
-    }
-}
-
-/// Accepts any certificate whose key has signed the handshake. Without that check, anybody could
-/// show a copy of a pinned certificate.
-#[derive(Debug)]
-struct KeyCheck(WebPkiSupportedAlgorithms);
-
-impl ServerCertVerifier for KeyCheck {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, cert, dss, &self.0)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls13_signature(message, cert, dss, &self.0)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 
@@ -409,9 +446,22 @@ struct Tickets {
     group: Option<NamedGroup>,
     tls12: Option<Tls12ClientSessionValue>,
     tls13: Option<Tls13ClientSessionValue>,
+    /// Whether only OpenSSL could connect last time. Saves a failed handshake per connection.
+    #[cfg(feature = "openssl")]
+    needs_openssl: bool,
 }
 
 impl TicketSlot {
+    #[cfg(feature = "openssl")]
+    pub(super) fn needs_openssl(&self) -> bool {
+        self.lock().needs_openssl
+    }
+
+    #[cfg(feature = "openssl")]
+    pub(super) fn set_needs_openssl(&self) {
+        self.lock().needs_openssl = true;
+    }
+
     pub(super) fn clear(&self) {
         *self.lock() = Tickets::default();
     }
@@ -454,60 +504,5 @@ impl ClientSessionStore for TicketSlot {
 
     fn take_tls13_ticket(&self, _: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
         self.lock().tls13.take()
-    }
-}
-
-/// Converts a failed handshake into an error with advice for the operator.
-pub(super) fn explain(error: &io::Error, target: &RedfishTarget) -> ConnectError {
-    let Some(tls) = error
-        .get_ref()
-        .and_then(|inner| inner.downcast_ref::<rustls::Error>())
-    else {
-        return ConnectError::Broken(format!(
-            "the connection broke during the TLS handshake: {error}"
-        ));
-    };
-    let against = match &target.verify_ca {
-        VerifyCa::Path(path) => path.to_string(),
-        _ => "the configured CAs".to_owned(),
-    };
-    // The error enums of rustls are non-exhaustive. For errors that are not handled here, the
-    // original rustls message is used.
-    let reason = if let rustls::Error::InvalidCertificate(certificate) = tls {
-        match target.verify_ca {
-            VerifyCa::Pinned(_) => {
-                format!("the certificate of the BMC is invalid: {certificate}; renew it")
-            }
-            _ => explain_certificate(certificate, &against),
-        }
-    } else if let rustls::Error::AlertReceived(
-        AlertDescription::ProtocolVersion
-        | AlertDescription::HandshakeFailure
-        | AlertDescription::InsufficientSecurity,
-    )
-    | rustls::Error::PeerIncompatible(_) = tls
-    {
-        format!("{tls}: {TOO_OLD}")
-    } else if let rustls::Error::InvalidMessage(_) = tls {
-        format!(
-            "{tls}: this port does not use TLS; if this is correct, use http:// in redfish_address"
-        )
-    } else {
-        tls.to_string()
-    };
-    ConnectError::Tls(reason)
-}
-
-/// Describes a certificate error, and names the `driver_info` key to change.
-fn explain_certificate(error: &CertificateError, against: &str) -> String {
-    if *error == CertificateError::UnknownIssuer {
-        format!(
-            "the certificate of the BMC was not issued by {against}; add its CA or the certificate itself to the file \
-             in redfish_verify_ca"
-        )
-    } else {
-        format!(
-            "the certificate of the BMC is invalid: {error}; renew it, or add it to the file in redfish_verify_ca"
-        )
     }
 }

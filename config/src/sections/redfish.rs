@@ -36,8 +36,8 @@ section! {
     /// CA certificates (PEM file or directory) for nodes whose `redfish_verify_ca` is true or
     /// unset. Unset: the public CAs.
     verify_ca: Option<PathBuf> = Nothing;
-    /// Minimum TLS version. Unset: 1.2. baton cannot connect to BMCs that support only TLS 1.0 or
-    /// 1.1.
+    /// Minimum TLS version. Unset: 1.2. Only a node can allow 1.1, with
+    /// `redfish_tls_minimum_version` in its `driver_info`.
     tls_minimum_version: Option<TlsMinimum> = Nothing;
     /// How many times baton tries to set the boot device while the BMC is busy, for example during
     /// the power-on self-test.

@@ -45,7 +45,7 @@ pub fn parse_fingerprint(text: &str) -> Option<Box<str>> {
     is_valid.then(|| digits.into())
 }
 
-/// Lowest TLS version to accept; rustls speaks 1.2 and 1.3 only, so `1.1` behaves as `1.2`.
+/// Lowest TLS version to accept. Only a node can go lower: [`RedfishTarget::allows_tls_1_1`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TlsMinimum {
     /// TLS 1.2
@@ -73,6 +73,10 @@ pub struct RedfishTarget {
     pub verify_ca: VerifyCa,
     /// Lowest TLS version; `None` uses the option `[redfish] tls_minimum_version`.
     pub tls_minimum: Option<TlsMinimum>,
+    /// Whether `redfish_tls_minimum_version` is 1.1. `tls_minimum` is then 1.2.
+    pub allows_tls_1_1: bool,
+    /// `redfish_tls_ciphers`, unchecked: only OpenSSL can parse it.
+    pub tls_ciphers: Option<Box<str>>,
 }
 
 /// Hashes only `origin` and `system_id`, for speed: a target is looked up for every read from a
@@ -118,12 +122,13 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
         ),
         (
             "redfish_tls_ciphers",
-            "OpenSSL list of TLS 1.2 ciphers. Accepted for compatibility; baton always uses authenticated ciphers with \
-             forward secrecy. Optional.",
+            "OpenSSL cipher list for TLS 1.2 and 1.1, such as AES256-GCM-SHA384. If it fails, or baton was built without \
+             OpenSSL, baton offers its usual ECDHE and AEAD cipher suites. Optional.",
         ),
         (
             "redfish_tls_minimum_version",
-            "Lowest TLS version to accept: \"1.1\", \"1.2\" or \"1.3\". 1.1 behaves as 1.2. Optional.",
+            "Lowest TLS version to accept: \"1.1\", \"1.2\" or \"1.3\". If baton was built without OpenSSL, \
+             1.1 behaves as 1.2. Optional.",
         ),
         (
             "redfish_username",
@@ -168,6 +173,11 @@ pub fn parse(
         verify_ca: parse_pin(node, driver_info, has_tls)?,
         auth: parse_auth(node, driver_info)?,
         tls_minimum: parse_tls_minimum(node, driver_info)?,
+        allows_tls_1_1: driver_info
+            .get("redfish_tls_minimum_version")
+            .is_some_and(|version| version == "1.1"),
+        tls_ciphers: text_of(driver_info.get("redfish_tls_ciphers"))
+            .filter(|list| !list.trim().is_empty()),
     })
 }
 

@@ -15,6 +15,7 @@ mod faults;
 mod jobs;
 mod login;
 mod media;
+mod old_tls;
 mod pool;
 mod reads;
 mod sensors;

@@ -334,10 +334,9 @@ async fn reconnects_resume_the_tls_session() {
 #[tokio::test]
 async fn an_answer_may_end_with_its_connection_and_half_of_one_is_none() {
     let identity = Identity::self_signed();
-    for (body, is_whole) in [
-        ("{\"PowerState\": \"On\"}", true),
-        ("{\"PowerState\": \"O", false),
-    ] {
+    let (whole, half) = ("{\"PowerState\": \"On\"}", "{\"PowerState\": \"O");
+    // A cipher list selects OpenSSL.
+    for (body, ciphers) in [(whole, ""), (half, ""), (whole, "HIGH"), (half, "HIGH")] {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await;
         let listener = listener.expect("a free port");
         let origin = format!("https://{}", listener.local_addr().expect("bound"));
@@ -357,9 +356,10 @@ async fn an_answer_may_end_with_its_connection_and_half_of_one_is_none() {
         });
         let extra = json!({
             "redfish_username": null, "redfish_system_id": "/s", "redfish_verify_ca": false,
+            "redfish_tls_ciphers": ciphers,
         });
         let read = client().power_state(&target(&origin, extra), BUDGET).await;
-        assert_eq!(read.is_ok(), is_whole, "{read:?}");
+        assert_eq!(read.is_ok(), body == whole, "{read:?}");
     }
 }
 
@@ -378,6 +378,31 @@ async fn tls_minimum_is_kept() {
     };
     assert_eq!(read("1.2").await, Ok(PowerReading::On));
     assert!(matches!(read("1.3").await, Err(BmcError::Tls { .. })));
+}
+
+/// Earlier versions ignored these options, so nodes can have any value in them.
+#[tokio::test]
+async fn options_for_old_tls_never_lock_out_a_modern_bmc() {
+    let acceptor = Identity::self_signed().acceptor(&[&rustls::version::TLS12]);
+    let server = Server::tls(acceptor, FakeBmc::new().handler()).await;
+    let lists = json!([
+        null,
+        "",
+        "HIGH",
+        "AES256-SHA",
+        "nonsense",
+        "a\0b",
+        7,
+        ["HIGH"],
+        "HIGH:".repeat(9000)
+    ]);
+    for ciphers in lists.as_array().expect("a list") {
+        let info = json!({"redfish_verify_ca": false, "redfish_tls_minimum_version": "1.1", "redfish_tls_ciphers": ciphers});
+        let read = client()
+            .power_state(&target(&server.origin, info), BUDGET)
+            .await;
+        assert_eq!(read, Ok(PowerReading::On), "{ciphers}");
+    }
 }
 
 #[tokio::test]

@@ -40,6 +40,8 @@ fn fills_the_defaults() {
             auth: None,
             verify_ca: VerifyCa::Roots,
             tls_minimum: None,
+            allows_tls_1_1: false,
+            tls_ciphers: None,
         }
     );
     assert!(!format!("{target:?}").contains("pw"));

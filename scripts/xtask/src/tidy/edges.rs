@@ -104,6 +104,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("calamine", &["baton-inventory"]),
     ("csv", &["baton-inventory"]),
     ("amqprs", &["baton-openstack"]),
+    ("openssl", &["baton-bmc"]),
     ("russh", &["baton-bmc", "baton-bmc-sim"]),
     ("axum", &["baton-api", "baton-bmc-sim"]),
     ("flate2", &["baton-provision", "baton-bmc", "baton-bmc-sim"]),
