@@ -1,9 +1,8 @@
 //! Finds out whether an address has an IPMI service, without a login.
 
+use super::capabilities;
 use super::wire::DATAGRAM_MAX;
-use super::wire::command::Command;
-use super::wire::message::{CONSOLE_ADDRESS, Request, Response};
-use super::wire::packet::{Packet, decode, encode_v15};
+use super::wire::packet::decode;
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::BmcError;
 use std::io;
@@ -15,11 +14,7 @@ use tokio::time::timeout;
 /// Time after which an unanswered request is sent again, as in `ipmitool`.
 const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
 
-/// The channel number that means "the channel of this request" (IPMI 2.0 §22.13).
-const THIS_CHANNEL: u8 = 0x0E;
-
-/// Sends Get Channel Authentication Capabilities, which needs no session and has no user name,
-/// until the BMC responds.
+/// Asks for the authentication capabilities until the BMC responds.
 pub(crate) async fn detect(target: &IpmiTarget, budget: Duration) -> Result<(), BmcError> {
     let bmc = format!("{}:{}", target.address, target.port).into();
     let mut attempts = 0;
@@ -49,38 +44,22 @@ async fn exchange(target: &IpmiTarget, attempts: &mut u32) -> io::Result<()> {
     // Unlike the shared sockets of the client, a connected socket reports a closed port at once.
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.connect(peer).await?;
-    let command = Command::GetAuthCapabilities {
-        channel: THIS_CHANNEL,
-        privilege: target.privilege,
-        extended: true,
-    };
-    let data = command.data();
-    let request = Request {
-        netfn: command.netfn(),
-        lun: 0,
-        sequence: 0,
-        requester: CONSOLE_ADDRESS,
-        command: command.number(),
-        data: data.as_bytes(),
-    };
     let mut datagram = Vec::new();
-    encode_v15(&mut datagram, &request);
+    capabilities::encode_request(&mut datagram, target);
     loop {
         *attempts += 1;
         socket.send(&datagram).await?;
-        if let Ok(result) = timeout(RETRANSMIT_AFTER, response(&socket, request.command)).await {
+        if let Ok(result) = timeout(RETRANSMIT_AFTER, response(&socket, target)).await {
             return result;
         }
     }
 }
 
-/// Waits for a response to `command`. One with an error code also shows that IPMI is enabled.
-async fn response(socket: &UdpSocket, command: u8) -> io::Result<()> {
+async fn response(socket: &UdpSocket, target: &IpmiTarget) -> io::Result<()> {
     let mut buffer = [0; DATAGRAM_MAX];
     loop {
         let length = socket.recv(&mut buffer).await?;
-        if let Ok(Packet::V15(packet)) = decode(&buffer[..length])
-            && Response::decode(packet.payload).is_ok_and(|response| response.command == command)
+        if decode(&buffer[..length]).is_ok_and(|packet| capabilities::is_response(&packet, target))
         {
             return Ok(());
         }

@@ -4,6 +4,7 @@
 //! without I/O or a clock. [`client`] has the sockets and the clock, and makes no protocol
 //! decisions.
 
+mod capabilities;
 pub mod client;
 mod detect;
 pub mod session;

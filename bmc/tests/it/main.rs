@@ -11,6 +11,7 @@ mod bad_bmcs;
 mod event_log;
 mod ipmi_farm;
 mod ipmi_sim;
+mod pyghmi;
 mod redfish;
 mod sensors;
 mod slow_ipmi;

@@ -31,6 +31,8 @@ struct World {
     bmc: Bmc,
     now: Mono,
     rng: StdRng,
+    /// How many times the network delivers each request.
+    copies: u32,
     /// Responses in flight, with their arrival times.
     responses: Vec<(Mono, Vec<u8>)>,
 }
@@ -60,6 +62,7 @@ impl World {
             bmc,
             now,
             rng: StdRng::seed_from_u64(1),
+            copies: 1,
             responses: Vec::new(),
         }
     }
@@ -101,7 +104,9 @@ impl World {
         };
         let mut progress = self.conversation.start(job, self.now, deadline, &mut io);
         loop {
-            self.deliver(&out);
+            for _ in 0..self.copies {
+                self.deliver(&out);
+            }
             out.clear();
             let until = match progress {
                 Progress::Done(result) => return result,
@@ -201,4 +206,17 @@ fn the_refusal_of_a_repeated_request_is_not_its_answer() {
     let before = world.bmc.core.counters.power_commands;
     assert_eq!(world.run(reset).map(drop), Ok(()));
     assert_eq!(world.bmc.core.counters.power_commands - before, 1);
+}
+
+#[test]
+fn duplicated_requests_cost_one_failed_login_and_then_none() {
+    for (copies, for_ms) in [(2, 0), (3, 0), (2, 200)] {
+        let mut world = World::new(Fault::SlowLogin { for_ms });
+        world.copies = copies;
+        for _ in 0..5 {
+            assert_eq!(world.read(), Ok(PowerReading::On), "{copies}, {for_ms} ms");
+            world.advance(120);
+        }
+        assert_eq!(world.bmc.core.counters.logins_refused, 1);
+    }
 }

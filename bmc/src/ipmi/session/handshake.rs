@@ -1,15 +1,17 @@
-//! Opens an RMCP+ session: Open Session, RAKP 1 and 2, RAKP 3 and 4 (IPMI 2.0 §13.15). Also finds
-//! out which of the two cipher suites, 3 and 17, the BMC supports.
+//! Opens an RMCP+ session: Get Channel Authentication Capabilities, Open Session, RAKP 1 and 2,
+//! RAKP 3 and 4 (IPMI 2.0 §13.15). Also finds out which of the two cipher suites, 3 and 17, the BMC
+//! supports.
 //!
 //! `Handshake` tracks the stage and builds the current message. `Conversation`, the protocol state
 //! machine for one BMC, decides when to send that message and when to start over.
 
 use super::errors::{ErrorBuilder, RAKP2_HMAC, RAKP4_CHECK};
 use super::{Ignored, Io};
+use crate::ipmi::capabilities;
 use crate::ipmi::wire::code::RmcpStatus;
 use crate::ipmi::wire::command::PrivilegeNumber;
 use crate::ipmi::wire::crypto::{CipherSuite, Exchange, SessionKeys, SuiteParameters, TrafficKeys};
-use crate::ipmi::wire::packet::{Packet20, PayloadType, encode_setup};
+use crate::ipmi::wire::packet::{Packet, Packet20, PayloadType, encode_setup};
 use crate::ipmi::wire::rakp::{
     OpenRequest, OpenResponse, ROLE_NAME_ONLY, Rakp1, Rakp2, Rakp3, Rakp4,
 };
@@ -34,6 +36,9 @@ const TAGS: u8 = 4;
 
 /// The message that was sent last.
 enum Stage {
+    /// baton needs nothing from the response. But pyghmi knows a session by the client's port, and
+    /// opens another one for that port only after this request.
+    Capabilities,
     Open,
     Rakp1,
     Rakp3(Box<SessionKeys>),
@@ -48,6 +53,10 @@ pub(super) struct Handshake {
     settled: bool,
     /// The BMC has already refused the other of the two cipher suites (3 and 17).
     refused: bool,
+    /// Whether RAKP 3 waits for further RAKP 2 messages, because requests arrive twice.
+    expects_duplicates: bool,
+    /// The BMC has sent a second RAKP 2, with another random number.
+    has_duplicates: bool,
     tag: u8,
     console_id: u32,
     bmc_id: u32,
@@ -60,6 +69,8 @@ pub(super) struct Handshake {
 pub(super) enum Advance {
     /// The next message is in `Io::out`.
     Sent,
+    /// The next message is to be sent after a pause.
+    Paused,
     /// The session is open.
     Open(Box<Opened>),
     /// Nothing is wrong with the credentials, but the BMC has lost track of this handshake.
@@ -82,6 +93,7 @@ impl Handshake {
         target: &IpmiTarget,
         learned: Option<CipherSuite>,
         last_tag: u8,
+        expects_duplicates: bool,
         io: &mut Io<'_>,
     ) -> Self {
         // Choose a random first tag, so that attackers cannot predict it. It must also differ from
@@ -95,10 +107,12 @@ impl Handshake {
         let mut console_random = [0; 16];
         io.rng.fill_bytes(&mut console_random);
         Self {
-            stage: Stage::Open,
+            stage: Stage::Capabilities,
             suite: suite.unwrap_or(CipherSuite::Seventeen),
             settled: suite.is_some(),
             refused: false,
+            expects_duplicates,
+            has_duplicates: false,
             tag,
             // The id must not be 0, which means "no session" (§13.6).
             console_id: io.rng.next_u32().max(1),
@@ -119,9 +133,14 @@ impl Handshake {
         self.suite
     }
 
-    /// Whether the BMC has answered this handshake at all.
-    pub(super) const fn is_answered(&self) -> bool {
-        !matches!(self.stage, Stage::Open)
+    /// Whether the key exchange has begun.
+    pub(super) const fn is_exchanging_keys(&self) -> bool {
+        matches!(self.stage, Stage::Rakp1 | Stage::Rakp3(_))
+    }
+
+    /// Whether the current message is RAKP 3, the proof of the password.
+    pub(super) const fn is_proving(&self) -> bool {
+        matches!(self.stage, Stage::Rakp3(_))
     }
 
     fn role(target: &IpmiTarget) -> u8 {
@@ -152,6 +171,7 @@ impl Handshake {
     /// sent before.
     pub(super) fn send(&mut self, target: &IpmiTarget, sent: u32, io: &mut Io<'_>) {
         match &self.stage {
+            Stage::Capabilities => capabilities::encode_request(io.out, target),
             Stage::Open => {
                 if !self.settled
                     && !self.refused
@@ -209,18 +229,28 @@ impl Handshake {
     pub(super) fn handle_response(
         &mut self,
         target: &IpmiTarget,
-        packet: &Packet20<'_>,
+        packet: &Packet<'_>,
         errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
     ) -> Result<Advance, Ignored> {
+        if matches!(self.stage, Stage::Capabilities) && capabilities::is_response(packet, target) {
+            self.stage = Stage::Open;
+            self.send(target, 0, io);
+            return Ok(Advance::Sent);
+        }
+        let Packet::V20(packet) = packet else {
+            return Err(Ignored::Unexpected);
+        };
         if packet.session != 0 || packet.encrypted || packet.authenticated {
             return Err(Ignored::Unexpected);
         }
         match (&self.stage, packet.kind) {
             (Stage::Open, PayloadType::OpenResponse) => self.opened(target, packet, errors, io),
-            (Stage::Rakp1, PayloadType::Rakp2) => self.rakp2(target, packet, errors, io),
+            (Stage::Rakp1 | Stage::Rakp3(_), PayloadType::Rakp2) => {
+                self.rakp2(target, packet, errors, io)
+            }
             (Stage::Rakp3(_), PayloadType::Rakp4) => self.rakp4(packet, errors),
-            (Stage::Open | Stage::Rakp1 | Stage::Rakp3(_), _) => Err(Ignored::Unexpected),
+            _ => Err(Ignored::Unexpected),
         }
     }
 
@@ -283,7 +313,12 @@ impl Handshake {
         {
             return Err(Ignored::Unexpected);
         }
+        let is_repeated = matches!(self.stage, Stage::Rakp3(_));
         let granted = match response.result {
+            Ok(granted) if is_repeated && granted.bmc_random == self.bmc_random => {
+                return Err(Ignored::Unexpected);
+            }
+            Err(_) if is_repeated => return Err(Ignored::Unexpected),
             Ok(granted) => granted,
             Err(status) => return Ok(rejected("RAKP 2", status, errors)),
         };
@@ -299,6 +334,10 @@ impl Handshake {
         }
         let kg = target.kg.as_ref().map(|kg| &**kg.expose());
         self.stage = Stage::Rakp3(Box::new(exchange.session_keys(password, kg)));
+        self.has_duplicates = is_repeated;
+        if is_repeated || self.expects_duplicates {
+            return Ok(Advance::Paused);
+        }
         self.send(target, 0, io);
         Ok(Advance::Sent)
     }
@@ -330,7 +369,12 @@ impl Handshake {
             Err(status @ RmcpStatus::INVALID_CHECK_VALUE) => {
                 let reason =
                     format!("Error in RAKP 4 message : {status}, though the password is right");
-                Ok(Advance::Lost(errors.garbled(reason)))
+                // The BMC counts a failed login, so retry only if the pause is likely to help.
+                Ok(if self.has_duplicates && !self.expects_duplicates {
+                    Advance::Lost(errors.garbled(reason))
+                } else {
+                    Advance::Failed(errors.refused(reason))
+                })
             }
             Err(status) => Ok(rejected("RAKP 4", status, errors)),
         }

@@ -1,11 +1,11 @@
-//! Logs in to a BMC: opens an RMCP+ session, from Open Session Request to RAKP 4, and starts over
-//! if the login stalls.
+//! Logs in to a BMC: opens an RMCP+ session, and starts over if the login stalls.
 //!
-//! Only the Open Session Request is retransmitted, because RAKP 1 and RAKP 3 change the state of
+//! RAKP 1 and RAKP 3 are the only messages that are not retransmitted: they change the state of
 //! the BMC. OpenBMC generates a new random number for each RAKP 1 (phosphor-net-ipmid,
 //! `command/rakp12.cpp`). If a RAKP 3 was computed from the previous random number, OpenBMC treats
 //! that as a wrong password. So a login with a missing response starts over, as in `ipmitool`
-//! (`src/plugins/lanplus/lanplus.c`).
+//! (`src/plugins/lanplus/lanplus.c`). If the network duplicates RAKP 1, baton waits for the last
+//! RAKP 2 before it sends RAKP 3.
 
 use super::handshake::{Advance, Handshake};
 use super::link::Link;
@@ -24,7 +24,13 @@ impl Conversation {
             running.sends_here = 0;
             running.logins = running.logins.saturating_add(1);
         }
-        let handshake = Handshake::new(&self.target, self.learned, self.last_tag, io);
+        let handshake = Handshake::new(
+            &self.target,
+            self.learned,
+            self.last_tag,
+            self.has_duplicates,
+            io,
+        );
         self.last_tag = handshake.tag();
         self.phase = Phase::Opening(Box::new(handshake));
         self.send_login(now, io)
@@ -41,6 +47,13 @@ impl Conversation {
     pub(super) fn advance(&mut self, advance: Advance, now: Mono, io: &mut Io<'_>) -> Progress {
         match advance {
             Advance::Sent => self.sent(now),
+            Advance::Paused => {
+                self.has_duplicates = true;
+                if let Some(running) = &mut self.running {
+                    running.repeat_at = now + self.exchanges.wait(1);
+                }
+                self.waiting()
+            }
             Advance::Open(opened) => {
                 if let Phase::Opening(handshake) = &self.phase {
                     self.learned = Some(handshake.suite());

@@ -146,6 +146,8 @@ pub struct Conversation {
     /// Round-trip estimate for key exchange messages, for which the BMC has to check a password.
     exchanges: Timing,
     last_tag: u8,
+    /// The BMC has received a RAKP 1 twice.
+    has_duplicates: bool,
 }
 
 impl Conversation {
@@ -160,6 +162,7 @@ impl Conversation {
             timing: Timing::default(),
             exchanges: Timing::default(),
             last_tag: 0,
+            has_duplicates: false,
         }
     }
 
@@ -282,9 +285,6 @@ impl Conversation {
         packet: &Packet<'_>,
         io: &mut Io<'_>,
     ) -> Result<Progress, Ignored> {
-        let Packet::V20(packet) = packet else {
-            return Err(Ignored::Unexpected);
-        };
         let Some(running) = &self.running else {
             return Err(Ignored::Unexpected);
         };
@@ -292,12 +292,15 @@ impl Conversation {
             Phase::Closed => Err(Ignored::Unexpected),
             Phase::Opening(handshake) => {
                 let errors = ErrorBuilder::new(&self.target, running.job);
-                let is_exchange = handshake.is_answered();
+                let is_exchange = handshake.is_exchanging_keys();
                 let advance = handshake.handle_response(&self.target, packet, errors, io)?;
                 self.observe(is_exchange, now);
                 Ok(self.advance(advance, now, io))
             }
-            Phase::Open(_) => self.response(now, packet, io),
+            Phase::Open(_) => match packet {
+                Packet::V20(packet) => self.response(now, packet, io),
+                Packet::V15(_) | Packet::Asf(_) => Err(Ignored::Unexpected),
+            },
         }
     }
 
@@ -335,7 +338,9 @@ impl Conversation {
             // RAKP messages are never retransmitted (see `login.rs`), so start a new login. If
             // `sends_here` is 0, the message was postponed and has not been sent yet; the next arm
             // sends it.
-            Phase::Opening(handshake) if handshake.is_answered() && running.sends_here > 0 => {
+            Phase::Opening(handshake)
+                if handshake.is_exchanging_keys() && running.sends_here > 0 =>
+            {
                 self.log_in(now, io)
             }
             Phase::Opening(_) => self.send_login(now, io),
@@ -405,8 +410,6 @@ impl Conversation {
 
     /// Counts a send and sets the time at which its response is overdue.
     fn sent(&mut self, now: Mono) -> Progress {
-        let is_exchange =
-            matches!(&self.phase, Phase::Opening(handshake) if handshake.is_answered());
         if let Some(running) = &mut self.running {
             if running.sends_here == 0 {
                 running.first_sent_at = now;
@@ -414,12 +417,16 @@ impl Conversation {
             running.sends = running.sends.saturating_add(1);
             running.sends_here = running.sends_here.saturating_add(1);
             let wait = self.timing.wait(running.sends_here);
-            running.repeat_at = now
-                + if is_exchange {
-                    wait.max(self.exchanges.exchange_wait(running.logins))
-                } else {
-                    wait
-                };
+            let least = match &self.phase {
+                Phase::Opening(handshake) if handshake.is_proving() && self.learned.is_some() => {
+                    self.exchanges.proof_wait(running.logins)
+                }
+                Phase::Opening(handshake) if handshake.is_exchanging_keys() => {
+                    self.exchanges.exchange_wait(running.logins)
+                }
+                _ => Duration::ZERO,
+            };
+            running.repeat_at = now + wait.max(least);
         }
         self.waiting()
     }

@@ -9,7 +9,7 @@ use crate::ipmi::wire::code::{CompletionCode, RmcpStatus};
 use crate::ipmi::wire::command::{ChassisStatus, ControlAction, DeviceId, PrivilegeNumber};
 use crate::ipmi::wire::crypto::{Exchange, SessionKeys, SuiteParameters};
 use crate::ipmi::wire::message::Request;
-use crate::ipmi::wire::packet::{Packet20, PayloadType, decode, encode_setup};
+use crate::ipmi::wire::packet::{Packet20, PayloadType, decode, encode_setup, encode_v15};
 use crate::ipmi::wire::rakp::{
     OpenGranted, OpenRequest, OpenResponse, Rakp1, Rakp2, Rakp2Granted, Rakp3, Rakp4,
 };
@@ -108,10 +108,21 @@ impl FakeBmc {
 
     fn respond(&mut self, datagram: &[u8]) -> Option<Vec<u8>> {
         self.received += 1;
-        let Packet::V20(packet) = decode(datagram).unwrap() else {
-            panic!("not RMCP+");
-        };
         let mut out = Vec::new();
+        let packet = match decode(datagram).unwrap() {
+            Packet::V20(packet) => packet,
+            Packet::V15(packet) => {
+                let request = Request::decode(packet.payload).unwrap();
+                assert_eq!((request.command, request.data[0]), (0x38, 0x8E));
+                let capabilities = [1, 0x80, 4, 2, 0, 0, 0, 0];
+                encode_v15(
+                    &mut out,
+                    &request.respond(CompletionCode::OK, &capabilities),
+                );
+                return Some(out);
+            }
+            Packet::Asf(_) => panic!("not IPMI"),
+        };
         match packet.kind {
             PayloadType::OpenRequest => {
                 let request = OpenRequest::decode(packet.payload).unwrap();
@@ -422,16 +433,16 @@ fn power(reply: &[u8]) -> PowerReading {
 const ON: Result<PowerReading, BmcError> = Ok(PowerReading::On);
 
 #[test]
-fn a_cold_read_takes_four_round_trips_and_a_warm_one_takes_one() {
+fn a_cold_read_takes_five_round_trips_and_a_warm_one_takes_one() {
     let mut world = World::new(target());
     assert_eq!(world.read(), ON);
-    assert_eq!(world.bmc.received, 4);
+    assert_eq!(world.bmc.received, 5);
     assert_eq!(
         world.conversation.cipher_suite(),
         Some(CipherSuite::Seventeen)
     );
     assert_eq!(world.read(), ON);
-    assert_eq!((world.bmc.received, world.bmc.opened), (5, 1));
+    assert_eq!((world.bmc.received, world.bmc.opened), (6, 1));
 }
 
 #[test]
@@ -440,12 +451,12 @@ fn a_power_change_raises_the_level_once() {
     let off = Job::Control(ControlAction::PowerDown);
     assert_eq!(world.run(off).map(drop), Ok(()));
     assert!(!world.bmc.power_on);
-    assert_eq!(world.bmc.received, 5);
+    assert_eq!(world.bmc.received, 6);
     assert_eq!(
         world.run(Job::Control(ControlAction::PowerUp)).map(drop),
         Ok(())
     );
-    assert_eq!(world.bmc.received, 6);
+    assert_eq!(world.bmc.received, 7);
 }
 
 #[test]
@@ -475,7 +486,7 @@ fn an_old_bmc_is_asked_for_suite_three_and_that_is_remembered() {
         assert_eq!(world.run(Job::Close).map(drop), Ok(()));
         let before = world.bmc.received;
         assert_eq!(world.read(), ON);
-        assert_eq!(world.bmc.received, before + 4, "no second search");
+        assert_eq!(world.bmc.received, before + 5, "no second search");
     }
 }
 
@@ -486,7 +497,7 @@ fn a_configured_suite_is_the_only_one_tried() {
     let mut world = World::new(fixed);
     world.bmc.suites = vec![CipherSuite::Three];
     let error = world.read().unwrap_err();
-    assert_eq!(world.bmc.received, 1);
+    assert_eq!(world.bmc.received, 2);
     assert!(
         error.to_string().contains("no matching cipher suite")
             && error.to_string().contains("ipmi_cipher_suite"),
@@ -495,7 +506,7 @@ fn a_configured_suite_is_the_only_one_tried() {
     let mut world = World::new(target());
     world.bmc.suites = Vec::new();
     assert!(matches!(world.read(), Err(BmcError::Misconfigured { .. })));
-    assert_eq!(world.bmc.received, 2);
+    assert_eq!(world.bmc.received, 3);
 }
 
 #[test]
@@ -508,7 +519,7 @@ fn wrong_credentials_are_refused_at_once_and_named() {
         "{error}"
     );
     assert_eq!(world.bmc.closed, 1, "the half-open session is given back");
-    assert_eq!(world.bmc.received, 3);
+    assert_eq!(world.bmc.received, 4);
 
     let mut world = World::new(target());
     world.bmc.username = "root";
@@ -533,22 +544,17 @@ fn wrong_credentials_are_refused_at_once_and_named() {
     assert_eq!(world.read(), ON);
 }
 
-/// RAKP 2 has proved that the BMC has the same password, so a refusal in RAKP 4 does not mean a
-/// wrong password.
 #[test]
-fn a_bmc_that_refuses_the_right_password_is_asked_once_more_and_bars_nobody() {
-    let mut world = World::new(target());
-    world.bmc.mistakes = 1;
-    assert_eq!(world.read(), ON);
+fn a_rejected_proof_of_the_right_password_counts_as_a_refused_login() {
     let mut world = World::new(target());
     world.bmc.mistakes = 9;
     let error = world.read().unwrap_err();
-    assert_eq!(error.class(), baton_model::machine::ErrorClass::Transient);
+    assert!(matches!(error, BmcError::Refused { .. }));
     assert!(
         error.to_string().contains("the password is right"),
         "{error}"
     );
-    assert_eq!(world.bmc.mistakes, 7, "each may count as a failed login");
+    assert_eq!(world.bmc.mistakes, 8, "each may count as a failed login");
 }
 
 #[test]
@@ -639,7 +645,7 @@ fn a_reset_whose_answers_are_lost_runs_once_and_is_reported_unknown() {
     let result = world.run(Job::Control(ControlAction::HardReset));
     assert!(matches!(result, Err(BmcError::Silent { .. })), "{result:?}");
     assert_eq!(world.bmc.resets, 1);
-    assert!(world.bmc.received > 8, "it was said more than once");
+    assert!(world.bmc.received > 9, "it was said more than once");
 }
 
 #[test]

@@ -27,6 +27,11 @@ const EXCHANGE_MIN: Duration = Duration::from_secs(2);
 /// unanswered login is more likely caused by packet loss than by a fast BMC that has suddenly
 /// become slow.
 const LOGINS_PER_DOUBLING: u32 = 2;
+/// Replaces `EXCHANGE_MIN` for RAKP 3 at a BMC that has had a session: it has checked the password,
+/// and RAKP 2 has just shown its load. A call then has time for more logins if packets are lost.
+const PROOF_MIN: Duration = Duration::from_secs(1);
+/// After this many logins, the BMC is more likely slow, and RAKP 3 gets as long as RAKP 1.
+const QUICK_PROOFS_MAX: u32 = 3;
 
 /// Smoothed round-trip time and its variation.
 #[derive(Clone, Copy, Debug, Default)]
@@ -78,6 +83,14 @@ impl Timing {
             .min(SLOWEST)
     }
 
+    /// Like `exchange_wait`, for RAKP 3 at a BMC that has had a session.
+    pub(super) fn proof_wait(&self, begun: u32) -> Duration {
+        match self.overdue() {
+            Some(overdue) if overdue < PROOF_MIN && begun <= QUICK_PROOFS_MAX => PROOF_MIN,
+            _ => self.exchange_wait(begun),
+        }
+    }
+
     /// The smoothed round trip, once one is known.
     pub(super) fn smoothed(&self) -> Option<Duration> {
         self.estimate.map(|(smoothed, _)| smoothed)
@@ -119,6 +132,11 @@ mod tests {
         }
         let slow = after(Duration::from_secs(4));
         assert!(slow.exchange_wait(1) >= Duration::from_secs(4));
+        assert_eq!(
+            [1, 3, 4].map(|begun| quick.proof_wait(begun).as_secs()),
+            [1, 1, 4]
+        );
+        assert_eq!(slow.proof_wait(1), slow.exchange_wait(1));
         assert_eq!(slow.exchange_wait(20), SLOWEST);
     }
 }

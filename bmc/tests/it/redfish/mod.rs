@@ -21,7 +21,7 @@ mod reads;
 mod sensors;
 mod server;
 mod storage;
-mod sushy;
+pub(crate) mod sushy;
 mod tasks;
 mod tls;
 mod upload;

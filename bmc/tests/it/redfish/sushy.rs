@@ -44,7 +44,7 @@ struct Options {
 
 /// Returns the path of a program in the Python virtual environment, or its bare name if it is not
 /// there.
-pub(super) fn program(name: &str) -> PathBuf {
+pub(crate) fn program(name: &str) -> PathBuf {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.venv");
     let venv = std::env::var_os("BATON_VENV").map(PathBuf::from);
     [venv, Some(workspace)]

@@ -227,7 +227,7 @@ fn an_hour_of_five_percent_loss_faults_nobody_and_switches_nothing() {
         lost.get()
     );
     assert_eq!(faults, 0, "{failed} of {reads} reads failed");
-    // Allow one failed read in 200. A read without an open session needs four round trips, and all
+    // Allow one failed read in 200. A read without an open session needs five round trips, and all
     // of them, with any retransmissions, must fit into a time limit of two seconds.
     assert!(failed * 200 <= reads, "{failed} of {reads} reads failed");
 }
