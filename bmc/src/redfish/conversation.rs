@@ -21,9 +21,6 @@ use hyper::{Method, StatusCode, Uri};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The header that carries the token of a Redfish session (DSP0266 §Sessions).
-pub(super) const X_AUTH_TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
-
 /// A name and value of the header that authenticates a request.
 pub(super) type Credentials = Option<(HeaderName, HeaderValue)>;
 
@@ -233,6 +230,9 @@ impl Conversation<'_> {
                     return Err(self.busy(&response));
                 }
                 status if status.is_redirection() => return Err(self.redirected(&response)),
+                _ if Vendor::means_login_delay(&decode::error_message(&response.body)) => {
+                    return Err(self.refused(&response));
+                }
                 // Whatever the status, a "busy" message means that the resource exists but is
                 // temporarily unavailable.
                 _ if *method == Method::GET

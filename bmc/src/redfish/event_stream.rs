@@ -1,8 +1,7 @@
 //! A stream of server-sent events from a BMC. It has a connection of its own, and uses the Redfish
 //! session of the other calls. It never logs in.
 
-use super::conversation::X_AUTH_TOKEN;
-use super::exchange::{ExchangeError, OpenResponse};
+use super::exchange::{ExchangeError, OpenResponse, X_AUTH_TOKEN};
 use super::sse::Parser;
 use super::stats::Counters;
 use super::stream::Connector;
@@ -10,8 +9,8 @@ use super::{CallScope, ConnectError, RedfishClient, decode};
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::port::BoxFuture;
 use baton_model::port::machine::EventStream;
-use hyper::Method;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
+use hyper::{Method, StatusCode};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -132,8 +131,12 @@ impl RedfishClient {
         let is_stream = kind.is_some_and(|kind| kind.starts_with(MEDIA_TYPE.as_bytes()));
         if !head.status.is_success() || !is_stream {
             let status = head.status.as_u16();
+            let advice = match head.status {
+                StatusCode::FORBIDDEN => "; check the role of the account",
+                _ => "",
+            };
             return Err(format!(
-                "the BMC sent HTTP {status} instead of an event stream; check the role of the account"
+                "the BMC sent HTTP {status} instead of an event stream{advice}"
             ));
         }
         Ok(Reader {

@@ -11,19 +11,28 @@ use bytes::{Bytes, BytesMut};
 use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1;
+use hyper::header::HeaderName;
 use hyper::http::response::Parts;
-use hyper::{HeaderMap, Request, StatusCode, Version, header};
+use hyper::{HeaderMap, Method, Request, StatusCode, Version, header};
 use hyper_util::rt::TokioIo;
 use std::error::Error;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The header that carries the token of a Redfish session (DSP0266 §Sessions).
+pub(super) const X_AUTH_TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
 
 /// Maximum size of an ordinary response body. The largest ComputerSystem we know has 40 KiB; a
 /// collection of 1024 members has 60 KiB.
 pub(super) const BODY_BYTES_MAX: usize = 256 * 1024;
 /// Maximum size of a response head; also hyper's read buffer limit. Real heads stay under 2 KiB.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
+/// How long the body of a 401 or 403 may take. It must end before the call does, or a refused
+/// login would be taken for a timeout, and be repeated.
+const REFUSAL_BODY_WAIT: Duration = Duration::from_secs(1);
 
 /// The body of a request.
 pub(super) trait Payload: Body<Data = Bytes, Error: Error + Send + Sync> + 'static {}
@@ -52,23 +61,37 @@ pub(super) enum ExchangeError {
 
 /// Sends the request and reads the whole response. Also returns the connection if it can be reused.
 /// Dropping the future closes the connection.
+///
+/// The status decides about an error and about a login, so their bodies count as empty if they are
+/// broken. Any other success needs its body, which can name a task or a rejected property.
 pub(super) async fn exchange(
     stream: Stream,
     request: Request<impl Payload>,
     body_max: usize,
 ) -> Result<(HttpResponse, Option<Stream>), ExchangeError> {
+    let is_post = request.method() == Method::POST;
     let (mut sender, mut driver) = Driver::handshake(stream).await?;
     let response = driver.wait_for(pin!(sender.send_request(request))).await;
     let response = response.map_err(|error| classify(&error))?;
     let (head, mut incoming) = response.into_parts();
-    let body = read_body(&mut driver, &mut incoming, body_max).await?;
+    let read = read_body(&mut driver, &mut incoming, body_max);
+    let body = match head.status {
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+            let read = Box::pin(timeout(REFUSAL_BODY_WAIT, read));
+            read.await.ok().and_then(Result::ok)
+        }
+        status if !status.is_success() || is_post && head.headers.contains_key(X_AUTH_TOKEN) => {
+            read.await.ok()
+        }
+        _ => Some(read.await?),
+    };
     drop(incoming);
-    let reusable = head.version == Version::HTTP_11 && !closes(&head.headers);
+    let reusable = body.is_some() && head.version == Version::HTTP_11 && !closes(&head.headers);
     let stream = if reusable { driver.finish() } else { None };
     let response = HttpResponse {
         status: head.status,
         headers: head.headers,
-        body,
+        body: body.unwrap_or_default(),
     };
     Ok((response, stream))
 }

@@ -11,6 +11,7 @@ use baton_model::machine::BmcError;
 use hyper::header::{self, HeaderMap};
 use hyper::{Method, Uri};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Lower bound for `Retry-After`: with 0, a busy BMC would be retried without a delay.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
@@ -20,6 +21,11 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 /// Minimum length of a secret that is masked in text from a BMC. Masking a shorter secret would
 /// also replace parts of ordinary words, and would not really hide the secret.
 const SECRET_BYTES_MIN: usize = 3;
+/// How long an iLO delays logins after a refused one, by default (`AuthFailureDelayTimeSeconds`).
+const LOGIN_DELAY: Duration = Duration::from_secs(10);
+/// How long a refused login explains such a delay. Any other delay counts as a refusal, because it
+/// may be the BMC's response to a wrong password. This ends before a refused login is retried.
+const LOGIN_DELAY_MAX: Duration = Duration::from_secs(45);
 
 impl Conversation<'_> {
     /// Returns the name of the BMC for messages.
@@ -114,8 +120,24 @@ impl Conversation<'_> {
         }
     }
 
+    /// Returns the error for a failed login, and records a refusal.
     pub(super) fn refused(&self, response: &HttpResponse) -> BmcError {
         let mut reason = self.error_text(response);
+        let history = &self.shared.login_history;
+        let refused_at = history.with(self.target, |account| account.refused_at);
+        if refused_at.is_some_and(|at| at.elapsed() < LOGIN_DELAY_MAX)
+            && !self.was_session_refused
+            && Vendor::means_login_delay(&decode::error_message(&response.body))
+        {
+            return BmcError::Busy {
+                bmc: self.name(),
+                reason,
+                retry_after: Some(LOGIN_DELAY),
+            };
+        }
+        history.with(self.target, |account| {
+            account.refused_at = Some(Instant::now())
+        });
         if self.target.username.is_none() {
             reason = format!("{reason}; redfish_username is not set").into();
         }

@@ -44,6 +44,7 @@ mod firmware_inventory;
 mod inventory;
 mod jobs;
 mod light;
+mod login_history;
 mod media;
 mod multipart;
 mod overrides;
@@ -125,7 +126,7 @@ struct Shared {
     connect_timeout: Period,
     tls: TlsConfigs,
     pool: Pool,
-    had_session: session::Accounts,
+    login_history: login_history::LoginHistory,
     counters: Counters,
     /// Logouts in the background; [`RedfishClient::close`] waits for them.
     logouts: TaskTracker,
@@ -175,7 +176,7 @@ impl RedfishClient {
                 connect_timeout: Period::new(config.connect_timeout),
                 tls: TlsConfigs::new(config.verify_ca, config.tls_minimum),
                 pool: Pool::new(limits, config.connection_idle),
-                had_session: session::Accounts::default(),
+                login_history: login_history::LoginHistory::default(),
                 counters: Counters::default(),
                 logouts: TaskTracker::new(),
                 logout_permits: Arc::new(Semaphore::new(LOGOUTS_MAX)),

@@ -5,22 +5,19 @@
 //! session has worked with a BMC, basic authentication is never tried again.
 
 use super::Counters;
-use super::conversation::{Conversation, Credentials, X_AUTH_TOKEN};
+use super::conversation::{Conversation, Credentials};
 use super::decode;
-use super::exchange::HttpResponse;
+use super::exchange::{HttpResponse, X_AUTH_TOKEN};
 use super::pool::RepeatSafety;
 use super::pool::{LoginMethod, RedfishSession};
 use crate::vendor::Vendor;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
+use baton_model::driver::redfish::RedfishAuth;
 use baton_model::machine::BmcError;
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION};
 use hyper::{Method, StatusCode, Uri};
-use std::collections::HashSet;
-use std::hash::BuildHasher as _;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -31,36 +28,6 @@ const SESSIONS_SEGMENT: &str = "/Sessions/";
 /// A session is replaced at this age: iDRAC 9 with old firmware stops responding on sessions that
 /// are kept for weeks (check_redfish issue 166).
 const SESSION_AGE_MAX: Duration = Duration::from_hours(24);
-
-/// Hashes of the BMC accounts (address and user name) for which a session login has succeeded. This
-/// fact is not kept in the `Link` (the cached state for one BMC), because the `Link` is replaced
-/// when the password changes.
-#[derive(Default)]
-pub(super) struct Accounts(Mutex<HashSet<u64>>);
-
-impl Accounts {
-    /// Maximum number of accounts: ten times the number of nodes in the largest cluster. The set
-    /// then takes 18 MiB. When the set is full, it is cleared.
-    const MAX: usize = 1 << 20;
-
-    fn key(known: &HashSet<u64>, target: &RedfishTarget) -> u64 {
-        known.hasher().hash_one((&target.origin, &target.username))
-    }
-
-    fn contains(&self, target: &RedfishTarget) -> bool {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        known.contains(&Self::key(&known, target))
-    }
-
-    fn insert(&self, target: &RedfishTarget) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.len() >= Self::MAX {
-            known.clear();
-        }
-        let key = Self::key(&known, target);
-        known.insert(key);
-    }
-}
 
 impl Conversation<'_> {
     /// Returns the authentication header for the next request. Logs in if a session is needed and
@@ -112,7 +79,8 @@ impl Conversation<'_> {
     async fn log_in(&mut self) -> Result<(), BmcError> {
         let may_fall_back =
             self.auth() == RedfishAuth::Auto && self.link.login != LoginMethod::Session;
-        let has_had_session = self.shared.had_session.contains(self.target);
+        let history = &self.shared.login_history;
+        let has_had_session = history.with(self.target, |account| account.has_had_session);
         let sessions = self.sessions_path().await?;
         let body = serde_json::json!({
             "UserName": self.target.username.as_deref().unwrap_or_default(),
@@ -134,7 +102,7 @@ impl Conversation<'_> {
                 Counters::add(&self.shared.counters.logins);
                 self.link.session = Some(session);
                 self.link.login = LoginMethod::Session;
-                self.shared.had_session.insert(self.target);
+                history.with(self.target, |account| account.has_had_session = true);
                 self.is_authenticated = true;
                 Ok(())
             }

@@ -3,7 +3,7 @@
 
 use super::Calls as _;
 use super::fake::{FakeBmc, error, error_body};
-use super::server::{Server, http_response};
+use super::server::{Reply, Server, http_response};
 use super::{BUDGET, PASSWORD, client, target};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_model::machine::{
@@ -472,4 +472,71 @@ async fn only_sessions_can_be_ended() {
         );
     }
     assert!(server.take_lines().is_empty());
+}
+
+#[tokio::test]
+async fn a_refusal_counts_although_its_body_is_cut_off_endless_or_missing() {
+    for (status, rest, closes) in [
+        (401, "Content-Length: 99\r\n\r\n{", true),
+        (400, "Transfer-Encoding: chunked\r\n\r\nnonsense\r\n", true),
+        (403, "Content-Length: 99999999\r\n\r\n", false),
+        (401, "Content-Length: 99\r\n\r\n", false),
+    ] {
+        let bmc = FakeBmc::new();
+        let server = Server::plain(move |seen| {
+            let bytes = format!("HTTP/1.1 {status} No\r\n{rest}").into_bytes();
+            match (&*seen.method, closes) {
+                ("POST", true) => Reply::Last(bytes),
+                ("POST", false) => Reply::Bytes(bytes),
+                _ => bmc.respond(seen),
+            }
+        })
+        .await;
+        let target = target(&server.origin, json!({"redfish_auth_type": "session"}));
+        let read = client().power_state(&target, BUDGET).await;
+        assert!(matches!(read, Err(BmcError::Refused { .. })), "{read:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_session_is_used_although_the_body_of_the_login_is_cut_off() {
+    let bmc = FakeBmc::new();
+    let server = Server::plain(move |seen| match bmc.respond(seen) {
+        Reply::Bytes(bytes) if seen.method == "POST" => {
+            let text = String::from_utf8_lossy(&bytes);
+            Reply::Last(text.replace("Content-Length: ", "Content-Length: 1").into())
+        }
+        other => other,
+    })
+    .await;
+    let target = target(&server.origin, json!({"redfish_auth_type": "session"}));
+    client().power_state(&target, BUDGET).await.expect("a read");
+}
+
+#[tokio::test]
+async fn a_delayed_login_is_no_refusal_if_it_follows_one() {
+    for (auth, status) in [("session", 400), ("basic", 400), ("auto", 401)] {
+        let delayed = move |_: &_| error(status, "iLO.2.25.LoginAttemptDelayed", "wait");
+        let (server, client) = (Server::plain(delayed).await, client());
+        let read = async |password: &str| {
+            let info = json!({"redfish_auth_type": auth, "redfish_password": password});
+            client
+                .power_state(&target(&server.origin, info), BUDGET)
+                .await
+        };
+        let reads = [read("new").await, read("previous").await];
+        assert!(
+            matches!(
+                reads,
+                [
+                    Err(BmcError::Refused { .. }),
+                    Err(BmcError::Busy {
+                        retry_after: Some(_),
+                        ..
+                    })
+                ]
+            ),
+            "{auth}: {reads:?}"
+        );
+    }
 }
