@@ -39,8 +39,12 @@ const RETRIES_S: [u64; 5] = [1, 2, 4, 8, 16];
 /// it at once.
 const STREAM_MIN: Duration = Duration::from_secs(60);
 
-/// After this many short streams in a row, the BMC is treated as having none at present.
+/// After this many short streams in a row, a subscription is tried, if the options allow one.
 const SHORT_STREAMS_MAX: u8 = 3;
+
+/// After this many failures in a row, baton believes a BMC that declines: the quick attempts, and
+/// five scheduled reads, which by default outlast a restart of the BMC.
+const FAILURES_MAX: u8 = 10;
 
 /// The delay after [`EventSource::Unavailable`], whose cause an operator may remove.
 const UNAVAILABLE_FOR: Duration = Duration::from_hours(1);
@@ -102,6 +106,8 @@ pub(super) struct Events {
     /// Failed attempts in a row.
     failures: u8,
     short_streams: u8,
+    /// Whether events have worked since baton last gave up.
+    has_worked: bool,
     /// When the extra read for the next attempt is due.
     retry_at: Option<Mono>,
     /// When the extra read for an event is due.
@@ -129,16 +135,29 @@ impl Events {
         (self.coverage, self.problem) = (Coverage::Polling, Some(problem.into()));
     }
 
-    /// Schedules the next attempt after one that is not worth repeating before `until`.
-    fn give_up(&mut self, until: Mono, problem: Cow<'static, str>) {
-        (self.failures, self.short_streams) = (0, 0);
-        self.stage = Stage::Waiting(until);
+    /// Schedules the next attempt after one that is not worth repeating before `pause` has
+    /// passed. If events have worked, the BMC may only be restarting.
+    fn give_up(&mut self, now: Mono, pause: Duration, problem: Cow<'static, str>) {
+        if self.has_worked && self.failures < FAILURES_MAX {
+            return self.fail(now, problem.into_owned());
+        }
+        (self.failures, self.short_streams, self.has_worked) = (0, 0, false);
+        self.stage = Stage::Waiting(now + pause);
         (self.coverage, self.problem) = (Coverage::Polling, Some(problem));
+    }
+
+    /// Schedules the next attempt after a stream has ended, or could not be opened.
+    fn retry_stream(&mut self, now: Mono, problem: String) {
+        if self.has_worked || self.failures < FAILURES_MAX {
+            self.fail(now, problem);
+        } else {
+            self.give_up(now, UNAVAILABLE_FOR, problem.into());
+        }
     }
 
     /// Notes that events arrive from now on, and reads what has happened before.
     fn begin(&mut self, now: Mono, coverage: Coverage) {
-        (self.coverage, self.problem) = (coverage, None);
+        (self.coverage, self.problem, self.has_worked) = (coverage, None, true);
         self.read_at = Some(now);
     }
 
@@ -218,6 +237,7 @@ impl NodeCore {
                 token: Uuid::from_u64_pair(high, low),
                 failures: 0,
                 short_streams: 0,
+                has_worked: false,
                 retry_at: None,
                 read_at: None,
                 bucket: Bucket::default(),
@@ -253,7 +273,7 @@ impl NodeCore {
                         node,
                         session,
                         wants_stream: settings.event_streams
-                            && events.short_streams < SHORT_STREAMS_MAX,
+                            && (url.is_none() || events.short_streams < SHORT_STREAMS_MAX),
                         destination: url
                             .map(|url| EventRequest::destination(url, node, events.token)),
                     }));
@@ -261,7 +281,9 @@ impl NodeCore {
                     events.stage = Stage::Calling(ticket, now + READ_LOST_AFTER);
                 }
                 // With basic authentication, each request would be a login that can be refused.
-                Some(_) => events.give_up(now, "events need a Redfish session".into()),
+                Some(_) => {
+                    events.give_up(now, Duration::ZERO, "events need a Redfish session".into())
+                }
                 None => events.stage = Stage::Waiting(now),
             }
         }
@@ -299,6 +321,15 @@ impl NodeCore {
             }
             Err(error) => EventSource::Unavailable(error.to_string().into()),
         };
+        // If there is no subscription either, the next attempt is a stream again.
+        if matches!(
+            source,
+            EventSource::NotOffered | EventSource::Unavailable(_)
+        ) && std::mem::take(&mut events.short_streams) >= SHORT_STREAMS_MAX
+        {
+            let problem = events.problem.take().unwrap_or_default();
+            return events.retry_stream(now, problem.into_owned());
+        }
         match source {
             EventSource::Stream(path) => {
                 let since = now;
@@ -315,16 +346,12 @@ impl NodeCore {
                 }
                 (events.stage, events.failures) = (Stage::Waiting(now), 0);
             }
-            EventSource::NotOffered if events.short_streams >= SHORT_STREAMS_MAX => {
-                let problem = events.problem.take().unwrap_or_default();
-                events.give_up(now + UNAVAILABLE_FOR, problem);
-            }
             EventSource::NotOffered => {
                 let problem = "the BMC offers no event stream";
-                events.give_up(now + NOT_OFFERED_FOR, problem.into());
+                events.give_up(now, NOT_OFFERED_FOR, problem.into());
             }
             EventSource::Unavailable(reason) => {
-                events.give_up(now + UNAVAILABLE_FOR, reason.into_string().into());
+                events.give_up(now, UNAVAILABLE_FOR, reason.into_string().into());
             }
         }
     }
@@ -341,9 +368,9 @@ impl NodeCore {
             if events.coverage == Coverage::Stream && now.since(since) >= STREAM_MIN {
                 (events.failures, events.short_streams) = (0, 0);
             } else {
-                events.short_streams += 1;
+                events.short_streams = events.short_streams.saturating_add(1);
             }
-            events.fail(now, reason.into());
+            events.retry_stream(now, reason.into());
         }
     }
 

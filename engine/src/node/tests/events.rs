@@ -277,3 +277,43 @@ fn a_bmc_without_events_is_asked_once_and_others_never() {
     ipmi.interval();
     assert!(ipmi.core.events.is_none());
 }
+
+/// Fails each stream for this many seconds, and returns how many there were.
+fn decline_streams(world: &mut World, seconds: u32) -> u32 {
+    let mut streams = 0;
+    for _ in 0..seconds {
+        if world.core.event_stream().is_some() {
+            world.stream(Err("HTTP 503".into()));
+            streams += 1;
+        }
+        world.advance(SECOND);
+    }
+    streams
+}
+
+#[test]
+fn a_lost_stream_that_the_bmc_declines_gets_five_attempts_and_then_one_after_each_read() {
+    let mut world = World::streaming();
+    world.stream(Err("closed".into()));
+    assert_eq!(decline_streams(&mut world, 32), 5);
+    assert_eq!(decline_streams(&mut world, 2400), 20);
+}
+
+#[test]
+fn a_stream_that_never_opens_is_left_alone_for_an_hour() {
+    let mut world = World::after_first_read(|world| world.event_service.has_stream = true);
+    assert_eq!(decline_streams(&mut world, 32), 6);
+    assert_eq!(decline_streams(&mut world, 3600), 5);
+    assert!(decline_streams(&mut world, 900) > 0);
+}
+
+#[test]
+fn a_stream_returns_although_a_starting_bmc_offers_none_at_first() {
+    let mut world = World::streaming();
+    world.event_service.has_stream = false;
+    world.stream(Err("closed".into()));
+    world.interval();
+    world.event_service.has_stream = true;
+    world.interval();
+    assert!(world.core.event_stream().is_some());
+}
