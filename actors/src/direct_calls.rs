@@ -45,6 +45,7 @@ impl<'a> DirectCalls<'a> {
             target: &target,
             now: shared.env.clock.wall(),
             window: shared.settings().login_window,
+            pause: shared.settings().login_window,
         };
         attempt.admit(state).map_err(|error| error.to_string())?;
         Ok(Self {

@@ -10,6 +10,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use baton_inventory::write_csv;
 use clap_complete::engine::ArgValueCompleter;
+use futures_util::{StreamExt as _, stream};
+use hyper::Method;
 use serde_json::{Value, json};
 use std::collections::HashSet;
 use std::fs::File;
@@ -18,6 +20,9 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 const PATH: &str = "/admin/v1/bulk/passwords";
+
+/// Maximum number of BMCs that are asked for their password rules at once. Each takes a connection.
+const READS_MAX: usize = 50;
 
 /// The classes of characters, without those that look alike. Dell, HPE and Lenovo all accept these
 /// symbols (ironcore-dev/metal-operator, `manufacturerPasswordConfigs`).
@@ -47,9 +52,10 @@ pub enum PasswordCommand {
         /// interrupted rotation.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["save", "length"])]
         from: Option<PathBuf>,
-        /// Length of the generated passwords. At most 16 over IPMI; some BMCs allow fewer.
-        #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u8).range(8..=32))]
-        length: u8,
+        /// Length of the generated passwords. At most 16 over IPMI. Default: 16, or the nearest
+        /// length that a Redfish BMC allows.
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(8..=32))]
+        length: Option<u8>,
         /// Skip the confirmation prompt, which appears for more than one machine. There is no
         /// prompt if standard input is not a terminal.
         #[arg(long, short)]
@@ -113,12 +119,23 @@ fn generate(length: usize) -> Result<String, ClientError> {
     }
 }
 
+/// Returns the length nearest to 16, the most that is safe over IPMI, that a Redfish account
+/// service allows. A limit outside the range of `--length` is ignored: 0 can mean that there is none.
+fn allowed_length(service: &Value) -> u8 {
+    let limit = |key: &str| {
+        let limit = u8::try_from(service[key].as_u64()?).ok();
+        limit.filter(|limit| (8..=32).contains(limit))
+    };
+    let length = limit("MinPasswordLength").unwrap_or(0).max(16);
+    length.min(limit("MaxPasswordLength").unwrap_or(u8::MAX))
+}
+
 /// Returns CSV with a row for each node, and a new password for each account of a preview.
-fn generate_file(accounts: &[Value], length: usize) -> Result<String, ClientError> {
+fn generate_file(accounts: &[Value], lengths: Vec<u8>) -> Result<String, ClientError> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let (mut rows, mut listed) = (Vec::new(), HashSet::new());
-    for account in accounts {
-        let (username, password) = (text(&account["username"]), generate(length)?);
+    for (account, length) in accounts.iter().zip(lengths) {
+        let (username, password) = (text(&account["username"]), generate(length.into())?);
         for node in list(&account["nodes"]) {
             // A list of machines names each BMC only once.
             let bmc = Some(text(&account["bmc"])).filter(|bmc| listed.insert(bmc.clone()));
@@ -229,7 +246,11 @@ impl PasswordCommand {
             return Ok(());
         }
         let Self::Rotate {
-            save, length, yes, ..
+            save,
+            length,
+            yes,
+            run,
+            ..
         } = self
         else {
             return operator.run_bulk(PATH, &body, print).await;
@@ -239,7 +260,18 @@ impl PasswordCommand {
             return operator.run_bulk(PATH, &body, print).await;
         };
         let (name, accounts) = (path.display(), list(&preview["accounts"]));
-        let file = generate_file(accounts, length.into())?;
+        let lengths = stream::iter(accounts).map(async |account| {
+            if let Some(length) = length {
+                return length;
+            }
+            let node = display_text(&account["nodes"][0]);
+            let path = format!("/admin/v1/nodes/{node}/redfish?path=/redfish/v1/AccountService");
+            // IPMI has no such resource, and the rotation reports any other error.
+            let service = operator.ask_bmc(Method::GET, &path, Value::Null).await;
+            allowed_length(&service.unwrap_or_default())
+        });
+        let lengths = lengths.buffered(run.at_once.clamp(1, READS_MAX));
+        let file = generate_file(accounts, lengths.collect().await)?;
         let failed = format!("could not create {name}; nothing was changed");
         create(&path, &file).map_err(ClientError::because(failed))?;
         print(&format!(
@@ -283,7 +315,7 @@ mod tests {
             json!({"bmc": "192.0.2.1", "username": "root", "nodes": ["a", "b"]}),
             json!({"bmc": "[2001:db8::1]:8443", "username": "=root", "nodes": ["c"]}),
         ];
-        let file = generate_file(&accounts, 12).expect("random numbers");
+        let file = generate_file(&accounts, vec![16, 12]).expect("random numbers");
         let rows = baton_inventory::read(file.as_bytes()).expect("CSV").rows;
         let machines = rows.into_iter().map(|row| row.machine.expect("a machine"));
         let [a, b, c] = &machines.collect::<Vec<_>>()[..] else {
@@ -292,6 +324,20 @@ mod tests {
         assert!(a.password == b.password && a.password != c.password);
         assert_eq!(c.password.as_ref().map(|one| one.expose().len()), Some(12));
         assert_eq!(c.username.as_deref(), Some("=root"));
+    }
+
+    #[test]
+    fn only_plausible_limits_of_a_bmc_change_the_length() {
+        for (min, max, length) in [
+            (8, 12, 12),
+            (8, 20, 16),
+            (0, 0, 16),
+            (20, 999, 20),
+            (-1, 3, 16),
+        ] {
+            let service = json!({"MinPasswordLength": min, "MaxPasswordLength": max});
+            assert_eq!(allowed_length(&service), length, "{service}");
+        }
     }
 
     #[test]

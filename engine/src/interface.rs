@@ -179,6 +179,8 @@ pub enum Input {
         /// `Ok` if it is open; otherwise the reason why it is not.
         state: Result<(), Box<str>>,
     },
+    /// The BMC has refused the login of the console, for this reason.
+    ConsoleRefused(Box<str>),
     /// A request for this node.
     Request {
         /// The caller that gets the response.

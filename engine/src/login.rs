@@ -65,7 +65,7 @@ fn account(target: &BmcTarget) -> (String, &str, &str) {
     }
 }
 
-fn refusals(node: &NodeRecord) -> &[WallMs] {
+pub(crate) fn refusals(node: &NodeRecord) -> &[WallMs] {
     node.logins.as_ref().map_or(&[], |logins| &logins.refused)
 }
 
@@ -84,6 +84,8 @@ pub struct Attempt<'a> {
     pub now: WallMs,
     /// How long a refused login blocks further logins: the option `auth_breaker_open`.
     pub window: Duration,
+    /// How long the node's own refusal does: `window`, or less if it is retried early.
+    pub pause: Duration,
 }
 
 impl Attempt<'_> {
@@ -100,8 +102,11 @@ impl Attempt<'_> {
         if let Some(error) = nodes.iter().find_map(|other| self.refused_to(other)) {
             return Err(error);
         }
-        // The credentials of a node without refusals of its own are presumed valid.
-        if self.node.logins.is_none() {
+        // Credentials that the BMC has refused for no node are presumed valid.
+        let is_suspect = |other: &&NodeRecord| {
+            other.previous_password().is_none() && self.has_credentials_of(other)
+        };
+        if self.node.logins.is_none() && !nodes.iter().any(is_suspect) {
             return Ok(());
         }
         if nodes.iter().any(|other| self.waits_for(other)) {
@@ -131,24 +136,29 @@ impl Attempt<'_> {
         })
     }
 
+    fn has_credentials_of(&self, other: &NodeRecord) -> bool {
+        let (_, username, password) = account(self.target);
+        bmc_target(other).is_ok_and(|target| {
+            let theirs = account(&target);
+            (theirs.1, theirs.2) == (username, password)
+        })
+    }
+
     /// Returns an error if the BMC has recently refused a login for the node `other`, and that
     /// login used the same credentials as this attempt. `other` can be the attempt's own node. The
     /// refusal is ignored if the attempt's node has since got a reason to try again
     /// (`login_reason`), such as new credentials.
     fn refused_to(&self, other: &NodeRecord) -> Option<CallError> {
         let (refusal, logins) = (other.login_refused.as_ref()?, other.logins.as_ref()?);
-        let retry_in = self
-            .window
-            .checked_sub(age(*logins.refused.last()?, self.now))?;
-        let has_same_account = || {
-            let (_, username, password) = account(self.target);
-            bmc_target(other).is_ok_and(|target| {
-                let theirs = account(&target);
-                (theirs.1, theirs.2) == (username, password)
-            })
+        // Only the node with the newest refusal retries early.
+        let pause = match &self.node.logins {
+            Some(own) if own.refused_index >= logins.refused_index => self.pause,
+            _ => self.window,
         };
-        let applies = self.node.login_reason <= logins.refused_index
-            && (other.id == self.node.id || has_same_account());
+        let retry_in = pause.saturating_sub(age(*logins.refused.last()?, self.now));
+        let applies = !retry_in.is_zero()
+            && self.node.login_reason <= logins.refused_index
+            && (other.id == self.node.id || self.has_credentials_of(other));
         applies.then(|| {
             let last = BmcError::from(&**refusal);
             let refusal = PoolRefusal::AuthBroken {

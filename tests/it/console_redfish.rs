@@ -333,7 +333,7 @@ fn another_host_key_gets_no_password_and_a_refused_one_is_sent_once() {
         node.enable(true);
         node.get("/states/console/output")["problem"]
             .as_str()?
-            .contains("10 minutes")
+            .contains("the console waits")
             .then_some(())
     });
     assert!(server.listener.accept().is_err());

@@ -4,9 +4,13 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 use crate::support::{Dev, eventually, exchange, get};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 
 fn start(nodes: u32, data: &Path) -> Dev {
@@ -202,4 +206,69 @@ fn declined_shared_and_outside_changes_are_reported_for_each_node() {
     succeeds(&["rotate", "*", "--save", file]);
     assert!(refused_logins(&dev, &ipmi) > 0 && refused_logins(&dev, &redfish) > 0);
     dev.stop();
+}
+
+/// Serves one request as a BMC whose passwords have at most 12 characters, like that of a Cray EX.
+fn serve_short_passwords(mut stream: &TcpStream, password: &mut String) -> Option<()> {
+    let mut reader = BufReader::new(stream);
+    let lines = reader.by_ref().lines().map_while(Result::ok);
+    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
+    let length = header("content-length: ").unwrap_or("0").parse().ok()?;
+    let sent: Value = serde_json::from_reader(reader.take(length)).unwrap_or_default();
+    let login = BASE64_STANDARD.encode(format!("root:{password}"));
+    let link = |path: &str| json!({"@odata.id": format!("/redfish/v1/{path}")});
+    let path = head
+        .first()?
+        .split(' ')
+        .nth(1)?
+        .strip_prefix("/redfish/v1")?;
+    let (status, body) = match (path.trim_matches('/'), sent["Password"].as_str()) {
+        ("", _) => (200, json!({"AccountService": link("AccountService")})),
+        _ if header("authorization: Basic ") != Some(&login) => (401, json!({})),
+        ("Systems/1", _) => (200, json!({"PowerState": "Off"})),
+        ("AccountService", _) => (
+            200,
+            json!({"MaxPasswordLength": 12, "Accounts": link("Accounts")}),
+        ),
+        ("Accounts", _) => (200, json!({"Members": [link("Accounts/1")]})),
+        ("Accounts/1", None) => (200, json!({"UserName": "root"})),
+        ("Accounts/1", Some(new)) if new.len() <= 12 => {
+            new.clone_into(password);
+            (200, json!({}))
+        }
+        (_, Some(_)) => (400, json!({})),
+        (_, None) => (404, json!({})),
+    };
+    write!(stream, "HTTP/1.0 {status} Status\r\n\r\n{body}").ok()
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_generated_password_is_as_short_as_the_bmc_demands() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start(1, data.path());
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address");
+    std::thread::spawn(move || {
+        let mut password = "initial0".to_owned();
+        for stream in listener.incoming().flatten() {
+            serve_short_passwords(&stream, &mut password);
+        }
+    });
+    let node = json!({"name": "cray", "driver": "redfish", "driver_info": {
+        "redfish_address": format!("http://{address}"), "redfish_system_id": "/redfish/v1/Systems/1",
+        "redfish_auth_type": "basic", "redfish_username": "root", "redfish_password": "initial0",
+    }});
+    exchange(dev.api(1), "POST", "/v1/nodes", &node.to_string()).expect("created");
+    let manage = r#"{"target": "manage"}"#;
+    exchange(dev.api(1), "PUT", "/v1/nodes/cray/states/provision", manage).expect("accepted");
+    eventually("it to be manageable", || {
+        (dev.nodes(1)["cray"]["provision_state"] == "manageable").then_some(())
+    });
+    let file = data.path().join("new.csv");
+    let file = file.to_str().expect("text");
+    let (is_ok, text) = password(&dev, 1, &["rotate", "cray", "--save", file]);
+    assert!(is_ok, "{text}");
+    assert_eq!(passwords_in(file).first().map(String::len), Some(12));
 }

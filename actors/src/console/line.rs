@@ -49,6 +49,8 @@ struct State {
     /// is no port. `None` before the first attempt to bind.
     url: Option<Result<Option<String>, String>>,
     viewer: Option<String>,
+    /// Why the BMC has refused the last login, until that is reported.
+    refusal: Option<Box<str>>,
     keys: Vec<u8>,
     /// The ids of the latest input requests, for deduplication: the router retries a request whose
     /// response was lost.
@@ -72,6 +74,10 @@ impl Line {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn take_refusal(&self) -> Option<Box<str>> {
+        self.state().refusal.take()
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {
@@ -296,6 +302,9 @@ impl Line {
 
 impl Terminal for Line {
     fn connected(&self, outcome: Result<(), &BmcError>) {
+        if let Err(BmcError::Refused { reason, .. }) = outcome {
+            self.state().refusal = Some(reason.clone());
+        }
         self.set_problem(outcome.err().map(ToString::to_string));
     }
 

@@ -14,6 +14,7 @@ pub(crate) use copies::Copies;
 pub(crate) use port::Service;
 pub(crate) use shared::Consoles;
 
+use actix::{Message, Recipient};
 use baton_model::console::Tenancy;
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::ids::{LogIndex, NodeId};
@@ -25,6 +26,11 @@ use std::time::Duration;
 
 /// Interval between reports of the output of a booting machine.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The BMC has refused the login of the console, for this reason.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct LoginRefused(pub(crate) Box<str>);
 
 /// The console of one machine for one tenant. Dropping it ends the BMC session and all client
 /// connections.
@@ -117,20 +123,36 @@ impl Console {
     }
 
     /// Keeps a BMC session open while the console is enabled or boot output is being reported. An
-    /// `Err` in `target` is the reason why opening a session is not allowed.
-    pub(crate) fn connect(&mut self, target: Result<ConsoleTarget, String>, login: LogIndex) {
+    /// `Err` in `target` is the reason why opening a session is not allowed. `admit` checks the
+    /// budget of refused logins before a new session, and `node` counts a refusal.
+    pub(crate) fn connect(
+        &mut self,
+        target: Result<ConsoleTarget, String>,
+        login: LogIndex,
+        admit: impl FnOnce(&ConsoleTarget) -> Result<(), String>,
+        node: Recipient<LoginRefused>,
+    ) {
         match target {
             Ok(_) if self.boot.is_none() && self.port.is_none() => self.session = None,
             Ok(target) => {
                 self.session.take_if(|(has, tried, task)| {
                     *has != target || (task.is_finished() && *tried != login)
                 });
+                if self.session.is_none()
+                    && let Err(problem) = admit(&target)
+                {
+                    return self.line.set_problem(Some(problem));
+                }
                 self.session.get_or_insert_with(|| {
                     let (line, bmc) = (self.line.clone(), target.clone());
                     line.set_problem(Some(line::CONNECTING.to_owned()));
                     let session = async move {
                         line.fetched().await;
                         line.all.machines.console(&bmc, &*line).await;
+                        if let Some(reason) = line.take_refusal() {
+                            // This fails only if the actor has stopped.
+                            node.send(LoginRefused(reason)).await.ok();
+                        }
                     };
                     (target, login, self.line.all.spawn(session))
                 });

@@ -1,19 +1,28 @@
 //! Keeps the serial console of a node actor consistent with the node record.
 
 use super::{HandleRequest, NodeActor};
-use crate::console::{Console, Service};
-use actix::{AsyncContext as _, Context, ResponseFuture};
+use crate::console::{Console, LoginRefused, Service};
+use actix::{AsyncContext as _, Context, Handler, ResponseFuture};
+use baton_engine::interface::Input;
 use baton_engine::login;
 use baton_model::console::{Tenancy, is_enabled};
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::driver::ipmi;
-use baton_model::endpoint::MachineKey;
+use baton_model::endpoint::{Endpoint, MachineKey};
 use baton_model::hardware::{ConsoleInterface, PowerDriver};
 use baton_model::ids::RequestId;
 use baton_model::node::edit::Refused;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::port::console::ConsoleRequest;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse, PRINTS};
+
+impl Handler<LoginRefused> for NodeActor {
+    type Result = ();
+
+    fn handle(&mut self, LoginRefused(reason): LoginRefused, ctx: &mut Self::Context) {
+        self.handle_input(Input::ConsoleRefused(reason), ctx);
+    }
+}
 
 impl NodeActor {
     /// Opens or closes the connection to the BMC's console. A BMC allows few sessions, so the
@@ -62,7 +71,18 @@ impl NodeActor {
             // A lost report is harmless, because the next lines follow soon.
             drop(node.try_send(HandleRequest { id, request }));
         }));
-        console.connect(target, record.login_reason);
+        let (shared, core) = (&self.shared, &self.core);
+        let admit = |target: &ConsoleTarget| {
+            let bmc = Endpoint::of(record.id, &target.bmc(), shared.prefix).bmc;
+            let (now, window) = (shared.env.clock.wall(), shared.settings().login_window);
+            core.admit_console(&shared.state.read(), bmc, now, window)
+        };
+        console.connect(
+            target,
+            record.login_reason,
+            admit,
+            ctx.address().recipient(),
+        );
     }
 
     fn is_owner(&self) -> bool {

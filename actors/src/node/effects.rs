@@ -223,13 +223,15 @@ impl NodeActor {
             self.fail_later(ticket, CallError::Bmc(error), ctx);
             return;
         }
+        let window = self.shared.settings().login_window;
         let attempt = Attempt {
             node: self.core.record(),
             call: &call,
             bmc: resolved.endpoint.bmc,
             target: &resolved.target,
             now: self.shared.env.clock.wall(),
-            window: self.shared.settings().login_window,
+            window,
+            pause: self.core.login_pause(window),
         };
         let admitted = attempt.admit(&self.shared.state.read());
         if let Err(error) = admitted {

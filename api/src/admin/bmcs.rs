@@ -2,21 +2,25 @@
 //! conductor's sync pool (its scheduler of BMC calls). Also tests the login at BMCs that are not
 //! yet enrolled as a node.
 
-use super::AdminState;
 use super::error::{AdminError, AdminResult};
+use super::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::extract::State;
 use axum::http::StatusCode;
+use baton_model::endpoint::{BlockPrefix, BmcKey, Endpoint};
 use baton_model::hardware::{HardwareType, Slot, bmc_target};
 use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::json::Json;
-use baton_model::machine::{Call, CallResponse};
+use baton_model::machine::{BmcError, Call, CallResponse};
+use baton_model::node::logins::{age, budget_wait};
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::power::{PoolReport, RefusedBmc, SlowNode};
+use baton_model::settings::NodeSettings;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -96,6 +100,40 @@ struct LoginTestRequest {
     driver_info: Map<String, Value>,
 }
 
+/// The login tests that BMCs have refused within the window of the budget. They have no node whose
+/// record could store them.
+#[derive(Default)]
+pub(super) struct RefusedTests(Mutex<Vec<(BmcKey, WallMs)>>);
+
+impl RefusedTests {
+    fn lock(&self) -> MutexGuard<'_, Vec<(BmcKey, WallMs)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Checks that the refusals of earlier tests and of the BMC's nodes leave room for a login.
+fn check_budget(admin: &Admin, bmc: BmcKey) -> Result<(), AdminError> {
+    let (now, window) = (
+        admin.ports.env.clock.wall(),
+        NodeSettings::default().login_window,
+    );
+    let mut refused = Vec::new();
+    for node in admin.ports.state.read().with_logins(bmc) {
+        refused.extend(node.logins.iter().flat_map(|one| one.refused.clone()));
+    }
+    let mut tests = admin.refused_tests.lock();
+    tests.retain(|(_, at)| age(*at, now) < window);
+    refused.extend(tests.iter().filter(|(of, _)| *of == bmc).map(|(_, at)| *at));
+    drop(tests);
+    budget_wait(refused, 0, now, window).map_or(Ok(()), |wait| {
+        let text = format!(
+            "The BMC has refused the last logins. baton does not log in again for {} s, so that the BMC does not lock the account.",
+            wait.as_secs() + 1
+        );
+        Err(AdminError::new(StatusCode::BAD_GATEWAY, text))
+    })
+}
+
 /// `POST /admin/v1/bmcs/try`: logs in to a BMC that is not enrolled as a node, and reads the power
 /// state.
 pub(super) async fn try_login(State(admin): AdminState, body: Bytes) -> AdminResult {
@@ -111,8 +149,18 @@ pub(super) async fn try_login(State(admin): AdminState, body: Bytes) -> AdminRes
     let target = bmc_target(&node)
         .map_err(|error| AdminError::new(StatusCode::UNPROCESSABLE_ENTITY, error.to_string()))?;
     let _permit = admin.login_tests.acquire().await;
+    let bmc = Endpoint::of(node.id, &target, BlockPrefix::default()).bmc;
+    check_budget(&admin, bmc)?;
     let machines = &admin.ports.machines;
     let response = machines.call(&target, &Call::ReadPower, TRY_LIMIT).await;
+    if matches!(response, Err(BmcError::Refused { .. })) {
+        admin
+            .refused_tests
+            .lock()
+            .push((bmc, admin.ports.env.clock.wall()));
+    } else if response.is_ok() {
+        admin.refused_tests.lock().retain(|(of, _)| *of != bmc);
+    }
     machines.forget(&target).await;
     match response {
         Ok(CallResponse::Power(read)) => {

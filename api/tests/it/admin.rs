@@ -762,6 +762,9 @@ async fn a_bmc_without_a_node_is_tried() {
         status == 502 && text.contains("wrong password") && !text.contains("wr0ng"),
         "{text}"
     );
+    assert!(tried("ipmi", "wr0ng").await.1.contains("wrong password"));
+    let (status, text) = tried("ipmi", "wr0ng").await;
+    assert!(status == 502 && text.contains("does not log in"), "{text}");
     for driver in ["redfish", "snmp"] {
         assert_eq!(tried(driver, "right").await.0, 422, "{driver}");
     }

@@ -20,6 +20,7 @@ mod events;
 mod health;
 mod lock;
 mod login;
+mod login_budget;
 mod problem;
 mod proposed;
 mod query;
@@ -57,6 +58,7 @@ use baton_model::node::record::{NodeRecord, REQUESTS_REMEMBERED};
 use baton_model::port::node::NodeLive;
 use events::Events;
 use login::LoginStatus;
+use login_budget::Refusals;
 use requests::QueuedRequest;
 use rotation::Rotation;
 use second_opinion::{Failback, Outage};
@@ -209,6 +211,7 @@ pub struct NodeCore {
     login: LoginStatus,
     /// Which password is used, and the refused logins.
     rotation: Rotation,
+    refusals: Option<Box<Refusals>>,
     /// Set while the BMC does not respond to this conductor.
     outage: Option<Box<Outage>>,
     /// Set while the node record lists conductors that could not reach the BMC, and that therefore
@@ -265,6 +268,7 @@ impl NodeCore {
         Self {
             rotation: Rotation::of(&record, context.now),
             side_reads: SideReads::new(&record, context.now),
+            refusals: None,
             outage: None,
             failback: None,
             events: None,
@@ -334,6 +338,7 @@ impl NodeCore {
             Input::Probed { ticket, probed } => self.on_probed(context, ticket, probed, &mut out),
             Input::Event { not_before } => self.on_event(context.now, not_before),
             Input::Stream { ticket, state } => self.on_stream(context.now, ticket, state),
+            Input::ConsoleRefused(reason) => self.on_console_refused(context, &reason),
             Input::Proposed { ticket, result } => {
                 self.on_proposed(context, ticket, result, &mut out)
             }
@@ -346,6 +351,7 @@ impl NodeCore {
             }
         }
         self.drop_unwanted_events(context);
+        self.retry_login(context, &mut out);
         self.track_queue_position(context);
         self.advance_probes(context, &mut out);
         self.run_schedule(context, &mut out);

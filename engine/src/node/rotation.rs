@@ -17,8 +17,7 @@ use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{BmcError, Call, CallResponse};
-use baton_model::node::jobs;
-use baton_model::node::logins::{self, LoginReport, Stage, age, budget_wait};
+use baton_model::node::logins::{self, LoginReport, Stage, age};
 use baton_model::node::record::NodeRecord;
 use std::time::Duration;
 
@@ -52,7 +51,7 @@ pub(super) struct Rotation {
     /// When the next check is due.
     check_at: Mono,
     /// Whether to read the power state as soon as `report` is stored.
-    wants_read: bool,
+    pub(super) wants_read: bool,
 }
 
 impl Rotation {
@@ -76,7 +75,7 @@ impl NodeCore {
         LoginReport::of(self.record.logins.as_deref())
     }
 
-    fn logins(&self) -> LoginReport {
+    pub(super) fn logins(&self) -> LoginReport {
         let report = self.rotation.report.as_deref().cloned();
         report.unwrap_or_else(|| self.recorded_logins())
     }
@@ -90,7 +89,7 @@ impl NodeCore {
         }
     }
 
-    fn set_logins(&mut self, report: LoginReport) {
+    pub(super) fn set_logins(&mut self, report: LoginReport) {
         let uses_previous = match report.stage {
             None | Some(Stage::Untried) => false,
             Some(Stage::InUse) => true,
@@ -110,13 +109,6 @@ impl NodeCore {
     /// Returns the change that stores the login state. The change is added to the next proposal.
     pub(super) fn logins_change(&self) -> Option<NodeChange> {
         self.rotation.report.clone().map(NodeChange::Logins)
-    }
-
-    /// Whether the login budget allows a user's request to retry a refused login. The last attempt
-    /// in the budget is reserved for new credentials.
-    pub(super) fn has_login_to_spare(&self, context: Context<'_>) -> bool {
-        let window = context.settings.login_window;
-        budget_wait(self.logins().refused, 1, context.wall, window).is_none()
     }
 
     /// Updates the rotation state after the record has changed.
@@ -150,7 +142,9 @@ impl NodeCore {
         let is_current = ticket > self.rotation.outdated;
         let is_repeated = match &result {
             Ok(response) if is_current && response.proves_login() => {
-                self.on_login_accepted(out);
+                if self.resets_budget(context, response) {
+                    self.on_login_accepted(out);
+                }
                 false
             }
             Ok(_) if matches!(&self.phase, Phase::Working(work) if work.sets_password(ticket)) => {
@@ -164,10 +158,6 @@ impl NodeCore {
                 last: BmcError::Refused { .. },
                 ..
             }) => {
-                if self.may_log_in_during_job(context) {
-                    out.push(Effect::ForgetBmc);
-                    self.login = LoginStatus::RetryAllowed;
-                }
                 let switched_at = self.rotation.switched_at.filter(|_| !is_current);
                 switched_at.is_some_and(|at| context.now.since(at) < SWITCH_TAKES)
             }
@@ -200,23 +190,9 @@ impl NodeCore {
         None
     }
 
-    /// Whether a refused login is retried before the auth breaker closes. A BMC that starts with
-    /// new firmware refuses the correct password for a while. The retries are 75 s and then 5
-    /// minutes apart, which is within the login budget.
-    fn may_log_in_during_job(&self, context: Context<'_>) -> bool {
-        let (refused, window) = (self.logins().refused, context.settings.login_window);
-        let pause = match refused.len() {
-            1 => window / 12,
-            2 => window / 3,
-            _ => return false,
-        };
-        refused.iter().all(|at| age(*at, context.wall) >= pause)
-            && self.record.has_provision_lock()
-            && jobs::may_be_running(&self.record)
-    }
-
     /// Records that the BMC has accepted the password in use.
     fn on_login_accepted(&mut self, out: &mut Vec<Effect>) {
+        self.refusals = None;
         if self.record.logins.is_none() && self.rotation.report.is_none() {
             return;
         }
@@ -251,6 +227,7 @@ impl NodeCore {
     ) -> bool {
         let mut report = self.logins();
         report.count(context.wall, reason);
+        self.note_restart();
         let was_previous = self.rotation.uses_previous;
         let is_repeated = match report.stage {
             None => false,

@@ -154,6 +154,7 @@ impl NodeCore {
             .map(|waiting| waiting.deadline)
             .chain(self.side_reads.wake_at())
             .chain(self.contact.updates.refresh_at())
+            .chain(self.login_retry_due(context))
             .chain(self.probe_due(context))
             .chain(self.contact.boot.as_ref().and_then(|boot| boot.due()))
             .fold(phase, Mono::min)

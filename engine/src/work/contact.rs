@@ -163,6 +163,11 @@ impl Contact {
             .filter(|_| now.since(seen.at) < SESSION_FRESH)
     }
 
+    /// Returns the BMC session of the last read, however long ago that was.
+    pub(crate) fn last_session(&self) -> Option<BmcSession> {
+        self.last_read.as_ref()?.session.clone()
+    }
+
     /// Marks a read in flight as detached: nothing waits for it any more, but the next work can use
     /// its response.
     pub(crate) fn detach_read(&mut self, ticket: Ticket) {

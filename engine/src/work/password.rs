@@ -30,6 +30,10 @@ const FIRST_LOGIN_AFTER: Duration = Duration::from_secs(1);
 /// a slow BMC five times as long as the first login does.
 const LAST_LOGIN_AFTER: Duration = Duration::from_secs(5);
 
+/// How many further logins, `LAST_LOGIN_AFTER` apart, wait for an accepted change to take effect:
+/// twice the 10 s that confluent waits.
+const LATER_LOGINS: usize = 4;
+
 /// The time limit of the lock: enough to retry an unresponsive BMC at the first login, at the
 /// command and at the last login, for a minute each by default.
 const LIMIT: Duration = Duration::from_secs(600);
@@ -97,10 +101,11 @@ impl WorkKind for Password {
                 Action::Send(BmcCommand::SetPassword(NewPassword::default())),
                 Action::Settle(FIRST_LOGIN_AFTER),
                 LOG_IN,
-                Action::Settle(LAST_LOGIN_AFTER),
-                LOG_IN,
-                Action::Then(Next::Fail(unchanged.to_owned())),
             ]);
+            for _ in 0..LATER_LOGINS {
+                actions.extend([Action::Settle(LAST_LOGIN_AFTER), LOG_IN]);
+            }
+            actions.push(Action::Then(Next::Fail(unchanged.to_owned())));
         }
         Next::Run(actions)
     }

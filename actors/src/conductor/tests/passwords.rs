@@ -1,6 +1,7 @@
 //! Tests of a BMC password change with the default options, and of the limit on refused logins.
 
 use super::*;
+use baton_model::node::intent::PasswordWork;
 use tokio::time::sleep;
 
 const BMC: &str = "10.0.0.1";
@@ -68,11 +69,33 @@ impl Chassis {
         self.all(|node| node.logins.is_none() && !node.maintenance)
     }
 
-    async fn power_off(&self) {
-        let node = self.nodes[0];
+    /// Returns the conductor of the first node.
+    fn owner(&self) -> &Conductor {
         let mut conductors = self.conductors.iter();
-        let owner = conductors.find(|conductor| conductor.registry.get(node).is_some());
-        let taken = owner.expect("owned").power(node, PowerRequest::Off).await;
+        let owner = conductors.find(|one| one.registry.get(self.nodes[0]).is_some());
+        owner.expect("owned")
+    }
+
+    /// Has the BMC refuse every password, and waits until it has refused one.
+    async fn start_refusing(&self) {
+        self.change_on_bmc("none");
+        while refused(&self.world) == 0 {
+            sleep(secs(1)).await;
+        }
+    }
+
+    /// Has the BMC miss a read, and then refuse every password.
+    async fn restart(&self) {
+        self.world.machines.with(BMC, |one| one.silent = true);
+        while self.owner().live(self.nodes[0]).await.bmc_error.is_none() {
+            sleep(secs(1)).await;
+        }
+        self.world.machines.with(BMC, |one| one.silent = false);
+        self.start_refusing().await;
+    }
+
+    async fn power_off(&self) {
+        let taken = self.owner().power(self.nodes[0], PowerRequest::Off).await;
         taken.expect("taken");
         sleep(secs(5)).await;
     }
@@ -165,16 +188,16 @@ async fn both_passwords_are_tried_again_after_the_pause() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_nodes_of_one_bmc_share_one_refusal() {
+async fn the_nodes_of_one_bmc_share_one_refusal_and_one_retry() {
     local(async {
         let chassis = Chassis::new(8).await;
         chassis.change_on_bmc("new");
         sleep(secs(800)).await;
-        assert_eq!(refused(&chassis.world), 1);
+        assert_eq!(refused(&chassis.world), 2);
         chassis.change_in_baton("new");
         sleep(secs(15)).await;
         assert!(chassis.is_done());
-        assert_eq!(refused(&chassis.world), 1);
+        assert_eq!(refused(&chassis.world), 2);
     })
     .await;
 }
@@ -191,6 +214,104 @@ async fn the_nodes_of_one_bmc_try_a_password_one_after_another() {
         assert!(chassis.is_done());
         let most = chassis.world.machines.with(BMC, |one| one.most_in_a_row);
         assert!(most < 3, "{most} logins in a row were refused");
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_refusal_costs_75_seconds_also_across_a_takeover() {
+    local(async {
+        for (blades, is_taken_over) in [(1, false), (1, true), (8, false)] {
+            let chassis = Chassis::new(blades).await;
+            chassis.start_refusing().await;
+            sleep(secs(60)).await;
+            if is_taken_over {
+                chassis
+                    .world
+                    .cluster
+                    .commit(Command::ConductorDown(chassis.owner().session()));
+            }
+            chassis.change_on_bmc("old");
+            sleep(secs(17)).await;
+            assert!(chassis.is_done() && chassis.all(|node| node.login_refused.is_none()));
+            sleep(secs(600)).await;
+            assert!(chassis.is_done());
+            assert_eq!(refused(&chassis.world), 1);
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_works_soon_after_a_restart_with_refusals() {
+    local(async {
+        let chassis = Chassis::new(1).await;
+        chassis.restart().await;
+        sleep(secs(10)).await;
+        chassis.change_on_bmc("old");
+        chassis.power_off().await;
+        assert!(chassis.world.is_settled(chassis.nodes[0], PowerState::Off));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_during_a_restart_do_not_use_up_the_retry() {
+    local(async {
+        let chassis = Chassis::new(1).await;
+        chassis.restart().await;
+        for _ in 0..12 {
+            chassis.power_off().await;
+        }
+        chassis.change_on_bmc("old");
+        sleep(secs(30)).await;
+        assert!(chassis.is_done());
+        assert_eq!(refused(&chassis.world), 2);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bmc_that_keeps_refusing_after_a_restart_locks_no_account() {
+    local(async {
+        for blades in [1, 8] {
+            let chassis = Chassis::new(blades).await;
+            chassis.restart().await;
+            // The count of refusals, every five seconds.
+            let mut counts = vec![0];
+            for _ in 0..500 {
+                chassis.power_off().await;
+                counts.push(refused(&chassis.world));
+            }
+            assert!(counts.windows(13).all(|minute| minute[12] - minute[0] < 3));
+            assert!(counts.windows(121).all(|ten| ten[120] - ten[0] < 4));
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rotation_waits_for_a_password_that_takes_effect_late() {
+    local(async {
+        let chassis = Chassis::new(1).await;
+        let node = chassis.nodes[0];
+        chassis.change_in_baton("new");
+        sleep(secs(1)).await;
+        let stored = chassis
+            .world
+            .record(node)
+            .previous_password()
+            .expect("kept")
+            .index;
+        let set = NodeRequest::Password(PasswordWork::Set(stored));
+        chassis.owner().request(node, set).await.expect("taken");
+        sleep(secs(15)).await;
+        assert!(chassis.all(NodeRecord::has_password_lock));
+        chassis.change_on_bmc("new");
+        sleep(secs(6)).await;
+        assert!(
+            chassis.is_done() && chassis.all(|node| node.last_error.is_none() && !node.is_locked())
+        );
     })
     .await;
 }

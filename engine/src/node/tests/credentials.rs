@@ -2,6 +2,8 @@
 //! vendor is looked up only once.
 
 use super::*;
+use baton_model::driver::BmcTarget;
+use baton_model::endpoint::{BlockPrefix, Endpoint};
 use baton_model::json::Json;
 use baton_model::settings::RandomDelay;
 
@@ -273,4 +275,28 @@ fn a_recorded_state_has_its_cause_and_conductor() {
     world.advance(Duration::from_secs(5));
     let source = world.record().power_source.expect("recorded");
     assert_eq!(source.cause, PowerCause::User);
+}
+
+#[test]
+fn a_refused_console_counts_until_a_new_session_and_blocks_no_power_request() {
+    let mut world = World::new(|_| {});
+    world.store(Stored::Level(3));
+    world.interval();
+    let is_admitted = |world: &World| {
+        let bmc = Endpoint::of(world.record().id, &BmcTarget::Fake, BlockPrefix::default()).bmc;
+        let (now, window) = (world.context().wall, world.settings.login_window);
+        world
+            .core
+            .admit_console(&world.state, bmc, now, window)
+            .is_ok()
+    };
+    assert!(is_admitted(&world));
+    world.step(Input::ConsoleRefused("SSH".into()));
+    world.power(1, PowerRequest::Off);
+    world.interval();
+    assert_eq!(world.record().power_state, Some(PowerState::Off));
+    assert!(world.record().logins.is_some() && !is_admitted(&world));
+    world.session = BmcSession::Ipmi(4711);
+    world.interval();
+    assert!(world.record().logins.is_none() && is_admitted(&world));
 }

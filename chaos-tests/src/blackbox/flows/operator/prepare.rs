@@ -69,7 +69,7 @@ impl Operator<'_> {
         let parts = match self.node.machine.personality.as_str() {
             "openbmc" => &parts[..2],
             // A Dell refuses logins after its own update. If the lock is broken meanwhile, baton
-            // does not log in again for 15 minutes, which is longer than a round.
+            // does not log in again for at least 75 s, which delays the round.
             "idrac" => &parts[1..],
             _ => &parts[..],
         };
