@@ -62,7 +62,7 @@ fn spellings(arg: &Arg) -> Vec<String> {
 fn with_values(way: &str) -> impl Iterator<Item = String> {
     let option = way.split_once(' ').map(|(option, _)| option);
     let others = option.into_iter().flat_map(|option| {
-        ["1", "127.0.0.1", &"0".repeat(64)].map(|value| format!("{option} {value}"))
+        ["1", "16", "127.0.0.1", &"0".repeat(64)].map(|value| format!("{option} {value}"))
     });
     std::iter::once(way.to_owned()).chain(others)
 }

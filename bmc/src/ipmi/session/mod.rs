@@ -36,7 +36,7 @@ use link::Link;
 use rand::rngs::StdRng;
 use std::sync::Arc;
 use std::time::Duration;
-use timing::Timing;
+use timing::{EXCHANGE_MIN, Timing};
 
 /// A session that was idle for this long is not reused. BMCs end idle sessions after 60 s, give or
 /// take 3 (§6.12.15); the margin covers network delay and slow clocks.
@@ -403,7 +403,16 @@ impl Conversation {
             } else {
                 &mut self.timing
             };
-            timing.observe(now.since(running.first_sent_at));
+            // A lost packet must not slow down the rest of a login. If the BMC has become a little
+            // slower instead, the command after the login shows that.
+            let round_trip = now.since(running.first_sent_at);
+            let is_loss = matches!(self.phase, Phase::Opening(_))
+                && running.sends_here > 1
+                && timing.smoothed().is_some()
+                && round_trip < EXCHANGE_MIN;
+            if !is_loss {
+                timing.observe(round_trip);
+            }
             running.sends_here = 0;
         }
     }

@@ -22,7 +22,7 @@ const DOUBLINGS_MAX: u32 = 4;
 
 /// Minimum timeout for a key exchange message. OpenBMC checks the password before it responds,
 /// which takes 200 ms, and more than a second under load (openbmc-test-automation issue 2111).
-const EXCHANGE_MIN: Duration = Duration::from_secs(2);
+pub(super) const EXCHANGE_MIN: Duration = Duration::from_secs(2);
 /// The key exchange timeout doubles after this many unanswered logins, and not after each one. An
 /// unanswered login is more likely caused by packet loss than by a fast BMC that has suddenly
 /// become slow.
