@@ -120,7 +120,7 @@ fn generate(length: usize) -> Result<String, ClientError> {
 }
 
 /// Returns the length nearest to 16, the most that is safe over IPMI, that a Redfish account
-/// service allows. A limit outside the range of `--length` is ignored: 0 can mean that there is none.
+/// service allows. A limit outside the range of `--length` is ignored: 0 can mean none.
 fn allowed_length(service: &Value) -> u8 {
     let limit = |key: &str| {
         let limit = u8::try_from(service[key].as_u64()?).ok();

@@ -136,7 +136,10 @@ impl Conversation<'_> {
             };
         }
         history.with(self.target, |account| {
-            account.refused_at = Some(Instant::now())
+            account.refused_at = Some(Instant::now());
+            if self.was_session_refused {
+                account.refused_twice = Some(self.target.password.clone());
+            }
         });
         if self.target.username.is_none() {
             reason = format!("{reason}; redfish_username is not set").into();

@@ -2,20 +2,38 @@
 //! not kept in the `Link`, because the `Link` is replaced when the password changes.
 
 use baton_model::driver::redfish::RedfishTarget;
+use baton_model::secret::Secret;
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Maximum number of accounts: ten times the number of nodes in the largest cluster. The map then
-/// takes 66 MiB. When it is full, it is cleared.
+/// takes about 100 MiB. When it is full, it is cleared.
 const ACCOUNTS_MAX: usize = 1 << 20;
+
+/// The longest time for which a known BMC counts failed logins: that of a GB200.
+const LOCKOUT_WINDOW: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 pub(super) struct Account {
     pub(super) has_had_session: bool,
     /// When the BMC last refused a login.
     pub(super) refused_at: Option<Instant>,
+    /// The password that was last refused both for a session and for basic authentication.
+    pub(super) refused_twice: Option<Secret<Box<str>>>,
+}
+
+impl Account {
+    /// Whether basic authentication might work after a session was refused.
+    pub(super) fn may_need_basic(&self, target: &RedfishTarget) -> bool {
+        let is_tried = self.refused_twice.as_ref() == Some(&target.password)
+            && self
+                .refused_at
+                .is_some_and(|at| at.elapsed() < LOCKOUT_WINDOW);
+        !self.has_had_session && !is_tried
+    }
 }
 
 /// The accounts, by their hash.

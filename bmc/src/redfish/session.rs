@@ -80,7 +80,8 @@ impl Conversation<'_> {
         let may_fall_back =
             self.auth() == RedfishAuth::Auto && self.link.login != LoginMethod::Session;
         let history = &self.shared.login_history;
-        let has_had_session = history.with(self.target, |account| account.has_had_session);
+        let may_need_basic =
+            history.with(self.target, |account| account.may_need_basic(self.target));
         let sessions = self.sessions_path().await?;
         let body = serde_json::json!({
             "UserName": self.target.username.as_deref().unwrap_or_default(),
@@ -114,10 +115,9 @@ impl Conversation<'_> {
                 Ok(())
             }
             Err(busy @ BmcError::Busy { .. }) => Err(busy),
-            // Sessions have worked for this account before, so the refusal means wrong credentials.
             // Trying basic authentication would be a second failed login, and BMCs lock accounts
             // after three.
-            Err(refused @ BmcError::Refused { .. }) if has_had_session => Err(refused),
+            Err(refused @ BmcError::Refused { .. }) if !may_need_basic => Err(refused),
             Err(error) if may_fall_back => {
                 self.was_session_refused = matches!(error, BmcError::Refused { .. });
                 // A server error may be temporary, so fall back for this call only. Any other

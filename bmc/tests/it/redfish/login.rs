@@ -540,3 +540,20 @@ async fn a_delayed_login_is_no_refusal_if_it_follows_one() {
         );
     }
 }
+
+#[tokio::test]
+async fn the_retry_of_a_password_that_was_refused_in_both_ways_is_one_login() {
+    let server = Server::plain(FakeBmc::new().handler()).await;
+    let info = json!({"redfish_password": "wrong"});
+    let (client, target) = (client(), target(&server.origin, info));
+    for logins in [2, 1] {
+        client
+            .power_state(&target, BUDGET)
+            .await
+            .expect_err("refused");
+        client.forget(&target).await;
+        let mut seen = server.take_requests();
+        seen.retain(|one| one.method == "POST" || one.header("authorization").is_some());
+        assert_eq!(seen.len(), logins);
+    }
+}
