@@ -51,6 +51,7 @@ nav:
           - how-to/planned-shutdown.md
           - how-to/power-outage.md
           - how-to/emergency-stop.md
+          - how-to/pacemaker-and-slurm.md
           - how-to/rotate-bmc-passwords.md
       - Connect services:
           - how-to/nova.md

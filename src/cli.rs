@@ -7,7 +7,7 @@ use crate::{aliases, cluster, help, output, run, setup, simulators};
 use anyhow::Context as _;
 use baton_api::{ListenError, Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
-use baton_cli::FleetCommand;
+use baton_cli::{FleetCommand, fence};
 use baton_cluster::{ClusterError, Fatal, SetupError};
 use baton_config::tls::CertificateError;
 use baton_config::{Config, ConfigErrors, Environment, FromIronic, document, explain, from_ironic};
@@ -155,6 +155,14 @@ enum ConfigCommand {
 
 /// Parses the command line, runs the command and turns its outcome into an exit code.
 pub(crate) fn main() -> ExitCode {
+    let program = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    if program.ends_with(fence::NAME) {
+        let result = block_on(async { Ok(fence::run(&output::print, &output::warn).await?) });
+        return result.unwrap_or_else(|error| {
+            output::print_error(&format!("{}: {error:#}", fence::NAME));
+            ExitCode::FAILURE
+        });
+    }
     // If a shell requested completions, this prints them and exits.
     CompleteEnv::with_factory(Cli::command).complete();
     let cli = Cli::parse();

@@ -12,6 +12,7 @@ mod deploy;
 mod doctor;
 mod dry_run;
 mod enroll;
+pub mod fence;
 mod import;
 mod nodes;
 mod password;

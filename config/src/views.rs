@@ -12,6 +12,7 @@ use crate::sections::{
 use baton_model::corrections::Limit;
 use baton_model::endpoint::BlockPrefix;
 use baton_model::hardware::{Enabled, Provided, Slot};
+use baton_model::machine::BootMode;
 use baton_model::outbox::OutboxSettings;
 use baton_model::session::SessionPeriods;
 use baton_model::settings::{
@@ -23,6 +24,12 @@ use std::time::Duration;
 
 fn base_url(url: &str) -> Box<str> {
     url.trim_end_matches('/').into()
+}
+
+fn priorities(steps: &BTreeMap<String, u32>) -> impl Iterator<Item = (Box<str>, u32)> {
+    steps
+        .iter()
+        .map(|(name, priority)| (name.as_str().into(), *priority))
 }
 
 impl Config {
@@ -131,6 +138,10 @@ impl Config {
                 .fast_track
                 .then_some(self.deploy.fast_track_timeout),
             clean_priorities: self.clean_priorities(),
+            verify_priorities: priorities(&conductor.verify_step_priority_override).collect(),
+            verifies_clock: self.redfish.enable_verify_bmc_clock,
+            off_after_failed_cleaning: conductor.poweroff_in_cleanfail,
+            off_after_failed_service: conductor.poweroff_in_servicefail,
             cleaning_runbooks: self.cleaning_runbooks(),
         }
     }
@@ -140,6 +151,7 @@ impl Config {
     #[must_use]
     pub fn provided(&self) -> Provided {
         let conductor = &self.conductor;
+        let disallowed = &conductor.disallowed_deployment_boot_modes;
         Provided {
             kernel: conductor.deploy_kernel.is_some()
                 || !conductor.deploy_kernel_by_arch.is_empty(),
@@ -150,6 +162,8 @@ impl Config {
             volumes: self.volume_login().is_some() && self.deploy.listen.is_some(),
             unmanaged_boot: !self.inspector.require_managed_boot && self.deploy.listen.is_some(),
             rewires_running: self.neutron.allow_disabling_power_off,
+            disallows_bios: disallowed.contains(&BootMode::Bios),
+            disallows_uefi: disallowed.contains(&BootMode::Uefi),
             switches: self.ironic_networking.switch_config_file.is_some()
                 && self.deploy.listen.is_some(),
         }
@@ -268,10 +282,7 @@ impl Config {
                 deploy.erase_devices_metadata_priority,
             ),
         ];
-        let others = &self.conductor.clean_step_priority_override;
-        let others = others
-            .iter()
-            .map(|(name, priority)| (name.as_str().into(), *priority));
+        let others = priorities(&self.conductor.clean_step_priority_override);
         of_deploy.into_iter().flatten().chain(others).collect()
     }
 

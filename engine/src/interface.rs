@@ -86,6 +86,8 @@ impl Context<'_> {
         Environment {
             level: self.level,
             provided: self.settings.provided,
+            off_after_failed_cleaning: self.settings.off_after_failed_cleaning,
+            off_after_failed_service: self.settings.off_after_failed_service,
         }
     }
 
@@ -482,4 +484,8 @@ pub(crate) struct Environment {
     /// What the configuration provides, such as the services that connect machines to networks and
     /// volumes.
     pub(crate) provided: Provided,
+    /// `poweroff_in_cleanfail`
+    pub(crate) off_after_failed_cleaning: bool,
+    /// `poweroff_in_servicefail`
+    pub(crate) off_after_failed_service: bool,
 }

@@ -30,7 +30,7 @@ pub use agent::{AgentCall, AgentSteps, Flow};
 pub use bios_registry::BiosRegistry;
 pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};
-pub use command::{BmcCommand, NewPassword};
+pub use command::{BmcCommand, ClockSetting, NewPassword};
 pub use error::{BmcError, ErrorClass};
 pub use event_log::{LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, LogSource};
 pub use events::{Coverage, EventRequest, EventSource};

@@ -2,6 +2,7 @@
 //! that must never be powered off. The tests ask the simulator what happened to a machine. The
 //! crate `chaos-tests` makes the same interruptions at random moments, with failing conductors.
 
+mod fence_agent;
 mod without_majority;
 
 use crate::deploy::reaches;

@@ -28,6 +28,10 @@ fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
     let depends = depends.output().expect("it starts").stdout;
     assert!(String::from_utf8_lossy(&depends).contains("ca-certificates"));
     assert!(String::from_utf8_lossy(&depends).contains("libssl3 (>= 3."));
+    let mut list = Command::new("dpkg-deb");
+    let files = list.arg("--contents").arg(root.join(package)).output();
+    let files = files.expect("it starts").stdout;
+    assert!(String::from_utf8_lossy(&files).contains("/usr/sbin/fence_baton -> ../bin/baton"));
     let printed = run("tests/ansible/run", package);
     assert!(printed.contains("conductors  2 of 3 up"), "{printed}");
 }

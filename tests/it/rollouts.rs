@@ -21,7 +21,7 @@ fn send(dev: &Dev, method: &str, path: &str, body: &Value) {
 
 /// Creates the baseline `CUSTOM_WEB` for all nodes. Each run of it waits at a `hold` step until the
 /// test lets it go on, and then changes a BIOS setting.
-fn define_baseline(dev: &Dev) {
+pub(crate) fn define_baseline(dev: &Dev) {
     let hold = json!({"interface": "power", "step": "hold", "order": 1});
     let settings = json!([{"name": "BootRetry", "value": "Disabled"}]);
     let step = json!({"interface": "bios", "step": "apply_configuration", "order": 2, "args": {"settings": settings}});

@@ -7,7 +7,8 @@ use super::locks::lock;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, Query, State};
-use baton_model::machine::{Call, CallResponse, Health};
+use baton_model::machine::{Call, CallResponse, Health, PowerReading};
+use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::{OwnedBy, owner_of, without_route};
 use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
@@ -142,6 +143,23 @@ pub(super) async fn resource(
     }
     let text = format!("The BMC has no resource {path}.");
     Err(AdminError::not_found(text))
+}
+
+/// `POST /admin/v1/nodes/{node}/power/read`. A machine in transition may run, so it counts as on.
+pub(super) async fn read_power(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
+    let node = admin.node(&ident)?;
+    let request = NodeRequest::Ask(Call::ReadPower);
+    let state = if let NodeResponse::Machine(response) = admin.request(node.id, request).await?
+        && let CallResponse::Power(read) = *response
+    {
+        match read.power {
+            PowerReading::PoweringOn | PowerReading::PoweringOff => Some(PowerState::On),
+            settled => PowerState::from_reading(settled),
+        }
+    } else {
+        None
+    };
+    Ok(Reply::of(&json!({"power_state": state})))
 }
 
 /// `POST /admin/v1/nodes/{node}/sync`: read the power state now.

@@ -214,6 +214,8 @@ fn of_nodes(routes: Routes) -> Routes {
         .post("/admin/v1/nodes/{node}/sync", "Reads the power state now.", Value::Null, Value::Null, nodes::sync)
         .post("/admin/v1/nodes/{node}/ignore-update", "Allows power changes although the BMC lists a running task.",
             Value::Null, Value::Null, nodes::ignore_update)
+        .post("/admin/v1/nodes/{node}/power/read", "Returns the power state that the BMC reports now.",
+            Value::Null, json!({"power_state": "text?"}), nodes::read_power)
         .get("/admin/v1/watch", "Changes of nodes as server-sent events.", json!("text/event-stream"), watch::watch)
         .get("/admin/v1/locks", "All locked nodes, the oldest lock first, at most 1000.",
             json!({"total": "int", "locks": [lock]}), locks::list)

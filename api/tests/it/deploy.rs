@@ -193,6 +193,15 @@ async fn what_would_fail_or_harm_others_is_refused_before_a_disk_is_erased() {
     assert_eq!(verbs(&world), [Verb::Manage, Verb::Inspect], "for the port");
 }
 
+#[tokio::test]
+async fn a_machine_with_a_disallowed_boot_mode_is_not_erased() {
+    let world = World::with(|options| options.provided.disallows_uefi = true);
+    world.enroll("a").await;
+    let last = deploy(&world, "a", json!({"image": "https://h/one"})).await;
+    assert!(last.to_string().contains("mode is not allowed"), "{last}");
+    assert_eq!(verbs(&world), []);
+}
+
 /// A limit below the interval of progress reports, which also make the action read the record.
 const AT_ONCE: Duration = Duration::from_secs(1);
 

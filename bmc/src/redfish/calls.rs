@@ -138,6 +138,7 @@ impl Conversation<'_> {
             BmcCommand::ApplyBios(wanted) => self.apply_bios(wanted).await,
             BmcCommand::ResetBios => self.reset_bios().await,
             BmcCommand::ClearLog => self.clear_log().await,
+            BmcCommand::SetClock(setting) => Box::pin(self.set_clock(setting)).await,
             BmcCommand::SetPassword(new) => self.set_password(new).await,
             BmcCommand::SetIndicator(wanted) => self.set_indicator(wanted).await,
             BmcCommand::EjectMedia(kind) => self.eject_media(kind.as_deref()).await,

@@ -94,6 +94,7 @@ impl From<&RedfishSection> for RedfishConfig {
             post_boot_retry_attempts: _,
             post_boot_retry_delay: _,
             // Not implemented yet.
+            enable_verify_bmc_clock: _,
             boot_mode_config_timeout: _,
         } = section;
         Self {

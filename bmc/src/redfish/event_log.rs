@@ -10,6 +10,7 @@
 //!
 //! Comparing the first two entries also shows at which end of the log the newest entries are.
 
+use super::clock::parse_time;
 use super::conversation::Conversation;
 use super::decode::{self, last_segment, link_at};
 use super::resource::is_absent;
@@ -19,8 +20,6 @@ use baton_model::ids::WallMs;
 use baton_model::machine::{BmcError, Health, LOG_ENTRIES_MAX, LogEntry, LogPart, LogSource};
 use hyper::{Method, Uri};
 use jiff::Timestamp;
-use jiff::civil::DateTime;
-use jiff::tz::Offset;
 use serde_json::{Value, json};
 
 /// Maximum number of resources that are visited in the search for the log: enough for a Redfish
@@ -277,12 +276,9 @@ fn sort_key(entry: &Value) -> (Option<Vec<u64>>, Option<WallMs>) {
     )
 }
 
-/// Returns the time of an entry. A time without an offset, such as `"2025-01-02 03:04:05 "` of a
-/// Cisco M4, is taken as UTC.
+/// Returns the time of an entry.
 fn created(entry: &Value) -> Option<WallMs> {
-    let text = entry["Created"].as_str()?.trim();
-    let without_offset = || Offset::UTC.to_timestamp(text.parse::<DateTime>()?);
-    wall(text.parse().or_else(|_| without_offset()).ok()?)
+    wall(parse_time(entry["Created"].as_str()?)?)
 }
 
 fn wall(at: Timestamp) -> Option<WallMs> {

@@ -225,9 +225,12 @@ impl Conversation<'_> {
     }
 
     async fn first_manager(&mut self, system: &Value) -> Result<Value, BmcError> {
-        match self.managers(system).await?.first() {
-            Some(path) => self.required(path).await,
-            None => Err(self.unsupported("its system has no manager")),
-        }
+        let path = self.first_manager_path(system).await?;
+        self.required(&path).await
+    }
+
+    pub(super) async fn first_manager_path(&mut self, system: &Value) -> Result<Uri, BmcError> {
+        let first = self.managers(system).await?.into_iter().next();
+        first.ok_or_else(|| self.unsupported("its system has no manager"))
     }
 }

@@ -25,6 +25,7 @@ mod calls;
 mod certificate;
 mod change;
 mod chassis;
+mod clock;
 mod config;
 pub(crate) mod console;
 mod conversation;

@@ -61,7 +61,6 @@ const UNSUPPORTED: &[(&str, Asks)] = &[
     ("api.middleware", IF_SET),
     ("api.server_tls_ciphers", IF_SET),
     ("audit.enabled", UNLESS_FALSE),
-    ("conductor.disallowed_deployment_boot_modes", IF_SET),
     ("deploy.delete_configuration_priority", |value| {
         value.text != "0"
     }),

@@ -231,7 +231,7 @@ fn a_protection_that_would_be_lost_fails_the_conversion_by_name() {
             "conductor.clean_step_priority_override",
             "deploy.erase_devices=10",
         ),
-        ("conductor.disallowed_deployment_boot_modes", "bios"),
+        ("conductor.disallowed_deployment_boot_modes", "legacy"),
         ("deploy.erase_devices_priority", "10 # always"),
         ("deploy.image_server_auth_strategy", "http_basic"),
         ("glance.tls_min_version", "1.3"),
@@ -256,6 +256,20 @@ fn a_protection_that_would_be_lost_fails_the_conversion_by_name() {
     assert!(loaded(&format!("{socket} 0666")).api.host_ip.is_loopback());
     // These ask for no protection, or for that of a connection which baton does not make.
     loaded("[api]\nenable_ramdisk_endpoints = yes\nmiddleware =\n[json_rpc]\ntls_ciphers = x\n");
+}
+
+#[test]
+fn the_options_for_verification_failures_and_boot_modes_reach_the_nodes() {
+    let config = loaded(
+        "[conductor]\nverify_step_priority_override = management.clear_job_queue:90\n\
+         poweroff_in_cleanfail = true\ndisallowed_deployment_boot_modes = bios\n\
+         [redfish]\nenable_verify_bmc_clock = true\n",
+    );
+    let settings = config.node_settings();
+    assert_eq!(settings.verify_priorities["management.clear_job_queue"], 90);
+    assert!(settings.verifies_clock);
+    assert!(settings.off_after_failed_cleaning && !settings.off_after_failed_service);
+    assert!(settings.provided.disallows_bios && !settings.provided.disallows_uefi);
 }
 
 #[test]

@@ -104,10 +104,10 @@ section! {
     power_state_change_timeout: Seconds = 60, live, min(2);
     /// How long baton waits for a soft power off or a soft reboot to complete.
     soft_power_off_timeout: Seconds = 600, live, min(1);
-    /// Power off a node when cleaning fails.
-    poweroff_in_cleanfail: bool = false, live, planned;
-    /// Power off a node when servicing fails.
-    poweroff_in_servicefail: bool = false, live, planned;
+    /// Power off a node when cleaning fails, unless a firmware update or RAID job may be running.
+    poweroff_in_cleanfail: bool = false, live;
+    /// Power off a node when servicing fails, unless a firmware update or RAID job may be running.
+    poweroff_in_servicefail: bool = false, live;
     /// Keep the field `health` of nodes up to date. The BMC reports the health together with the
     /// power state, so this needs no additional request.
     enable_health_monitoring: bool = true, live;
@@ -140,7 +140,7 @@ section! {
     /// Whether a node in the state `available` can be deleted.
     allow_deleting_available_nodes: bool = true, live;
     /// Boot modes in which nodes cannot be deployed.
-    disallowed_deployment_boot_modes: Vec<BootMode> = [], live, planned;
+    disallowed_deployment_boot_modes: Vec<BootMode> = [], live;
     /// Source of a node's lessee when the node is deployed.
     automatic_lessee_source: LesseeSource = "instance", live;
 
@@ -163,7 +163,7 @@ section! {
     /// Priorities of clean steps, as `"interface.step" = priority`. 0 disables a step.
     clean_step_priority_override: BTreeMap<String, u32> = Nothing, live;
     /// Priorities of verify steps, as `"interface.step" = priority`. 0 disables a step.
-    verify_step_priority_override: BTreeMap<String, u32> = Nothing, live, planned;
+    verify_step_priority_override: BTreeMap<String, u32> = Nothing, live;
 
     // --- Config drives ---------------------------------------------------------------------------
     /// Container in Swift, or folder in the S3 bucket, for `deploy.configdrive_use_object_store`.

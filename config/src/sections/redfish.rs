@@ -45,6 +45,8 @@ section! {
     /// Delay before the first retry of setting the boot device. Later retries wait longer, up to
     /// six times this value.
     post_boot_retry_delay: Seconds = 5, live, range(1, 300);
+    /// When a node is verified, set the clock of its BMC if it is wrong by more than a second.
+    enable_verify_bmc_clock: bool = false, live;
     /// How long to wait for a change of the boot mode.
     boot_mode_config_timeout: Seconds = 900, live, max(86_400), planned;
 }

@@ -10,10 +10,10 @@ use crate::relatives::parent_in_maintenance;
 use crate::work::{self, Rules, safety};
 use baton_model::apply::illegal;
 use baton_model::node::edit::Refused;
-use baton_model::node::hold_rules;
-use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::{emergency, hold_rules};
 use baton_model::port::node::NodeRequest;
 
 /// Checks whether the node's record allows the request.
@@ -25,6 +25,7 @@ pub fn check_request(
     request: &NodeRequest,
     rules: Rules,
 ) -> Result<(), Refused> {
+    check_not_fenced(node, request)?;
     match request {
         NodeRequest::SyncNow
         | NodeRequest::Inspect
@@ -53,6 +54,26 @@ pub fn check_request(
         Some((_, work)) => work.check(node, rules),
         None => Ok(()),
     }
+}
+
+/// Refuses the requests that could start a fenced machine. The cleaning after an undeployment does
+/// not run during maintenance.
+fn check_not_fenced(node: &NodeRecord, request: &NodeRequest) -> Result<(), Refused> {
+    let may_start = match request {
+        NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => {
+            request.target() == PowerState::On
+        }
+        NodeRequest::Provision { verb, .. } => !matches!(verb, Verb::Manage | Verb::Delete),
+        _ => false,
+    };
+    if !may_start || !emergency::is_fenced(node) {
+        return Ok(());
+    }
+    let text = format!(
+        "Node {} is fenced. Start it with `fence_baton -o on`, or end its maintenance first.",
+        node.id
+    );
+    Err(Refused::new(400, text))
 }
 
 /// Runs the checks that are common to all provision verbs.

@@ -113,7 +113,7 @@ impl WorkKind for CleanUp {
         let first = first.trim_end_matches('.');
         match node.unfinished.power {
             None => format!("{first}. The virtual medium was not ejected: {error}"),
-            Some(PowerCleanup::Stop) => format!("{first}. The ramdisk was not stopped: {error}"),
+            Some(PowerCleanup::Stop) => format!("{first}. The machine was not stopped: {error}"),
             Some(PowerCleanup::StartInstance) => {
                 format!("{first}. The instance was not started; repeat the abort: {error}")
             }

@@ -54,6 +54,7 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
         | BmcCommand::ApplyBios(_)
         | BmcCommand::ResetBios
         | BmcCommand::ClearLog
+        | BmcCommand::SetClock(_)
         | BmcCommand::SetPassword(_)
         | BmcCommand::Job(_) => false,
     };

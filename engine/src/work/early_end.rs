@@ -13,7 +13,7 @@ use super::check_maintenance;
 use super::steps::{defer_abort, has_begun};
 use crate::interface::Environment;
 use baton_model::command::{BreakLock, NodeChange, by};
-use baton_model::hardware::Provided;
+use baton_model::hardware::{PowerDriver, Provided};
 use baton_model::json::Json;
 use baton_model::machine::{BmcCommand, Flow, PowerAction};
 use baton_model::node::edit::Refused;
@@ -25,7 +25,7 @@ use baton_model::node::ramdisk::{self, BootMethod};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::node::steps::{self, Progress};
 use baton_model::node::unfinished::{self, PowerCleanup, Unfinished};
-use baton_model::node::{cleanup, jobs};
+use baton_model::node::{cleanup, emergency, jobs};
 use baton_model::state::ClusterState;
 
 /// The text that is appended to `last_error` if the BMC may still be running a firmware or RAID
@@ -121,8 +121,8 @@ pub(crate) fn end_early(
     changes
 }
 
-/// Returns the clean-up that the machine needs. The clean-up changes the machine's power only after
-/// an abort: after a failure the deploy agent may still be writing, and an operator needs the
+/// Returns the clean-up that the machine needs. By default, it changes the power only after an
+/// abort: after a failure the deploy agent may still be writing, and an operator needs the
 /// running ramdisk to find the cause.
 fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfinished {
     if environment.level < unfinished::LEVEL {
@@ -131,21 +131,39 @@ fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfi
     let is_service = Flow::of(node.provision_state) == Some(Flow::Service);
     let has_ramdisk = ramdisk::is_left(node);
     let has_live_medium = !is_service && ramdisk::is_live(node) && cleanup::is_touched(node);
-    let power = if is_service {
-        PowerCleanup::StartInstance
-    } else {
-        PowerCleanup::Stop
+    let powers_off = powers_off(node, cause, environment);
+    let power = match cause {
+        Cause::Abort if has_ramdisk && is_service => Some(PowerCleanup::StartInstance),
+        Cause::Abort if has_ramdisk => Some(PowerCleanup::Stop),
+        _ => powers_off.then_some(PowerCleanup::Stop),
     };
     Unfinished {
         suspended: None,
-        power: (cause == Cause::Abort && has_ramdisk).then_some(power),
+        power,
         eject: (has_ramdisk || has_live_medium) && BootMethod::of(node) == Some(BootMethod::Media),
         // This makes an abort, or the next service, start the instance.
-        ramdisk: is_service && (has_ramdisk || is_off_for_job(node)),
+        ramdisk: is_service && (has_ramdisk || powers_off || is_off_for_job(node)),
         job: node.unfinished.job || cause != Cause::Failure && jobs::may_be_running(node),
         late_requests: node.unfinished.late_requests
             || cause == Cause::BrokenLock && cleanup::is_needed(node, environment.provided),
     }
+}
+
+/// Whether the configuration asks for a power-off after this failure, and that is safe.
+fn powers_off(node: &NodeRecord, cause: Cause, environment: Environment) -> bool {
+    let is_wanted = match Flow::of(node.provision_state) {
+        Some(Flow::Clean) => environment.off_after_failed_cleaning,
+        Some(Flow::Service) => environment.off_after_failed_service,
+        Some(Flow::Deploy) | None => false,
+    };
+    is_wanted
+        && PowerDriver::of(node).has_bmc()
+        && match cause {
+            Cause::Failure => !node.disable_power_off && !node.unfinished.job,
+            // The step may still be running.
+            Cause::Timeout | Cause::Takeover => emergency::obstacle(node).is_none(),
+            Cause::Abort | Cause::BrokenLock | Cause::Restore => false,
+        }
 }
 
 /// Whether a firmware or RAID step of a service may have switched the machine off, and not on
@@ -241,7 +259,11 @@ pub(crate) fn with_all_services(level: u32) -> Environment {
         switches: true,
         ..Provided::default()
     };
-    Environment { level, provided }
+    Environment {
+        level,
+        provided,
+        ..Environment::default()
+    }
 }
 
 /// Returns the command that breaks (forcibly releases) the lock of a node and ends its work; `None`

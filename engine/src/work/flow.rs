@@ -264,6 +264,8 @@ impl WorkKind for FlowWork {
         match verb {
             Verb::Deploy | Verb::Rebuild => {
                 check_maintenance(node, "provisioning")?;
+                let mode = rules.provided.check_boot_mode(node);
+                mode.map_err(|text| Refused::new(400, text))?;
                 let is_live = node.interfaces.deploy == DeployInterface::Ramdisk;
                 // Metal3 sends an empty object in place of a config drive.
                 let drive = arguments.to_map().remove("configdrive");

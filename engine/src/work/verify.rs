@@ -1,4 +1,7 @@
-//! Verification, which takes a node from `enroll` to `manageable`. It checks that the BMC responds.
+//! Verification, which takes a node from `enroll` to `manageable`. It checks that the BMC responds,
+//! and runs the verify steps that the configuration enables.
+
+mod steps;
 
 use super::{Action, ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, by};
 use baton_model::hardware::{PowerDriver, Slot, fake};
@@ -11,6 +14,12 @@ use std::time::Duration;
 
 /// How long to wait while a machine reports a transitional power state.
 const TRANSITION_LIMIT: Duration = Duration::from_secs(600);
+
+const READ: Action = Action::Call {
+    call: Call::ReadPower,
+    limit: TRANSITION_LIMIT,
+    retries_errors: false,
+};
 
 #[derive(Debug)]
 pub(super) struct Verify;
@@ -33,11 +42,11 @@ impl WorkKind for Verify {
             return Next::Fail(error);
         }
         match PowerDriver::of(view.node) {
-            PowerDriver::Ipmi | PowerDriver::Redfish => Next::Run(vec![Action::Call {
-                call: Call::ReadPower,
-                limit: TRANSITION_LIMIT,
-                retries_errors: false,
-            }]),
+            PowerDriver::Ipmi | PowerDriver::Redfish => match steps::remaining(view) {
+                Ok(steps) if steps.is_empty() => Next::Run(vec![READ]),
+                Ok(steps) => Next::Run([vec![READ], steps, vec![READ]].concat()),
+                Err(reason) => Next::Fail(reason),
+            },
             PowerDriver::Fake => done(view, view.node.power_state),
             PowerDriver::None => {
                 let power = &view.node.interfaces.power;
@@ -56,7 +65,8 @@ impl WorkKind for Verify {
             {
                 Err("the machine is still changing its power state".into())
             }
-            _ => Ok(done(view, read.power())),
+            _ if read.is_last => Ok(done(view, read.power())),
+            _ => Ok(Next::Continue),
         }
     }
 
@@ -65,9 +75,10 @@ impl WorkKind for Verify {
     }
 
     fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
-        format!(
-            "Failed to get power state for node {}. Error: {error}",
-            node.id
-        )
+        let (id, intent) = (node.id, node.intent.as_ref());
+        match intent.and_then(|intent| intent.write.as_ref()) {
+            Some(write) => format!("Node {id} failed verify step `{}`: {error}", write.command),
+            None => format!("Failed to get power state for node {id}. Error: {error}"),
+        }
     }
 }

@@ -39,9 +39,35 @@ pub struct Provided {
     /// Whether Neutron is allowed to move a machine to another network while the machine is powered
     /// on (`allow_disabling_power_off`).
     pub rewires_running: bool,
+    /// `[conductor] disallowed_deployment_boot_modes` has `bios`.
+    pub disallows_bios: bool,
+    /// `[conductor] disallowed_deployment_boot_modes` has `uefi`.
+    pub disallows_uefi: bool,
 }
 
 impl Provided {
+    /// Checks that a deployment in the node's boot mode is allowed. Ironic checks only
+    /// `properties/boot_mode`, which does not decide how a machine boots, so baton checks both.
+    ///
+    /// # Errors
+    /// Ironic's message.
+    pub fn check_boot_mode(self, node: &NodeRecord) -> Result<(), String> {
+        let properties = node.properties.to_map();
+        let declared = properties
+            .get("boot_mode")
+            .and_then(|word| BootMode::parse(&word.as_str()?.trim().to_lowercase()));
+        let mut modes = declared.into_iter().chain([wanted_mode(node)]);
+        let disallowed = modes.find(|mode| match mode {
+            BootMode::Bios => self.disallows_bios,
+            BootMode::Uefi => self.disallows_uefi,
+        });
+        disallowed.map_or(Ok(()), |mode| {
+            Err(format!(
+                "'{mode}' boot mode is not allowed for provisioning operation."
+            ))
+        })
+    }
+
     /// Whether Neutron connects this machine.
     #[must_use]
     pub fn has_networks(self, node: &NodeRecord) -> bool {

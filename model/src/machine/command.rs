@@ -58,6 +58,25 @@ pub enum BmcCommand {
     /// Change the password of the account that the BMC session belongs to.
     #[serde(serialize_with = "Since::<3>::variant")]
     SetPassword(NewPassword),
+    /// Set the clock of the BMC, and read it back.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    SetClock(Box<ClockSetting>),
+}
+
+/// The argument of [`BmcCommand::SetClock`].
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+pub struct ClockSetting {
+    /// Redfish's `DateTime`; `None` for the time at which the command is sent.
+    pub time: Option<Box<str>>,
+    /// Redfish's `DateTimeLocalOffset`, such as `+02:00`; `None` leaves it unchanged.
+    pub offset: Option<Box<str>>,
+    /// Whether to change nothing if the clock shows the current time.
+    pub only_if_wrong: bool,
+}
+
+impl ClockSetting {
+    /// The feature level that adds the command.
+    pub const LEVEL: u32 = 4;
 }
 
 /// The argument of [`BmcCommand::SetPassword`].
@@ -102,6 +121,7 @@ impl BmcCommand {
             | Self::ApplyBios(_)
             | Self::ResetBios
             | Self::ClearLog
+            | Self::SetClock(_)
             | Self::SetIndicator(_)
             | Self::EjectMedia(_)
             | Self::InsertMedia(_) => true,
@@ -165,6 +185,7 @@ impl BmcCommand {
             Self::ApplyBios(_) => "apply BIOS settings",
             Self::ResetBios => "reset BIOS settings",
             Self::ClearLog => "clear event log",
+            Self::SetClock(_) => "set BMC clock",
             Self::SetIndicator(_) => "set indicator",
             Self::SetPassword(_) => "set password",
             Self::SendRaw(_) => "send raw bytes",

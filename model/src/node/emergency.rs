@@ -1,4 +1,4 @@
-//! The machines that an emergency power-off leaves on.
+//! The machines that an emergency power-off leaves on, and those that fencing keeps off.
 
 use super::jobs;
 use super::record::NodeRecord;
@@ -7,6 +7,15 @@ use crate::machine::Flow;
 
 /// The feature level from which a power-off without a majority can be committed afterwards.
 pub const LEVEL: u32 = 4;
+
+/// The `maintenance_reason` that marks a fenced node. It is stored, so it must not change.
+pub const FENCED: &str = "fenced by fence_baton";
+
+/// Whether a cluster manager such as Pacemaker relies on the machine staying off.
+#[must_use]
+pub fn is_fenced(node: &NodeRecord) -> bool {
+    node.maintenance && node.maintenance_reason.as_deref() == Some(FENCED)
+}
 
 /// Returns the reason why a power-off could do lasting damage, if any.
 pub fn obstacle(node: &NodeRecord) -> Option<&'static str> {

@@ -40,10 +40,10 @@ pub enum Suspended {
     Fail,
 }
 
-/// A power change after an abort.
+/// A power change after an abort or a failure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum PowerCleanup {
-    /// Shut the ramdisk down.
+    /// Shut the machine down.
     Stop,
     /// Shut the ramdisk down, start the instance, and make the node `active`.
     StartInstance,

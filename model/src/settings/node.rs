@@ -75,6 +75,14 @@ pub struct NodeSettings {
     pub pauses: bool,
     /// Priorities of clean steps, by `interface.step`, that replace those of the deploy agent.
     pub clean_priorities: BTreeMap<Box<str>, u32>,
+    /// `verify_step_priority_override`
+    pub verify_priorities: BTreeMap<Box<str>, u32>,
+    /// `[redfish] enable_verify_bmc_clock`
+    pub verifies_clock: bool,
+    /// `poweroff_in_cleanfail`
+    pub off_after_failed_cleaning: bool,
+    /// `poweroff_in_servicefail`
+    pub off_after_failed_service: bool,
     /// `automated_cleaning_step_source` and the runbooks; `None` if automated cleaning uses the
     /// steps of the drivers.
     pub cleaning_runbooks: Option<CleaningRunbooks>,
@@ -248,6 +256,10 @@ impl Default for NodeSettings {
             fast_track: None,
             pauses: true,
             clean_priorities: BTreeMap::new(),
+            verify_priorities: BTreeMap::new(),
+            verifies_clock: false,
+            off_after_failed_cleaning: false,
+            off_after_failed_service: false,
             cleaning_runbooks: None,
         }
     }

@@ -134,6 +134,11 @@ impl Wanted {
             ));
         }
         let mut node = node.clone();
+        // An undeployment clears `instance_info`, which can have a boot mode.
+        if has_instance(&node) {
+            node.instance_info = Json::EMPTY;
+        }
+        provided.check_boot_mode(&node)?;
         node.instance_info = Json::from_map(&self.info);
         for slot in [Slot::Power, Slot::Boot, Slot::Deploy] {
             if let Validation::Bad(reason) = validate(&node, slot, provided) {

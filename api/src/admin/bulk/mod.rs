@@ -3,10 +3,11 @@
 //!
 //! `GET` previews the affected nodes. `POST` runs the action, and reports the result for each node
 //! in a line of JSON. When the client disconnects, the action is not started on any further node;
-//! only an emergency power-off continues.
+//! only an emergency power-off and fencing continue.
 
 mod deploy;
 mod emergency;
+mod fence;
 mod first_boot;
 pub(super) mod forward;
 pub(super) mod lines;
@@ -51,19 +52,23 @@ pub(super) const RUNNING_MAX: usize = 1024;
 enum Action {
     Power(PowerRequest),
     EmergencyOff,
+    Fence,
+    Unfence,
     SetMaintenance,
     EndMaintenance,
     Sync,
     Deploy,
 }
 
-const ACTIONS: [(&str, Action); 10] = [
+const ACTIONS: [(&str, Action); 12] = [
     ("on", Action::Power(PowerRequest::On)),
     ("off", Action::Power(PowerRequest::Off)),
     ("reboot", Action::Power(PowerRequest::Reboot)),
     ("soft-off", Action::Power(PowerRequest::SoftOff)),
     ("soft-reboot", Action::Power(PowerRequest::SoftReboot)),
     ("emergency-off", Action::EmergencyOff),
+    ("fence", Action::Fence),
+    ("unfence", Action::Unfence),
     ("set-maintenance", Action::SetMaintenance),
     ("end-maintenance", Action::EndMaintenance),
     ("sync", Action::Sync),
@@ -233,6 +238,8 @@ impl Run {
                     tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
                 })
             }
+            Action::Fence => fence::fence(&self.admin, &self.api, node.id).await,
+            Action::Unfence => fence::unfence(&self.admin, &self.api, node.id).await,
             Action::SetMaintenance => {
                 let body = json!({"reason": self.reason});
                 self.maintenance(Method::PUT, node.id, body).await
@@ -294,7 +301,7 @@ pub(super) async fn run(
     let records = action.records(&admin).await;
     let items = blocking(|| items(&admin, &records, action, &request))?;
     let limits = match action {
-        Action::EmergencyOff => Limits {
+        Action::EmergencyOff | Action::Fence => Limits {
             is_emergency: true,
             ..Limits::new(AT_ONCE_MAX, usize::MAX)
         },

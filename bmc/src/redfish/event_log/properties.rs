@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::redfish::strategies::damaged;
+use jiff::tz::Offset;
 use proptest::option::of;
 use proptest::prelude::*;
 

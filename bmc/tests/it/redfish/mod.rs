@@ -6,6 +6,7 @@ mod actions;
 mod bios_registry;
 mod boot;
 mod broken;
+mod clock;
 mod commands;
 mod conformance;
 mod event_log;

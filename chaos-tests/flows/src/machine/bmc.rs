@@ -126,6 +126,7 @@ impl Machine {
                 next.extend(settings.to_map());
             }
             BmcCommand::SetPassword(new) => self.set_password(new)?,
+            BmcCommand::SetClock(_) => self.is_clock_set = true,
             BmcCommand::ResetBios => self.next_bios = Some(Map::new()),
             BmcCommand::Job(job) => {
                 // The other jobs are the remedy for a foreign task that hangs.

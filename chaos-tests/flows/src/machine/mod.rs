@@ -100,6 +100,8 @@ pub enum System {
 pub struct Machine {
     /// The account of the BMC; with `None`, it accepts any password.
     pub account: Option<Account>,
+    /// Whether the clock of the BMC has been set.
+    pub is_clock_set: bool,
     durations: Durations,
     now: Mono,
     is_on: bool,
@@ -131,6 +133,7 @@ impl Machine {
     pub fn new(node: &NodeRecord, is_on: bool, durations: Durations) -> Self {
         Self {
             account: None,
+            is_clock_set: false,
             durations,
             now: Mono(0),
             is_on,

@@ -213,6 +213,12 @@ fn password_changes_survive_every_interruption() {
     all_hold(crate::passwords::scenarios());
 }
 
+#[test]
+#[ignore = "slow"]
+fn verify_steps_and_power_offs_after_failures_survive_every_interruption() {
+    all_hold(crate::options::scenarios());
+}
+
 survive_every_interruption! {
     deployments: scenarios::deployments();
     cleaning_and_inspection: scenarios::free_machines();

@@ -305,6 +305,9 @@ fn job_is_lost(world: &World) -> bool {
     let Some(BmcCommand::Job(job)) = write.map(|write| &write.command) else {
         return false;
     };
+    if node.provision_state == State::Verifying {
+        return write.is_some_and(|write| !write.accepted);
+    }
     let current = &running_step(node)["bmc_jobs"]["current"];
     current["id"] == job.0 && current["stage"] == "Send" && !world.machine.has_task_for(&job.1)
 }

@@ -6,6 +6,7 @@
 mod explore;
 mod faults;
 mod operator;
+mod options;
 mod passwords;
 mod planted;
 mod requests;

@@ -10,6 +10,7 @@ use baton_model::command::{Command, DeleteNode, Refusal, Reply};
 use baton_model::ids::{RequestId, WallMs};
 use baton_model::machine::Flow;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::emergency::FENCED;
 use baton_model::node::intent::Rewiring;
 use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -17,6 +18,7 @@ use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::Fault;
 use baton_model::object::{Kind, Object, ObjectCommand};
 use baton_model::port::node::{NodeError, NodeRequest};
+use std::time::Duration;
 use uuid::Uuid;
 
 impl World {
@@ -34,13 +36,13 @@ impl World {
     }
 
     /// Sends a request, and returns an error if it is refused immediately.
-    fn try_request(&mut self, request: NodeRequest) -> Result<(), NodeError> {
+    pub(crate) fn try_request(&mut self, request: NodeRequest) -> Result<(), NodeError> {
         self.refusal = None;
         self.request(RequestId(format!("{request:?}").into()), request);
         self.refusal.take().map_or(Ok(()), Err)
     }
 
-    fn ends_in(&mut self, state: State) {
+    pub(crate) fn ends_in(&mut self, state: State) {
         assert_eq!(self.finish(), Ok(()));
         assert_eq!(self.node().provision_state, state, "{}", self.error());
     }
@@ -58,7 +60,7 @@ impl World {
         edges.collect()
     }
 
-    fn set_maintenance(&mut self, on: bool) {
+    pub(crate) fn set_maintenance(&mut self, on: bool) {
         self.edit(vec![NodeEdit::Maintenance { on, reason: None }]);
     }
 }
@@ -300,4 +302,27 @@ fn a_service_whose_lock_was_broken_is_aborted_at_each_feature_level() {
         assert_eq!(world.try_request(verb(Verb::Abort)), Ok(()));
         world.ends_in(State::Active);
     }
+}
+
+#[test]
+fn no_request_starts_a_fenced_machine() {
+    let mut world = World::new(&Scenario::new("fence", State::Active, State::Active));
+    let (on, reason) = (true, Some(FENCED.into()));
+    world.edit(vec![NodeEdit::Maintenance { on, reason }]);
+    let off = power(PowerRequest::Off, Caller::Operator);
+    assert_eq!(world.try_request(off), Ok(()));
+    world.ends_in(State::Active);
+    for request in [
+        power(PowerRequest::On, Caller::Compute),
+        power(PowerRequest::Reboot, Caller::Relative),
+        NodeRequest::PacedPower((PowerRequest::On, None)),
+        verb(Verb::Rescue),
+    ] {
+        let error = world.try_request(request).unwrap_err();
+        assert!(error.to_string().contains("is fenced"), "{error}");
+    }
+    assert_eq!(world.try_request(verb(Verb::Delete)), Ok(()));
+    let later = world.now + Duration::from_secs(120);
+    world.run_until(|world| world.now > later);
+    assert_eq!(world.edges(), [Edge::Off]);
 }

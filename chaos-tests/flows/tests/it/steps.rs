@@ -55,6 +55,7 @@ fn arguments(name: &str, implementation: &str) -> Option<Value> {
             | "management.reset_secure_boot_keys_to_default"
             | "management.clear_secure_boot_keys"
             | "management.clear_event_log"
+            | "management.set_bmc_clock"
             | "management.reset_idrac"
             | "management.clear_job_queue"
             | "management.known_good_state",

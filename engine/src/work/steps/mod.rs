@@ -15,7 +15,7 @@ mod step;
 mod tests;
 
 pub use catalog::all_steps;
-pub(super) use catalog::{fake_failure, resolve, uses_agent};
+pub(super) use catalog::{await_bmc_restart, fake_failure, resolve, uses_agent};
 pub(crate) use dry_run::dry_run;
 pub(crate) use interruption::{defer_abort, has_begun, is_abort_pending, resume_error};
 pub(crate) use list::{automated, needs_agent_again, unlisted, with_offers};

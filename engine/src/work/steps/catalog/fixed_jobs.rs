@@ -53,14 +53,19 @@ impl Step for FixedJobs {
 /// confirmation is the BMC's response to the command, or the state of its Redfish task.
 fn verify(job: &Job, current: &CurrentJob) -> Result<Vec<Action>, String> {
     match &current.receipt {
-        Some(_) if *job == Job::RestartBmc => Ok(vec![
-            Action::Settle(BMC_SHUTDOWN_WAIT),
-            Action::poll(Call::ReadFirmware, READY_LIMIT),
-        ]),
+        Some(_) if *job == Job::RestartBmc => Ok(await_bmc_restart()),
         Some(receipt) if current.is_confirmed || receipt.task.is_none() => Ok(Vec::new()),
         _ => Err(format!(
             "it is not known whether the BMC has carried out `{}`; baton does not send it twice",
             job.operation()
         )),
     }
+}
+
+/// Returns the actions that wait until the BMC has restarted.
+pub(in crate::work) fn await_bmc_restart() -> Vec<Action> {
+    vec![
+        Action::Settle(BMC_SHUTDOWN_WAIT),
+        Action::poll(Call::ReadFirmware, READY_LIMIT),
+    ]
 }

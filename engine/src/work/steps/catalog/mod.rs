@@ -13,13 +13,16 @@ mod fixed_jobs;
 mod pause;
 mod power;
 pub(crate) mod raid;
+mod set_clock;
 mod speed_select;
+
+pub(in crate::work) use fixed_jobs::await_bmc_restart;
 
 use super::step::{AnyStep, RamdiskRole, StepRequest};
 use baton_model::hardware::{self, DeployInterface, FAKE, IPMITOOL, PowerDriver, REDFISH, Slot};
 use baton_model::level;
 use baton_model::machine::Flow::{self, Clean, Deploy, Service};
-use baton_model::machine::Job;
+use baton_model::machine::{ClockSetting, Job};
 use baton_model::node::power::PowerRequest::{Off, On, Reboot};
 use baton_model::node::ramdisk::boots_from_volume;
 use baton_model::node::record::NodeRecord;
@@ -51,6 +54,7 @@ pub(super) static ALL: &[StepDefinition] = &[
     row("management.configure_intel_speedselect", IPMITOOL, &[Deploy], &speed_select::SpeedSelect),
     row("management.clear_event_log", REDFISH, &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
     row("management.clear_event_log", IPMITOOL, &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
+    row("management.set_bmc_clock", REDFISH, &[Clean], &set_clock::SetClock).level(ClockSetting::LEVEL).not_abortable(),
 
     // Firmware updates are not allowed in a deployment: Nova switches the machine off as soon as a
     // deployment fails, and at that moment the BMC may still be writing firmware.
