@@ -98,7 +98,7 @@ tests:
       - {eval_time: 1m, alertname: BatonCorrectionsBraked}
       - eval_time: 4m
         alertname: BatonCorrectionsBraked
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "35 machines have changed their power state at once. Power sync corrects none until an operator decides.", runbook: docs/how-to/power-outage.md}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "35 machines have changed their power state at once. Power sync leaves them so until an operator decides.", runbook: docs/how-to/power-outage.md}}]
       - {eval_time: 1m, alertname: BatonMachinesOffAfterOutage}
       - eval_time: 4m
         alertname: BatonMachinesOffAfterOutage

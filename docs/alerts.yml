@@ -54,7 +54,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} machines have changed their power state at once. Power sync corrects none until an operator decides."
+          summary: "{{ $value }} machines have changed their power state at once. Power sync leaves them so until an operator decides."
           runbook: docs/how-to/power-outage.md
       - alert: BatonMachinesOffAfterOutage
         expr: max(baton_nodes_held{reason="outage"}) > 0

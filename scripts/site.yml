@@ -151,4 +151,4 @@ nav:
           - adr/0052-journal-each-batch-and-limit-records-by-a-quota.md
           - adr/0053-commit-a-power-off-without-a-majority-afterwards.md
           - adr/0054-ask-the-bmc-before-each-power-command.md
-          - adr/0056-use-openssl-only-for-old-bmcs.md
+          - adr/0055-use-openssl-only-for-old-bmcs.md

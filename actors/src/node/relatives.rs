@@ -4,7 +4,9 @@
 use super::NodeActor;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_engine::interface::Input;
-use baton_engine::relatives::{RelativeProgress, Relatives, relative_progress};
+use baton_engine::relatives::{
+    RelativeProgress, Relatives, caller_for_relatives, relative_progress,
+};
 use baton_model::ids::{NodeId, RequestId, Ticket};
 use baton_model::node::power::PowerRequest;
 use baton_model::port::node::{Caller, NodeGateway, NodeRequest};
@@ -23,6 +25,7 @@ async fn switch(
     relative: NodeId,
     id: RequestId,
     request: PowerRequest,
+    caller: Caller,
 ) -> Result<(), Box<str>> {
     let failed = |reason: &str| {
         let text = format!(
@@ -33,7 +36,7 @@ async fn switch(
     let work = NodeRequest::Power {
         request,
         timeout_s: None,
-        caller: Caller::Relative,
+        caller,
     };
     if let Err(error) = gateway.request(relative, id.clone(), work).await {
         return failed(&error.to_string());
@@ -61,6 +64,7 @@ impl NodeActor {
     ) {
         let found = selection.find(&self.shared.state.read(), self.core.record(), request);
         let (gateway, state) = (self.shared.gateway(), self.shared.state.clone());
+        let caller = caller_for_relatives(self.core.record());
         let all = async move {
             let relatives = found?;
             if relatives.is_empty() {
@@ -76,6 +80,7 @@ impl NodeActor {
                     relative,
                     id.clone(),
                     request,
+                    caller,
                 )
             });
             match tokio::time::timeout(limit, try_join_all(each)).await {

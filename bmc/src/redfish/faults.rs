@@ -30,8 +30,9 @@ impl Conversation<'_> {
         let deadline = Instant::now() + EXPLAIN_WITHIN;
         let (_, health) = self.read_power().await?;
         let mut sensors = self.read_leak_detectors().await?;
+        let has_leak = sensors.iter().any(|one| one.health > Some(Health::Ok));
         sensors.push(Sensor::of_part(SensorKind::System, Sensor::OVERALL, health));
-        if health == Some(Health::Critical) {
+        if health == Some(Health::Critical) && !has_leak {
             let all = self.search(Scope::All, Some(deadline)).await?;
             // A part that was not read can have failed too, so the others explain nothing.
             if !all.has_gaps {
@@ -69,7 +70,11 @@ impl Conversation<'_> {
             done += 1;
             let mut part = match self.read_sensors(&source, scope).await {
                 // Many BMCs fail to serve some part, above all while the machine is off.
-                Err(BmcError::Garbled { .. }) => {
+                Err(
+                    BmcError::Garbled { .. }
+                    | BmcError::Busy { .. }
+                    | BmcError::Misconfigured { .. },
+                ) if done > 1 => {
                     found.has_gaps = true;
                     continue;
                 }

@@ -1,13 +1,14 @@
 //! Reads the lists in which a BMC shows its operations: the TaskService, the JobService, a vendor's
 //! own job queue, and the state of the UpdateService.
 //!
-//! A list is read completely or not at all, because a skipped task could be writing firmware.
+//! An incomplete read is an error, because a skipped task could be writing firmware, unless it has
+//! found a running task already.
 
 use super::conversation::Conversation;
 use super::decode;
 use super::task::{details, messages, task};
 use crate::vendor::Extensions;
-use baton_model::machine::{BmcError, ListedTask, Task, TaskState};
+use baton_model::machine::{BmcError, ErrorClass, ListedTask, Task, TaskState};
 use hyper::Uri;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -26,14 +27,19 @@ fn last_segment(path: &Uri) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
-fn listed(path: &Uri, start_time: &Value, task: Task) -> ListedTask {
+fn listed(path: &Uri, resource: &Value, task: Task) -> ListedTask {
     // Only ids that are numbers get reused. Dell's are not, and its `StartTime` changes.
     let is_number = last_segment(path).bytes().all(|byte| byte.is_ascii_digit());
-    let start_time = start_time.as_str().filter(|_| is_number);
+    let start_time = resource["StartTime"].as_str().filter(|_| is_number);
     let hash = Sha256::digest(format!("{path} {}", start_time.unwrap_or_default()));
     ListedTask {
         fingerprint: u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]),
         path: path.path().into(),
+        // States of Dell's jobs (sushy, `oem/dell/resources/taskservice/constants.py`).
+        is_paused: matches!(
+            details(resource)["JobState"].as_str(),
+            Some("Paused" | "Downloaded" | "Waiting")
+        ),
         is_reused: false,
         task,
     }
@@ -77,6 +83,17 @@ fn update_state(word: &str) -> Option<Task> {
 impl Conversation<'_> {
     /// Reads the tasks that may write firmware or change disks; `None` if the BMC keeps no list.
     pub(super) async fn read_tasks(&mut self) -> Result<Option<Vec<ListedTask>>, BmcError> {
+        let mut found = None;
+        let result = self.collect_tasks(&mut found).await;
+        let has_running = found.iter().flatten().any(ListedTask::is_running);
+        match result {
+            // A refused login has to be counted.
+            Err(error) if !has_running || error.class() == ErrorClass::NeedsOperator => Err(error),
+            _ => Ok(found),
+        }
+    }
+
+    async fn collect_tasks(&mut self, found: &mut Option<Vec<ListedTask>>) -> Result<(), BmcError> {
         let system = self.read_system().await?;
         let root = self.required(&self.root_path()?).await?;
         self.learn_root(&root);
@@ -92,7 +109,7 @@ impl Conversation<'_> {
             lists.extend(decode::link_at(&service, list).map(|path| (path, false)));
         }
         // A job in the vendor's queue appears in the other lists too, under the same id.
-        let (mut found, mut queued) = (None, BTreeSet::new());
+        let mut queued = BTreeSet::new();
         for (list, is_queue) in lists {
             let Some(entries) = self.entries(&root, &list).await? else {
                 continue;
@@ -110,11 +127,7 @@ impl Conversation<'_> {
                 queued.extend(is_queue.then_some(id));
                 let task = task(&resource).filter(|task| task.state != TaskState::Gone);
                 if let Some(task) = task.filter(|_| !is_harmless(&resource)) {
-                    found.push(listed(
-                        &path,
-                        &resource["StartTime"],
-                        self.for_this_bmc(task),
-                    ));
+                    found.push(listed(&path, &resource, self.for_this_bmc(task)));
                 }
             }
         }
@@ -130,7 +143,7 @@ impl Conversation<'_> {
                 found.get_or_insert_default().extend(task);
             }
         }
-        Ok(found)
+        Ok(())
     }
 
     /// Reads the entries on all pages of a collection; `None` if it is absent. An entry is the

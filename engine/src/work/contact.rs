@@ -13,7 +13,7 @@ use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcSession, Call, CallResponse, PowerRead, PowerReading};
+use baton_model::machine::{BmcSession, Call, CallResponse, Health, PowerRead, PowerReading};
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
@@ -33,6 +33,7 @@ struct LastRead {
     at: Mono,
     /// `None` if a command has been sent since the read.
     reading: Option<PowerReading>,
+    health: Option<Health>,
     session: Option<BmcSession>,
 }
 
@@ -78,6 +79,7 @@ impl Contact {
         self.last_read = Some(LastRead {
             at: now,
             reading: Some(read.power),
+            health: read.health,
             session: read.session.clone(),
         });
     }
@@ -153,6 +155,15 @@ impl Contact {
     pub(crate) fn reading(&self, now: Mono) -> Option<PowerReading> {
         let seen = self.last_read.as_ref()?;
         seen.reading.filter(|_| now.since(seen.at) < READING_FRESH)
+    }
+
+    /// Like `reading`, with all that the BMC has reported.
+    pub(super) fn fresh_read(&self, now: Mono) -> Option<PowerRead> {
+        Some(PowerRead {
+            power: self.reading(now)?,
+            session: self.session(now),
+            health: self.last_read.as_ref()?.health,
+        })
     }
 
     /// Returns the BMC session of the last read, if it is likely to be still open.

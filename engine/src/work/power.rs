@@ -119,11 +119,12 @@ impl Power {
         let (node, CallResponse::Power(read)) = (view.node, response) else {
             return false;
         };
-        let is_held = node
-            .held
-            .as_ref()
-            .is_some_and(|held| held.expected == PowerState::On);
-        (self.is_by_sync() || self.caller == Some(Caller::Compute) && is_held)
+        let is_unexpected = node.held.is_some()
+            || node.power_state == Some(PowerState::On)
+            || node
+                .power_source
+                .is_some_and(|source| source.cause == PowerCause::Sync);
+        (self.is_by_sync() || self.caller == Some(Caller::Compute) && is_unexpected)
             && self.request.target() == PowerState::On
             && view.context.has_safeguards()
             && read.power == PowerReading::Off
@@ -132,7 +133,12 @@ impl Power {
 
     /// Starts the machine, or holds the node if a hardware fault forbids that.
     fn on_faults(self, view: NodeView<'_>, faults: &[Sensor]) -> Next {
-        let Some(fault) = safety::start_fault(view.node, faults) else {
+        // Only a part that is known to have failed keeps a tenant from starting the machine.
+        let fault = match self.caller {
+            None => safety::start_fault(view.node, faults),
+            Some(_) => safety::hazard(faults),
+        };
+        let Some(fault) = fault else {
             return self.actions(view, Some(PowerState::Off));
         };
         let error = self
@@ -252,7 +258,10 @@ impl WorkKind for Power {
             safety::check_power_off(node, request)?;
         }
         safety::check_not_writing(node, self.caller)?;
-        if self.caller == Some(Caller::Compute) {
+        let has_fault = node.held.as_ref().is_some_and(|held| held.fault.is_some());
+        if self.caller == Some(Caller::Compute)
+            || self.caller == Some(Caller::Relative) && has_fault
+        {
             hold_rules::check_compute(node, request, rules.has_old_api)?;
         }
         plan::plan(node, request, None, None, &Default::default()).map(drop)

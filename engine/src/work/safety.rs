@@ -125,6 +125,11 @@ pub(super) fn check_power_off(node: &NodeRecord, request: impl Display) -> Resul
 /// a step that must not be interrupted. A power request from an operator is still allowed, because
 /// it serves as the emergency stop. `caller` is `None` for baton's own work.
 pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Result<(), Refused> {
+    if caller == Some(Caller::Emergency)
+        && let Some(reason) = emergency::obstacle(node)
+    {
+        return Err(refusal(node, reason));
+    }
     if caller.is_some_and(Caller::is_operator) {
         return Ok(());
     }

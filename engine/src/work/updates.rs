@@ -3,7 +3,7 @@
 
 use crate::interface::Context;
 use baton_model::env::Mono;
-use baton_model::machine::{ListedTask, TaskState};
+use baton_model::machine::ListedTask;
 use std::time::Duration;
 
 /// How often the tasks are read while one runs and no work waits for it. Updates take minutes.
@@ -27,9 +27,7 @@ impl Updates {
     /// Takes the result of a read. If the lists were unreadable, the known tasks still count.
     pub(crate) fn observe(&mut self, context: Context<'_>, listed: Option<&[ListedTask]>) {
         if let Some(listed) = listed {
-            let running = listed
-                .iter()
-                .filter(|one| one.task.state == TaskState::Running);
+            let running = listed.iter().filter(|one| one.is_running());
             let running = running.map(|one| {
                 let mut known = self.running.iter();
                 let known = known.find(|known| known.listed.fingerprint == one.fingerprint);

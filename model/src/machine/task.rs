@@ -65,4 +65,16 @@ pub struct ListedTask {
     pub is_reused: bool,
     /// The status.
     pub task: Task,
+    /// Whether the BMC calls the task paused or waiting, without saying for what. Its state is
+    /// `Running` all the same, so that baton's own jobs wait for it.
+    #[serde(with = "Since::<4>")]
+    pub is_paused: bool,
+}
+
+impl ListedTask {
+    /// Whether the task may be writing now.
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        self.task.state == TaskState::Running && !self.is_paused
+    }
 }

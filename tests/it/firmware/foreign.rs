@@ -68,6 +68,5 @@ fn only_an_emergency_or_an_override_switches_a_machine_during_an_update() {
         overrides += u32::from(baton("ignore-update sim-00000").contains("no longer waits"));
         (dev.machine(name)["power"] == "off").then_some(())
     });
-    // The conductor may still have known the first task.
-    assert!(matches!(overrides, 1 | 2), "{overrides}");
+    assert_eq!(overrides, 1);
 }

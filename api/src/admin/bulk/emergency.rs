@@ -8,13 +8,13 @@ use super::super::locks::break_current;
 use super::forward::{Forwarder, Refusal};
 use super::{Admin, power};
 use axum::http::{Method, StatusCode};
-use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
 use baton_model::node::emergency::{LEVEL, obstacle};
 use baton_model::node::intent::IntentKind;
-use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
 use serde_json::json;
 use std::pin::pin;
 use std::time::Duration;
@@ -65,42 +65,34 @@ async fn request(
     }
 }
 
-/// Whether the node is locked by an operation other than a hard power-off. An ordinary power-off
-/// over Redfish is in the way too, because it can be waiting for an update.
-fn is_in_the_way(node: &NodeRecord, level: u32) -> bool {
-    let may_wait = level >= LEVEL && PowerDriver::of(node) == PowerDriver::Redfish;
-    node.intent
-        .as_ref()
-        .is_some_and(|intent| match intent.kind {
-            IntentKind::Power {
-                request: PowerRequest::Off,
-                caller,
-                ..
-            } => {
-                // The request of a parent is usually part of the same emergency.
-                may_wait && !matches!(caller, Some(Caller::Emergency | Caller::Relative))
-            }
-            _ => true,
-        })
+/// Whether the node is locked by an operation other than a hard power-off.
+fn is_in_the_way(node: &NodeRecord) -> bool {
+    node.intent.as_ref().is_some_and(|intent| {
+        !matches!(intent.kind, IntentKind::Power { request, .. } if request == PowerRequest::Off)
+    })
 }
 
 /// Ends the operation that is running on the node. A failure to end it is not returned here: the
 /// API then refuses the power request and gives the reason.
 async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), String> {
-    let level = admin.ports.state.read().level();
+    let may_switch =
+        |node: &NodeRecord| api.may(&admin.ports.policy, "baremetal:node:set_power_state", node);
     // A firmware job can begin at any moment. So `break_current` evaluates this condition on a
     // revision of the node record, and breaks the lock only if the record still has that revision.
-    let may_break = |node: &NodeRecord| {
-        is_in_the_way(node, level)
-            && obstacle(node).is_none()
-            && api.may(&admin.ports.policy, "baremetal:node:set_power_state", node)
-    };
+    let may_break =
+        |node: &NodeRecord| is_in_the_way(node) && obstacle(node).is_none() && may_switch(node);
     drop(break_current(admin, id, REASON, may_break).await);
     let Some(node) = admin.ports.state.read().node(id).cloned() else {
         return Ok(());
     };
     if let Some(obstacle) = obstacle(&node) {
         return Err(obstacle.to_owned());
+    }
+    // An ordinary power-off keeps its lock, because fencing could take longer than it does. But it
+    // must not wait for an update.
+    let level = admin.ports.state.read().level();
+    if level >= LEVEL && node.is_locked() && !is_in_the_way(&node) && may_switch(&node) {
+        drop(timeout(RETRY_AFTER, admin.request(id, NodeRequest::IgnoreUpdate)).await);
     }
     // While some conductors run an older version (below feature level 3), a node stays in
     // `clean wait` after its lock is broken. Power requests are refused in that state, so abort the

@@ -51,7 +51,7 @@ async fn a_leak_is_found_in_both_places_and_a_broken_detector_is_none() {
         );
         assert_eq!(
             faults("Critical", chassis, resources.clone()).await,
-            ["System", "ColdPlate"]
+            ["ColdPlate", "System"]
         );
     }
 }

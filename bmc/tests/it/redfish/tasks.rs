@@ -159,6 +159,19 @@ async fn the_lists_show_each_job_once_and_no_harmless_task() {
 }
 
 #[tokio::test]
+async fn only_a_running_task_outweighs_an_unreadable_one() {
+    for (state, is_listed) in [("Running", true), ("Paused", false), ("Completed", false)] {
+        let resources =
+            json!({"/Jobs": members(&["/1", "/2"]), "/1": {"JobState": state}, "/2": "broken"});
+        assert_eq!(
+            call(resources, Call::ReadTasks).await.is_ok(),
+            is_listed,
+            "{state}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn an_endless_list_is_refused() {
     let endless = json!({"Members": [], "Members@odata.nextLink": "/Tasks"});
     for list in [members(&["/Tasks/1"; 5000]), endless] {

@@ -67,6 +67,7 @@ impl Machine {
             tasks.push(ListedTask {
                 fingerprint: u32::MAX - self.foreign.count,
                 path: "foreign".into(),
+                is_paused: false,
                 is_reused: false,
                 task: Task::new(TaskState::Running, "another tool's update"),
             });

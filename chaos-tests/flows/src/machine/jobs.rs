@@ -146,6 +146,7 @@ impl Jobs {
             let path = format!("job/{fingerprint}");
             ListedTask {
                 fingerprint,
+                is_paused: false,
                 is_reused: false,
                 task: self.task(&path),
                 path: path.into(),

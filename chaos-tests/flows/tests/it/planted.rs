@@ -128,10 +128,8 @@ fn each_invariant_finds_its_planted_bug() {
     let (deploy, undeploy) = (scenarios::deploy(), scenarios::undeploy());
     let firmware = steps::one("firmware.update", "redfish", Flow::Service).expect("a scenario");
     // From level 4 on, the check of the tasks would hide `ForgetJob`.
-    let unchecked = Scenario {
-        level: 3,
-        ..firmware.clone()
-    };
+    let mut unchecked = firmware.clone();
+    unchecked.level = 3;
     let always_on = deploy.with_power_off_disabled();
     let service = scenarios::service("service", &["deploy.burnin_cpu"], deploy.goal);
     let rotation = crate::passwords::rotation();

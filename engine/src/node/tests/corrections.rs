@@ -19,7 +19,7 @@ const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(100));
 
 type Event = fn(&mut World);
 
-fn running() -> World {
+pub(super) fn running() -> World {
     let mut world = World::new(|node| node.instance_uuid = Some(INSTANCE));
     world.commit(Command::RaiseLevel(3));
     world

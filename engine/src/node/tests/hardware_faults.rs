@@ -1,6 +1,6 @@
 //! Tests of the hardware faults that are read before an automatic start.
 
-use super::corrections::{SECOND, running_with_redfish};
+use super::corrections::{SECOND, running, running_with_redfish};
 use super::*;
 use baton_model::corrections::CorrectionsCommand;
 use baton_model::machine::SensorKind::{Disk, Fan, Leak, Memory};
@@ -61,4 +61,36 @@ fn a_leak_that_begins_during_a_hold_stops_a_tenant_but_not_an_operator() {
     world.power(1, PowerRequest::On);
     world.advance(SECOND * 5);
     assert_eq!(world.commands, [ON]);
+}
+
+#[test]
+fn an_ipmi_machine_that_trips_between_two_reads_stays_off() {
+    let mut world = running();
+    (world.hardware.health, world.hardware.failed) = (Some(Health::Critical), vec![Fan]);
+    world.is_switched_off();
+    assert_eq!(world.commands, []);
+    assert_eq!(world.held_for(), Some(HoldReason::Fault));
+}
+
+#[test]
+fn neither_a_tenant_nor_a_child_starts_a_leaking_machine_that_is_not_held_yet() {
+    for is_recorded in [false, true] {
+        let mut world = running_with_redfish();
+        world.settings.force = false;
+        (world.bmc, world.hardware.failed) = (Ok(PowerReading::Off), vec![Leak]);
+        if is_recorded {
+            world.interval();
+        }
+        world.nova_requests(PowerRequest::Reboot);
+        let (request, timeout_s, caller) = (PowerRequest::On, None, Caller::Relative);
+        assert_eq!(
+            world.status_of(NodeRequest::Power {
+                request,
+                timeout_s,
+                caller
+            }),
+            409
+        );
+        assert_eq!(world.commands, []);
+    }
 }

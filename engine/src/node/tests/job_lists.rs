@@ -17,6 +17,7 @@ impl World {
     pub(super) fn lists(&mut self, tasks: &[(u32, TaskState)]) {
         let tasks = tasks.iter().map(|&(fingerprint, state)| ListedTask {
             fingerprint,
+            is_paused: false,
             is_reused: fingerprint == UPDATE_SERVICE,
             path: format!("/Tasks/{fingerprint}").into(),
             task: Task::new(state, "its words"),

@@ -69,6 +69,9 @@ fn a_request_waits_for_its_timeout_and_then_names_the_task() {
 #[test]
 fn a_staged_job_and_a_missing_or_broken_list_block_nothing() {
     assert!(obeys(&mut with_task(Waiting), PowerRequest::Off));
+    let mut paused = with_task(Running);
+    paused.listed_tasks.as_mut().unwrap()[0].is_paused = true;
+    assert!(obeys(&mut paused, PowerRequest::Off));
     for error in [None, Some(declined()), dead().err()] {
         let mut world = running_with_redfish();
         world.read_error = error;
@@ -134,4 +137,44 @@ fn a_flow_outlasts_an_update_and_the_maintenance_that_began_during_it() {
         world.advance(SECOND * 30);
     }
     assert_eq!((was_switched(&world), world.error()), (true, None));
+}
+
+#[test]
+fn an_emergency_extends_to_the_children() {
+    for (caller, passed) in [
+        (Caller::Emergency, Caller::Emergency),
+        (Caller::Operator, Caller::Relative),
+    ] {
+        let mut world = running_with_redfish();
+        (world.has_children, world.relatives) = (true, None);
+        let (request, timeout_s) = (PowerRequest::Off, None);
+        world.status_of(NodeRequest::Power {
+            request,
+            timeout_s,
+            caller,
+        });
+        assert_eq!(
+            crate::relatives::caller_for_relatives(world.record()),
+            passed
+        );
+    }
+}
+
+#[test]
+fn a_list_that_is_busy_for_a_while_does_not_count_as_missing() {
+    let mut world = with_task(Running);
+    let (bmc, reason, retry_after) = ("".into(), "HTTP 503".into(), None);
+    world.read_error = Some(
+        BmcError::Busy {
+            bmc,
+            reason,
+            retry_after,
+        }
+        .into(),
+    );
+    world.power(1, PowerRequest::Off);
+    world.advance(SECOND * 8);
+    world.read_error = None;
+    world.advance(SECOND * 70);
+    assert_eq!(world.commands, []);
 }

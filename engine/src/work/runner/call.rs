@@ -7,7 +7,7 @@ use crate::work::{Action, ActionResponse};
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{
-    BmcCommand, Call, CallResponse, ErrorClass, PowerRead, PowerReading, ProvisionCall,
+    BmcCommand, Call, CallResponse, ErrorClass, PowerReading, ProvisionCall,
 };
 use baton_model::node::power::PowerState;
 use std::time::Duration;
@@ -138,10 +138,8 @@ impl Work {
             ..
         } = &mut self.state
         {
-            if let Some(power) = ctx.contact.reading(now) {
-                let session = ctx.contact.session(now);
-                return self
-                    .evaluate_response(CallResponse::Power(PowerRead::new(power, session)), ctx);
+            if let Some(read) = ctx.contact.fresh_read(now) {
+                return self.evaluate_response(CallResponse::Power(read), ctx);
             }
             if let Some(ticket) = ctx.contact.take_detached_read() {
                 poll.next = PollNext::InFlight(ticket, now);

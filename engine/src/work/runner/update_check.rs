@@ -5,7 +5,7 @@ use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState, must_pause};
 use crate::interface::{CallError, LogEvent};
 use crate::work::Action;
 use baton_model::env::Mono;
-use baton_model::machine::{Call, CallResponse};
+use baton_model::machine::{BmcError, Call, CallResponse};
 use std::time::Duration;
 
 /// A command is handed to the sync pool within this time after the BMC has listed no update. That
@@ -18,6 +18,17 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// After this many failed reads, with a successful read of the power state between them, the lists
 /// count as missing. One failure can be a restart of the BMC.
 const FAILURES_MAX: u8 = 2;
+
+/// Replaces `FAILURES_MAX` while the BMC says that it is busy, which an update can be the reason
+/// for. Such reads fail within seconds.
+const BUSY_MAX: u8 = 10;
+
+const fn failures_max(error: &CallError) -> u8 {
+    match error.bmc() {
+        Some(BmcError::Busy { .. }) => BUSY_MAX,
+        _ => FAILURES_MAX,
+    }
+}
 
 impl Work {
     pub(super) fn check_updates(
@@ -47,7 +58,7 @@ impl Work {
         match result {
             Ok(_) => check.failures = 0,
             Err(CallError::QueueFull(_)) => return self.send_at(now + RETRY_AFTER, pending),
-            Err(_) if check.failures + 1 < FAILURES_MAX => {
+            Err(error) if check.failures + 1 < failures_max(error) => {
                 check.failures += 1;
                 // Opening a session waits for a BMC that does not respond at all.
                 ctx.contact.forget();
