@@ -330,7 +330,15 @@ mod tests {
         let printed = Cli::command().render_version();
         let words: Vec<&str> = printed.split_whitespace().collect();
         assert_eq!(words[..2], ["baton", env!("CARGO_PKG_VERSION")]);
-        assert_eq!(words[2..].join(" "), format!("(feature level {LEVEL})"));
+        let missing = if cfg!(feature = "openssl") {
+            ""
+        } else {
+            ", without OpenSSL"
+        };
+        assert_eq!(
+            words[2..].join(" "),
+            format!("(feature level {LEVEL}){missing}")
+        );
     }
 
     #[test]

@@ -21,6 +21,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "baseline",
             "rollout",
             "lock",
+            "ignore-update",
             "import",
         ],
     ),

@@ -94,8 +94,8 @@ pub enum FleetCommand {
     /// List and break locks of nodes.
     #[command(subcommand)]
     Lock(LockCommand),
-    /// Allow power changes of a machine although its BMC lists a running task, such as a firmware
-    /// update that hangs. If the task does write firmware, a power change can damage the machine.
+    /// Allow power changes although a task of the BMC hangs. If the task does write firmware, a
+    /// power change can damage the machine.
     IgnoreUpdate {
         /// The conductor to connect to.
         #[command(flatten)]

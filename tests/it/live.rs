@@ -37,6 +37,7 @@ fn with_another(base: &Config, spec: &Spec, file: &str) -> Config {
         "deploy.x:1",
         "none",
         "runbook",
+        "bios",
         "192.0.2.0/24",
     ];
     let configs = values.into_iter().filter_map(|value| {
