@@ -24,6 +24,16 @@ struct Found {
     has_gaps: bool,
 }
 
+/// Whether a search may go on without this source. An unread leak detector can be wet; DSP2046
+/// prescribes the paths of detectors and their collections.
+fn may_skip(source: &SensorSource) -> bool {
+    match source {
+        SensorSource::All => false,
+        SensorSource::Resource(path) => !path.contains("/LeakDetectors"),
+        _ => true,
+    }
+}
+
 impl Conversation<'_> {
     /// Returns the sensors that are not healthy.
     pub(super) async fn read_faults(&mut self) -> Result<Vec<Sensor>, BmcError> {
@@ -31,12 +41,15 @@ impl Conversation<'_> {
         let (_, health) = self.read_power().await?;
         let mut sensors = self.read_leak_detectors().await?;
         let has_leak = sensors.iter().any(|one| one.health > Some(Health::Ok));
-        sensors.push(Sensor::of_part(SensorKind::System, Sensor::OVERALL, health));
+        let overall = Sensor::of_part(SensorKind::System, Sensor::OVERALL, health);
+        sensors.push(overall.clone());
         if health == Some(Health::Critical) && !has_leak {
             let all = self.search(Scope::All, Some(deadline)).await?;
-            // A part that was not read can have failed too, so the others explain nothing.
-            if !all.has_gaps {
-                sensors = all.sensors;
+            sensors = all.sensors;
+            // A part that was not read can have failed too, so a disk then explains nothing.
+            if all.has_gaps {
+                sensors.retain(|one| !matches!(one.kind, SensorKind::Disk | SensorKind::Memory));
+                sensors.extend((!sensors.contains(&overall)).then_some(overall));
             }
         }
         sensors.retain(|sensor| sensor.health > Some(Health::Ok));
@@ -74,7 +87,7 @@ impl Conversation<'_> {
                     BmcError::Garbled { .. }
                     | BmcError::Busy { .. }
                     | BmcError::Misconfigured { .. },
-                ) if done > 1 => {
+                ) if may_skip(&source) => {
                     found.has_gaps = true;
                     continue;
                 }

@@ -5,11 +5,15 @@ use super::fake::{FakeBmc, json_response};
 use super::server::{Server, http_response};
 use super::tasks::{link, members};
 use super::{Calls as _, client, target};
-use baton_model::machine::{Call, CallResponse};
+use baton_model::machine::{BmcError, Call, CallResponse};
 use serde_json::{Value, json};
 
-/// Returns the names of the faults. A resource that is `null` is served as invalid JSON.
-async fn faults(health: &str, chassis: Value, mut resources: Value) -> Vec<String> {
+/// A resource that is `null` is served as invalid JSON.
+async fn read(
+    health: &str,
+    chassis: Value,
+    mut resources: Value,
+) -> Result<CallResponse, BmcError> {
     let bmc = FakeBmc::new();
     let system = bmc.state().system_path;
     resources[system] = json!({"PowerState": "Off", "Status": {"Health": health}, "Storage": link("/disks"), "Links": {"Chassis": [link("/BMC_0")]}});
@@ -25,8 +29,14 @@ async fn faults(health: &str, chassis: Value, mut resources: Value) -> Vec<Strin
     let (client, target) = (client(), target(&server.origin, json!({})));
     let first = client.call_once(&target, Call::ReadFaults).await;
     assert_eq!(first, client.call_once(&target, Call::ReadFaults).await);
-    let Ok(CallResponse::Faults(found)) = first else {
-        panic!("{first:?}")
+    first
+}
+
+/// Returns the names of the faults.
+async fn faults(health: &str, chassis: Value, resources: Value) -> Vec<String> {
+    let result = read(health, chassis, resources).await;
+    let Ok(CallResponse::Faults(found)) = result else {
+        panic!("{result:?}")
     };
     found.into_iter().map(|one| one.name.into()).collect()
 }
@@ -69,4 +79,27 @@ async fn a_disk_explains_critical_health_only_if_all_parts_were_read() {
     );
     resources["/other"] = Value::Null;
     assert_eq!(faults("Critical", json!({}), resources).await, ["System"]);
+}
+
+#[tokio::test]
+async fn an_unreadable_detector_does_not_count_as_dry() {
+    let chassis = json!({"LeakDetectors": link("/LeakDetectors")});
+    let resources =
+        json!({"/LeakDetectors": members(&["/LeakDetectors/1"]), "/LeakDetectors/1": null});
+    let result = read("OK", chassis, resources).await;
+    assert!(
+        matches!(result, Err(BmcError::Garbled { .. })),
+        "{result:?}"
+    );
+}
+
+#[tokio::test]
+async fn an_unreadable_part_does_not_hide_a_failed_fan() {
+    let chassis = json!({"@odata.type": "#Chassis.v1_0_0.Chassis", "Thermal": link("/Thermal")});
+    let fan = json!({"Name": "Fan 1", "Status": {"Health": "Critical"}});
+    let resources = json!({"/disks": null, "/Thermal": {"@odata.type": "#Thermal.v1_0_0.Thermal", "Fans": [fan]}});
+    assert_eq!(
+        faults("Critical", chassis, resources).await,
+        ["System", "Fan 1"]
+    );
 }
