@@ -6,8 +6,8 @@ use crate::shared::Shared;
 use crate::sync_pool::GetStats;
 use baton_model::freshness::FreshnessReport;
 use baton_model::ids::{ConductorId, NodeId, WallMs};
+use baton_model::level::Feature;
 use baton_model::machine::{SensorCounts, SensorDigest};
-use baton_model::node::emergency;
 use baton_model::port::BoxFuture;
 use baton_model::port::peer::Peers;
 use baton_model::port::power::{LiveProblem, PowerReport, PowerReportResult, PowerReports};
@@ -69,9 +69,9 @@ impl PowerReporter {
                 freshness,
                 pool: stats.into(),
                 problems: self.problems(),
-                // Below that level, the conductor that asks may be unable to decode it.
+                // An older conductor that asks could not decode it.
                 has_pending_offs: self.shared.lease.has_pending_offs()
-                    && self.shared.state.read().level() >= emergency::LEVEL,
+                    && self.shared.state.read().has(Feature::EmergencyOff),
             }),
             Err(error) => Err(format!("its sync pool did not respond: {error}").into()),
         }
@@ -80,8 +80,8 @@ impl PowerReporter {
     /// Returns the problems of this conductor's nodes, boots first: an outage of the BMCs has its
     /// own count in the statistics of the pool.
     fn problems(&self) -> Vec<(NodeId, WallMs, LiveProblem)> {
-        // Below feature level 3, the conductor that asks may be unable to decode them.
-        if self.shared.state.read().level() < 3 {
+        // An older conductor that asks could not decode them.
+        if !self.shared.state.read().has(Feature::LiveProblems) {
             return Vec::new();
         }
         let all = self.shared.problems();

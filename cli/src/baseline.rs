@@ -11,7 +11,7 @@ use super::power::question;
 use super::screen::confirm;
 use super::status::{columns, display_text};
 use super::{AdminClient, ClientError, list, render};
-use baton_model::rollout;
+use baton_model::level::Feature;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -251,7 +251,8 @@ impl AdminClient {
         }
         let level = self.get("/admin/v1/members").await?["feature_level"].as_u64();
         let mut legacy_steps = None;
-        if level < Some(rollout::LEVEL.into()) {
+        if !level.is_some_and(|level| Feature::Rollouts.is_in(level.try_into().unwrap_or(u32::MAX)))
+        {
             print(
                 "until all conductors are upgraded, this command changes the machines itself, regardless of their models: keep it running",
             );

@@ -7,6 +7,7 @@ use crate::identity::LEFT;
 use crate::membership::{find_leader, no_majority};
 use crate::raft::types::RaftId;
 use baton_model::ids::ConductorId;
+use baton_model::level::Feature;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{BackupParts, ChangeError, Departure, Members};
 use baton_model::state::ConductorStatus;
@@ -24,9 +25,6 @@ const CHECK_LIMIT: Duration = Duration::from_secs(7);
 
 /// Timeout of a removal. With `CHECK_LIMIT`, it is below the 20 s for which the command waits.
 const REMOVE_LIMIT: Duration = Duration::from_secs(12);
-
-/// The feature level from which a leader checks the quorum before it changes the voters.
-const CHECK_LEVEL: u32 = 4;
 
 impl From<ClusterError> for ChangeError {
     fn from(error: ClusterError) -> Self {
@@ -48,7 +46,8 @@ impl Cluster {
     /// Asks the leader whether the cluster keeps its majority without member `id`.
     async fn check_removal(&self, id: ConductorId) -> Result<(), ChangeError> {
         let (me, processes) = (self.conductor(), &self.inner().service.processes);
-        let is_older = |id| processes.level(id).is_some_and(|level| level < CHECK_LEVEL);
+        let lacks_check = |level| !Feature::QuorumCheck.is_in(level);
+        let is_older = |id| processes.level(id).is_some_and(lacks_check);
         let check = async {
             // This waits for the end of an election, so that the leader's version is known.
             self.call_leader(CHECK_LIMIT, &Request::ReadIndex).await?;

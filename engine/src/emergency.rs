@@ -5,7 +5,8 @@ use crate::relatives::dependents;
 use crate::work::early_end::{Cause, break_lock, end_early, with_all_services};
 use baton_model::command::{Command, EmergencyOff};
 use baton_model::ids::{NodeId, WallMs};
-use baton_model::node::emergency::{self, LEVEL};
+use baton_model::level::Feature;
+use baton_model::node::emergency;
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -80,8 +81,9 @@ impl PendingOff {
         if node.power_requested_at > self.at || was_ahead && node.power_requested_at != self.seen {
             return Err("the node has a newer request".to_owned());
         }
-        if state.level() < LEVEL {
-            return Err(format!("the cluster is below feature level {LEVEL}"));
+        if !state.has(Feature::EmergencyOff) {
+            let level = Feature::EmergencyOff.level();
+            return Err(format!("the cluster is below feature level {level}"));
         }
         if let Some(reason) = obstacle(state, node) {
             return Err(reason);

@@ -12,10 +12,10 @@
 use super::relatives::{Parent, Relatives};
 use crate::pool::Priority;
 use baton_model::command::{NodeChange, Reply};
-use baton_model::corrections;
 use baton_model::env::Mono;
 use baton_model::hardware::Provided;
 use baton_model::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
+use baton_model::level::Feature;
 use baton_model::machine::{
     BmcError, BmcSession, Call, CallResponse, ErrorClass, Flow, ProvisionError, SensorCounts,
 };
@@ -40,8 +40,7 @@ pub struct Context<'a> {
     pub now: Mono,
     /// The current wall-clock time, for timestamps.
     pub wall: WallMs,
-    /// The feature level of the cluster: a version number that says which features all conductors
-    /// support.
+    /// The feature level of the cluster.
     pub level: u32,
     /// When this conductor's right to act on the node expires. No command is sent to the BMC after
     /// that.
@@ -80,6 +79,11 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Whether all conductors support `feature`.
+    pub(crate) const fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.level)
+    }
+
     /// Returns the part of the context that is needed by `end_early`, the function that ends a
     /// provisioning operation prematurely.
     pub(super) const fn environment(&self) -> Environment {
@@ -105,7 +109,7 @@ impl Context<'_> {
     /// enough to store a *hold*: a correction of the power state that waits for an operator's
     /// decision.
     pub(super) const fn has_safeguards(&self) -> bool {
-        self.level >= corrections::LEVEL && self.settings.safeguards.limit.is_some()
+        self.has(Feature::Corrections) && self.settings.safeguards.limit.is_some()
     }
 
     /// Whether power sync is allowed to read the machine but must not act on the result. That is
@@ -488,4 +492,11 @@ pub(crate) struct Environment {
     pub(crate) off_after_failed_cleaning: bool,
     /// `poweroff_in_servicefail`
     pub(crate) off_after_failed_service: bool,
+}
+
+impl Environment {
+    /// Whether all conductors support `feature`.
+    pub(crate) const fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.level)
+    }
 }

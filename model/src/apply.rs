@@ -26,9 +26,12 @@ use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, Position, Revision, WallMs,
 };
 use crate::json::Json;
+use crate::level::Feature;
 use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable, clip};
 use crate::node::held::Held;
 use crate::node::intent::{Intent, IntentKind};
+#[cfg(feature = "next-version")]
+use crate::node::kept::Kept;
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Takeover, Verb};
 use crate::node::record::{NodeRecord, Onsets, PowerSource, REQUESTS_REMEMBERED};
@@ -40,8 +43,6 @@ use crate::object::rules::{check_lock, check_release};
 use crate::outbox::EventStatus;
 use crate::port::work::WorkRules;
 use crate::state::{Change, ClusterState, ConductorStatus, OutboxEvent, Replied};
-#[cfg(feature = "next-version")]
-use crate::{level::NEXT, node::kept::Kept};
 use std::sync::Arc;
 
 /// The result of applying a log entry.
@@ -182,7 +183,7 @@ impl Entry<'_> {
         record.revision = Revision(1);
         // For upgrade tests: simulates a rule that a future version of baton adds.
         #[cfg(feature = "next-version")]
-        if self.state.level() >= NEXT && record.kept.get("description").is_none() {
+        if self.state.has(Feature::NextVersion) && record.kept.get("description").is_none() {
             let text = serde_json::Value::from("created by a rule of the next version");
             record.kept.update(Kept::field("description", &text));
             record.next_version = true;
@@ -223,7 +224,7 @@ impl Entry<'_> {
             | NodeEdit::TokenGiven => true,
             // Allow enabling the console during work, because the console is needed most while a
             // boot hangs.
-            NodeEdit::ConsoleEnabled(_) => level >= 2,
+            NodeEdit::ConsoleEnabled(_) => self.state.has(Feature::Consoles),
             _ => false,
         };
         if !edit.edits.iter().all(is_flag) {
@@ -237,10 +238,7 @@ impl Entry<'_> {
         }
         let before = (record.instance_uuid, record.chassis_uuid);
         for change in edit.edits {
-            // From feature level 2 on, a node without a resource class can get one in every
-            // provision state, so the check is skipped. Below level 2 the check must run, because
-            // older versions of baton run it and all conductors must get the same result.
-            if level < 2 || !change.is_first_class(&record) {
+            if !self.state.has(Feature::FirstResourceClass) || !change.is_first_class(&record) {
                 change.check(&record).map_err(Refusal::Rule)?;
             }
             change.apply(&mut record);
@@ -256,7 +254,7 @@ impl Entry<'_> {
             check_release(&record, allocation)?;
             record.allocation_uuid = None;
         }
-        if level >= 3 {
+        if self.state.has(Feature::FormerProjectCleanUp) {
             self.forget_former_project(&record);
         }
         record.updated_at = Some(self.at);
@@ -288,7 +286,8 @@ impl Entry<'_> {
             .outcome
             .as_ref()
             .is_none_or(|(at, _)| *at == revision);
-        let needs_clean_up = self.state.level() >= 2 && cleanup::is_needed_at_level_2(&record);
+        let needs_clean_up =
+            self.state.has(Feature::BrokenLockCleanUp) && cleanup::is_needed_at_level_2(&record);
         let intent = record
             .intent
             .take_if(|held| is_current && held.id == command.intent);
@@ -362,7 +361,7 @@ impl Entry<'_> {
                 change => self.change(&mut record, session, change, &mut events)?,
             }
         }
-        if record.next_intent != next_intent && self.state.level() >= 2 {
+        if record.next_intent != next_intent && self.state.has(Feature::FlashGuard) {
             flash_guard::check(self.state, &record).map_err(Refusal::Rule)?;
         }
         // All checks have passed. Only from here on is it allowed to change the state.
@@ -381,7 +380,7 @@ impl Entry<'_> {
         }
         self.put_ports(record.id, &ports);
         self.edit_ports(record.id, port_edits);
-        if forgets_instance && self.state.level() >= 2 {
+        if forgets_instance && self.state.has(Feature::DetachOnTearDown) {
             self.forget_vifs(record.id);
             if record.interfaces.has_volumes() {
                 self.forget_volumes(record.id);
@@ -472,7 +471,7 @@ impl Entry<'_> {
                 // off.
                 let is_stop = cause == PowerCause::User
                     && state == Some(PowerState::Off)
-                    && self.state.level() >= 3;
+                    && self.state.has(Feature::RepeatedPowerOff);
                 if changed || is_stop || record.power_source.is_none_or(is_unmet) {
                     record.power_source = Some(PowerSource {
                         cause,
@@ -664,12 +663,14 @@ impl Entry<'_> {
             record.login_refused = None;
             record.login_reason = self.position.index;
         }
-        if self.state.level() >= 2 && console::has_new_tenant(old.map(Arc::as_ref), &record) {
+        if self.state.has(Feature::Consoles)
+            && console::has_new_tenant(old.map(Arc::as_ref), &record)
+        {
             record.tenant_since = self.position.index;
         }
         if let Some(old) = old {
             record.revision = record.revision.next();
-            if self.state.level() >= crate::node::logins::LEVEL {
+            if self.state.has(Feature::Logins) {
                 logins::follow_edit(old, &mut record, self.position.index, self.at);
             }
             record.update_hold(old);
@@ -677,7 +678,7 @@ impl Entry<'_> {
             if old.login_refused.is_some() && record.login_refused.is_none() {
                 record.login_reason = self.position.index;
             }
-            if self.state.level() >= 2 {
+            if self.state.has(Feature::ProblemOnsets) {
                 record.onsets = Onsets::after(old, &record, self.at);
             }
             // The node's allocation is deleted whenever the instance is removed from the node, by

@@ -27,7 +27,7 @@ use crate::ids::{
 use crate::json::Json;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
-use crate::level::Since;
+use crate::level::{Feature, Since};
 use crate::machine::{BiosRegistry, BootMode, Flow, FoundPort, LogAlarm};
 use crate::node::detour::Detour;
 use crate::node::edit::{NodeEdit, Refused};
@@ -38,7 +38,7 @@ use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::queued::Queued;
 use crate::node::record::{Fault, NodeRecord, RefusedLogin};
-use crate::node::unfinished::{self, Unfinished};
+use crate::node::unfinished::Unfinished;
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Delivery;
 use crate::rollout::RolloutCommand;
@@ -244,7 +244,9 @@ impl EditNode {
     pub fn needs_lock(&self, node: &NodeRecord, level: u32) -> bool {
         // In maintenance, an operator can always remove the instance from a node (Ironic
         // `api/controllers/v1/node.py`, `patch`), even in a wait state such as `clean wait`.
-        let is_waiting = level >= 2 && node.maintenance && node.provision_state.is_waiting();
+        let is_waiting = Feature::InstanceRemovalWhileWaiting.is_in(level)
+            && node.maintenance
+            && node.provision_state.is_waiting();
         let mut edits = self.edits.iter();
         edits.any(|edit| match edit {
             NodeEdit::InstanceUuid(None) => !is_waiting,
@@ -466,7 +468,7 @@ impl Unfinished {
     /// Returns the change that stores `self` in the node. Returns `None` if the node already has
     /// this value, or if the cluster's feature level `level` is too low.
     pub fn change(self, node: &NodeRecord, level: u32) -> Option<NodeChange> {
-        let is_stored = level >= unfinished::LEVEL && self != node.unfinished;
+        let is_stored = Feature::UnfinishedWork.is_in(level) && self != node.unfinished;
         is_stored.then_some(NodeChange::Unfinished(self))
     }
 }

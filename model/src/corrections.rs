@@ -12,14 +12,6 @@ use crate::ids::{NodeId, WallMs};
 use crate::node::power::PowerState;
 use serde::{Deserialize, Serialize};
 
-/// The feature level (the version of the log format that all conductors support) that adds the
-/// brake and the hold. Below it, each machine is corrected independently and at once.
-pub const LEVEL: u32 = 3;
-
-/// The feature level from which the brake releases itself, and the API recognises Nova's stale
-/// stop of a held node.
-pub const RELEASE_LEVEL: u32 = 4;
-
 /// The maximum number of nodes in one [`CorrectionsCommand`]. Applying a command of that size takes
 /// about a millisecond.
 pub const NODES_MAX: usize = 256;

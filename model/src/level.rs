@@ -8,14 +8,17 @@
 //! then is any of it used. Until then each conductor can go back to the version before. Afterwards
 //! the older version is refused and changes nothing.
 //!
+//! **New behaviour** is a row in the table of [`Feature`]. Code asks for it by name, with
+//! [`ClusterState::has`](crate::state::ClusterState::has).
+//!
 //! **A new field** is one line in its struct, and **a new variant** one at the end of its enum,
-//! with the level that adds it:
+//! with the level `N` that adds it:
 //!
 //! ```ignore
-//! #[serde(with = "Since::<2>")]
+//! #[serde(with = "Since::<N>")]
 //! pub firmware_policy: Option<Box<str>>,
 //!
-//! #[serde(serialize_with = "Since::<2>::variant")]
+//! #[serde(serialize_with = "Since::<N>::variant")]
 //! FirmwarePolicy(Option<Box<str>>),
 //! ```
 //!
@@ -47,6 +50,151 @@ pub const LEVEL: u32 = if cfg!(feature = "next-version") {
 } else {
     OWN
 };
+
+/// Defines [`Feature`] from a table, so that each feature is listed once.
+macro_rules! features {
+    ($($level:literal => { $($(#[$attribute:meta])* $name:ident,)* })*) => {
+        /// Behaviour that all conductors must support before any of them uses it.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        pub enum Feature {
+            $($($(#[$attribute])* $name,)*)*
+            /// The additions of the cargo feature `next-version`.
+            NextVersion,
+        }
+
+        impl Feature {
+            /// Returns the level that adds this feature.
+            #[must_use]
+            pub const fn level(self) -> u32 {
+                match self {
+                    $($(Self::$name)|* => $level,)*
+                    Self::NextVersion => NEXT,
+                }
+            }
+        }
+
+        $(const _: () = assert!($level <= OWN, "increase OWN");)*
+    };
+}
+
+// A released feature never moves to another level: `apply` would compute other records.
+features! {
+    // Since baton 0.2.0.
+    2 => {
+        /// The BIOS attribute registry is read and stored.
+        BiosRegistry,
+        /// Steps that run as jobs of the BMC, such as RAID and firmware updates.
+        BmcJobs,
+        /// Breaking a lock marks the node's networks and volumes for clean-up.
+        BrokenLockCleanUp,
+        /// Serial and graphical consoles, and the start of each tenancy.
+        Consoles,
+        /// A node's VIFs and volumes are removed with its instance.
+        DetachOnTearDown,
+        /// Alarms from the BMC's event log, and the step that clears it.
+        EventLog,
+        /// Firmware components keep their former versions.
+        FirmwareHistory,
+        /// A node without a resource class can get one in every provision state.
+        FirstResourceClass,
+        /// `apply` refuses work that conflicts with the firmware update of a parent or child.
+        FlashGuard,
+        /// The boot interface `redfish-https`.
+        HttpBoot,
+        /// The data of the agent's collectors is stored.
+        InspectionReports,
+        /// In maintenance, the instance of a waiting node can be removed despite the lock.
+        InstanceRemovalWhileWaiting,
+        /// The node history has rows for corrections, holds and health.
+        MonitoringHistory,
+        /// A power event has the state that Nova assumed before it.
+        PowerStateBeforeEvent,
+        /// A node records when each of its problems began.
+        ProblemOnsets,
+        /// Inspection rules can call APIs and change ports.
+        RuleCallsAndPorts,
+        /// Requests for sensor readings.
+        Sensors,
+    }
+    // Since baton 0.3.0.
+    3 => {
+        /// The agent fetches images with a key other than that of the boot files.
+        AgentFilesKey,
+        /// With projects, the API port no longer accepts agents from everywhere.
+        AgentsOffApiPort,
+        /// A firmware step can name the `version` of a file.
+        BaselineVersions,
+        /// Redfish event streams and subscriptions.
+        BmcEvents,
+        /// The deploy interface `bootc`.
+        Bootc,
+        /// The brake and holds for corrections of the power state.
+        Corrections,
+        /// The deploy interface `custom-agent`.
+        CustomAgent,
+        /// A conductor can ask others to probe a BMC.
+        Detours,
+        /// Dry runs of steps.
+        DryRuns,
+        /// Work in a waiting state, such as `clean wait`, does not block edits.
+        EditsWhileWaiting,
+        /// Enrollment from a file.
+        Enrollment,
+        /// What a former project has added to a node is deleted.
+        FormerProjectCleanUp,
+        /// Conductors report problems that are not in the records, such as a slow boot.
+        LiveProblems,
+        /// Refused BMC logins and password changes are stored.
+        Logins,
+        /// Power-ons wait for their turn in the rack.
+        PacedPower,
+        /// Operators can name racks.
+        Racks,
+        /// A user's power-off is recorded even if the machine was off.
+        RepeatedPowerOff,
+        /// A second, different inspection report is recorded as a conflict.
+        ReportConflicts,
+        /// Rollouts of runbooks.
+        Rollouts,
+        /// Inspection rules can set interfaces and the shard.
+        RuleInterfaces,
+        /// Inspection rules can have Python patterns that need a translation.
+        RulePythonPatterns,
+        /// Conductors serve ISO images, and boot live instances over iPXE.
+        ServedLiveImages,
+        /// Suspended work and its pending clean-up are stored.
+        UnfinishedWork,
+    }
+    // Since baton 0.4.0.
+    4 => {
+        /// The command that sets the clock of a BMC.
+        BmcClock,
+        /// The brake releases itself.
+        BrakeRelease,
+        /// One command ejects several kinds of virtual media.
+        EjectSeveralMedia,
+        /// An emergency power-off is marked as such, and can be committed afterwards.
+        EmergencyOff,
+        /// Sensor reports include leak detectors.
+        LeakDetectors,
+        /// Members respond to health requests.
+        MemberHealth,
+        /// The leader checks the quorum before it changes the voters.
+        QuorumCheck,
+        /// The API recognises Nova's stale stop of a held node.
+        StaleStopCheck,
+        /// Power commands wait for an update that the BMC runs.
+        UpdateWait,
+    }
+}
+
+impl Feature {
+    /// Whether a cluster or a conductor of this level has the feature.
+    #[must_use]
+    pub const fn is_in(self, level: u32) -> bool {
+        level >= self.level()
+    }
+}
 
 thread_local! {
     /// Two levels: that of the frame (encoded value) that this thread is reading or writing, and

@@ -18,7 +18,7 @@ use crate::hardware;
 use crate::ids::{ConductorId, NodeId, WallMs};
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
-use crate::level::Since;
+use crate::level::{Feature, Since};
 use crate::node::provision::ProvisionState;
 use crate::node::ramdisk::allows_lookup;
 use crate::node::record::NodeRecord;
@@ -281,6 +281,12 @@ impl ClusterState {
     #[must_use]
     pub const fn node_count(&self) -> usize {
         self.nodes.len()
+    }
+
+    /// Whether all conductors support `feature`.
+    #[must_use]
+    pub fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.level())
     }
 
     /// The feature level that every member has; see [`crate::level`].

@@ -13,7 +13,7 @@ use baton_config::Config;
 use baton_engine::emergency::{PendingOff, obstacle};
 use baton_engine::relatives::dependents;
 use baton_model::ids::NodeId;
-use baton_model::node::emergency::LEVEL;
+use baton_model::level::Feature;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ClusterStatus, MemberRole};
 use baton_model::port::emergency::{LocalPowerOff, PowerOffResult};
@@ -153,9 +153,10 @@ impl Run {
         );
         let of = |id: &NodeId| Some(PendingOff::new(self.records.node(*id)?, now));
         pending.add(self.machines.keys().filter_map(of).collect());
-        if self.records.level() < LEVEL {
+        if !self.records.has(Feature::EmergencyOff) {
+            let level = Feature::EmergencyOff.level();
             return Err(format!(
-                "the cluster is below feature level {LEVEL}, so baton may start it when the \
+                "the cluster is below feature level {level}, so baton may start it when the \
                  majority is back; repeat the command then"
             ));
         }

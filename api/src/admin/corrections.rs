@@ -17,6 +17,7 @@ use axum::extract::State;
 use baton_model::command::Command;
 use baton_model::corrections::{CorrectionsCommand, NODES_MAX};
 use baton_model::ids::{NodeId, WallMs};
+use baton_model::level::Feature;
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::{Attribute, ClusterState};
@@ -111,7 +112,7 @@ pub(super) async fn hold(State(admin): AdminState, body: Bytes) -> AdminResult {
         let text = "A hold needs a reason, and its duration must not be zero.";
         return Err(AdminError::bad(text));
     }
-    admin.needs_level_3("Holding corrections")?;
+    admin.needs(Feature::Corrections, "Holding corrections")?;
     let now = admin.ports.env.clock.wall();
     let until = |seconds: u32| WallMs(now.0.saturating_add(u64::from(seconds) * 1000));
     let command = CorrectionsCommand::Hold {

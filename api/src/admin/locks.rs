@@ -10,11 +10,12 @@ use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use baton_model::command::{Command, Refusal, Reply as Applied};
 use baton_model::ids::{Epoch, IntentId, NodeId, WallMs};
+use baton_model::level::Feature;
 use baton_model::machine::Flow;
 use baton_model::node::intent::{Intent, IntentKind, PasswordWork};
+use baton_model::node::jobs;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::Progress;
-use baton_model::node::{jobs, unfinished};
 use baton_model::state::{Attribute, ClusterState};
 use bytes::Bytes;
 use serde::Deserialize;
@@ -47,7 +48,7 @@ impl RunningStep {
     /// Returns the warning for an operator who breaks the lock. `level` is the cluster's feature
     /// level, which rises only after all conductors are upgraded.
     fn break_warning(&self, level: u32) -> Option<String> {
-        let maintenance = if level >= unfinished::LEVEL {
+        let maintenance = if Feature::UnfinishedWork.is_in(level) {
             "Breaking the lock sets the node to maintenance, and baton does not change the \
              machine's power state until you end the maintenance."
         } else {

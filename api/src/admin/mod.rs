@@ -68,6 +68,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use baton_model::env::Env;
 use baton_model::ids::{NodeId, RequestId};
+use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::{ClusterStatus, Departure, Members, Proposer};
 use baton_model::port::compute::Notifier;
@@ -183,14 +184,14 @@ impl Admin {
         })
     }
 
-    /// Refuses an operation unless the cluster has feature level 3, which it reaches after all
-    /// conductors are upgraded. Older conductors would not understand the operation.
-    fn needs_level_3(&self, what: &str) -> Result<(), AdminError> {
-        if self.ports.state.read().level() >= baton_model::corrections::LEVEL {
+    /// Refuses an operation until all conductors support `feature`.
+    fn needs(&self, feature: Feature, what: &str) -> Result<(), AdminError> {
+        if self.ports.state.read().has(feature) {
             return Ok(());
         }
+        let level = feature.level();
         let text = format!(
-            "{what} needs feature level 3: upgrade all conductors first. A new cluster has it a few seconds after its start."
+            "{what} needs feature level {level}: upgrade all conductors first. A new cluster has it a few seconds after its start."
         );
         Err(AdminError::conflict(text))
     }

@@ -7,6 +7,7 @@ use super::locks::lock;
 use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, Query, State};
+use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse, Health, PowerReading};
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
@@ -175,7 +176,7 @@ pub(super) async fn ignore_update(
     Path(ident): Path<String>,
 ) -> AdminResult {
     let node = admin.node(&ident)?;
-    if admin.ports.state.read().level() < 4 {
+    if !admin.ports.state.read().has(Feature::UpdateWait) {
         return Err(AdminError::conflict(
             "Below feature level 4, nothing waits for updates.",
         ));

@@ -10,6 +10,7 @@ use crate::http::reply::Reply;
 use axum::extract::State;
 use baton_model::command::{Command, EditNode, Refusal, Reply as Applied};
 use baton_model::ids::NodeId;
+use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
 use baton_model::state::ClusterState;
@@ -112,7 +113,7 @@ pub(super) async fn assign(State(admin): AdminState, body: Bytes) -> AdminResult
             format!("The name of a rack has 1 to {NAME_BYTES_MAX} letters, digits and `-_.:/`.");
         return Err(AdminError::bad(text));
     }
-    admin.needs_level_3("Naming racks")?;
+    admin.needs(Feature::Racks, "Naming racks")?;
     // Selectors ignore case, so `R1` and `r1` must be one rack.
     let rack: Option<Box<str>> = request.rack.map(|name| name.to_lowercase().into());
     admin.ports.proposer.barrier().await?;

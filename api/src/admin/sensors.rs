@@ -7,6 +7,7 @@ use crate::http::out::time;
 use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use baton_model::hardware::PowerDriver;
+use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse, Health, Measure, SensorReport, SensorSource, Unit};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeRequest, NodeResponse};
@@ -17,7 +18,7 @@ async fn fetch_report(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, 
     if !PowerDriver::of(node).has_bmc() {
         return Err("the node has no BMC".into());
     }
-    if admin.ports.state.read().level() < 2 {
+    if !admin.ports.state.read().has(Feature::Sensors) {
         return Err("sensors are shown once all conductors are upgraded".into());
     }
     let request = NodeRequest::Ask(Call::ReadSensors(SensorSource::All));

@@ -10,6 +10,7 @@ use crate::cluster::Cluster;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use baton_model::inspection::subnet::is_in;
+use baton_model::level::Feature;
 use std::convert::Infallible;
 use std::net::IpAddr;
 
@@ -33,7 +34,8 @@ impl Origin {
     ///   accepts agents on that port.
     pub(crate) fn may_be_agent(self, cluster: &Cluster) -> bool {
         let options = cluster.options();
-        let is_api_closed = options.auth.has_projects() && cluster.state().level() >= 3;
+        let is_api_closed =
+            options.auth.has_projects() && cluster.state().has(Feature::AgentsOffApiPort);
         self.is_accepted(&options.agent_networks, is_api_closed)
     }
 

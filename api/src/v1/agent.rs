@@ -22,6 +22,7 @@ use baton_model::command::Command;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
 use baton_model::json::{Json, members};
+use baton_model::level::Feature;
 use baton_model::machine::Inventory;
 use baton_model::mask::{Audience, MASK, mask};
 use baton_model::node::edit::NodeEdit;
@@ -363,7 +364,7 @@ async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Resul
     // the inspection continues without the report.
     let is_taken = {
         let state = cluster.state();
-        state.level() >= 2 && report::after(&state, node, &collected).is_some()
+        state.has(Feature::InspectionReports) && report::after(&state, node, &collected).is_some()
     };
     if !is_taken {
         return Ok(());

@@ -11,8 +11,9 @@ use axum::http::{Method, Request};
 use baton_api::{Auth, handle_admin_request};
 use baton_model::command::{Command, NodeChange};
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::object::Kind;
-use baton_model::rollout::{LEVEL, MACHINES_MAX};
+use baton_model::rollout::MACHINES_MAX;
 use http_body_util::Full;
 use serde_json::{Value, json};
 
@@ -60,7 +61,9 @@ async fn a_rollout_is_checked_before_it_is_stored() {
         request
     };
     post(PATH, request_for(["n0"]), 409, "feature level 3").await;
-    world.cluster.apply(Command::RaiseLevel(LEVEL));
+    world
+        .cluster
+        .apply(Command::RaiseLevel(Feature::Rollouts.level()));
     let many = (0..=MACHINES_MAX).map(|number| format!("n{number}"));
     let uuid = world.get("/v1/nodes/n0").await.json()["uuid"].take();
     let twice = ["n0", uuid.as_str().expect("a text")];
@@ -102,7 +105,9 @@ async fn a_rollout_is_checked_before_it_is_stored() {
 #[tokio::test]
 async fn during_an_upgrade_the_command_changes_the_machines_itself() {
     let world = fleet().await;
-    world.cluster.apply(Command::RaiseLevel(LEVEL - 1));
+    world
+        .cluster
+        .apply(Command::RaiseLevel(Feature::Rollouts.level() - 1));
     let id = world.node_after("n3", &["manage", "adopt"]).await;
     let path = format!("/v1/nodes/{id}/traits/CUSTOM_A");
     world.put(&path, Value::Null).await.expect(204);

@@ -1,12 +1,13 @@
 //! The task that sends the health requests, and acts on the diagnosis.
 
 use super::diagnosis::{Diagnosis, MemberState, Observation};
-use super::{Failures, INTERVAL, LEVEL, ROUND_TRIPS_KEPT};
+use super::{Failures, INTERVAL, ROUND_TRIPS_KEPT};
 use crate::codec::blob::Blob;
 use crate::codec::peer::{HealthReport, Purpose, Request, Response};
 use crate::handle::{Cluster, Inner};
 use crate::raft::types::RaftId;
 use baton_model::env::Clock as _;
+use baton_model::level::Feature;
 use baton_model::port::cluster::{CLOCK_TOLERANCE_MS, Impairment};
 use openraft::ServerState;
 use std::collections::BTreeMap;
@@ -47,7 +48,7 @@ async fn run(inner: Weak<Inner>) {
 /// Sends a health request to each other member and an echo request to each other voter, without
 /// waiting for the responses.
 fn request_reports(inner: &Inner) {
-    if inner.view.read().level() < LEVEL {
+    if !inner.view.read().has(Feature::MemberHealth) {
         return;
     }
     let membership = inner.raft.metrics().borrow().membership_config.clone();
@@ -215,7 +216,7 @@ impl Cluster {
         let knows_time = || {
             let metrics = inner.raft.metrics();
             let voters = metrics.borrow().membership_config.voter_ids().count() as u64;
-            inner.view.read().level() < LEVEL || health.clock.read().clocks * 2 > voters
+            !inner.view.read().has(Feature::MemberHealth) || health.clock.read().clocks * 2 > voters
         };
         while health.impairment().is_some() || !knows_time() {
             tokio::time::sleep(READY_POLL_INTERVAL).await;

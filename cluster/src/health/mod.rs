@@ -20,9 +20,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The feature level from which members respond to [`Request::Health`].
-const LEVEL: u32 = 4;
-
 /// The interval of health requests and of the diagnosis.
 const INTERVAL: Duration = Duration::from_millis(500);
 

@@ -342,7 +342,9 @@ async fn raise_level(cluster: &Cluster) {
         }
     }
     #[cfg(feature = "next-version")]
-    if now >= level::NEXT && cluster.state().read().stored(Change::NextVersion).is_none() {
+    if level::Feature::NextVersion.is_in(now)
+        && cluster.state().read().stored(Change::NextVersion).is_none()
+    {
         drop(cluster.propose(Command::NextVersion("used".into())).await);
     }
 }

@@ -9,7 +9,8 @@ use super::NodeCore;
 use crate::interface::{Context, Effect};
 use crate::work::safety;
 use baton_model::command::NodeChange;
-use baton_model::corrections::{self, Correction, Limit};
+use baton_model::corrections::{Correction, Limit};
+use baton_model::level::Feature;
 use baton_model::machine::{Call, Sensor};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
@@ -24,7 +25,7 @@ impl NodeCore {
         expected: PowerState,
         out: &mut Vec<Effect>,
     ) {
-        if context.level < corrections::LEVEL {
+        if !context.has(Feature::Corrections) {
             let change = Queued {
                 request: expected.into(),
                 timeout_s: None,

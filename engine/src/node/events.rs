@@ -11,14 +11,12 @@ use crate::pool::Priority;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::Ticket;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcSession, Call, CallResponse, Coverage, EventRequest, EventSource};
 use baton_model::node::provision::ProvisionState;
 use std::borrow::Cow;
 use std::time::Duration;
 use uuid::Uuid;
-
-/// The feature level from which all conductors accept pushed events and reports on coverage.
-const LEVEL: u32 = 3;
 
 /// The events of one node cause ten reads at once, and then one in five seconds. A BMC reports a
 /// boot with a handful of events, and needs up to a second for a read.
@@ -210,7 +208,7 @@ impl NodeCore {
         let (node, settings) = (&self.record, context.settings);
         (settings.event_streams || settings.event_url.is_some())
             && settings.sync_interval.is_some()
-            && context.level >= LEVEL
+            && context.has(Feature::BmcEvents)
             && context.is_owner
             && !node.maintenance
             && node.provision_state != ProvisionState::Enroll

@@ -11,6 +11,7 @@ use crate::work::safety;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
+use baton_model::level::Feature;
 use baton_model::machine::{
     BmcError, Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorDigest, SensorKind,
     SensorPart, SensorReport,
@@ -104,10 +105,10 @@ impl NodeCore {
             sensing.begin(context);
         }
         let mut report = sensing.readings.report();
-        // Below feature level 4, the conductor that asks may be unable to decode a leak detector.
+        // An older conductor that asks could not decode a leak detector.
         report
             .sensors
-            .retain(|one| one.kind != SensorKind::Leak || context.level >= 4);
+            .retain(|one| one.kind != SensorKind::Leak || context.has(Feature::LeakDetectors));
         (report.is_reading, report.log) = (sensing.is_reading(), sensing.log.report.clone());
         if let Some(pause) = pause {
             (report.is_reading, report.problem) = (false, Some(pause.into()));
@@ -208,7 +209,7 @@ impl NodeCore {
     /// power sync calls this.
     pub(super) fn log_alarm_change(&self, context: Context<'_>) -> Option<NodeChange> {
         let unread = EventLog::default();
-        let is_wanted = context.settings.health && context.level >= 2;
+        let is_wanted = context.settings.health && context.has(Feature::EventLog);
         let sensing = self.side_reads.sensors.as_ref().filter(|_| is_wanted);
         let log = sensing.map_or(&unread, |one| &one.log);
         let alarm = log.alarm(self.record.log_alarm.as_deref(), context.wall)?;

@@ -9,9 +9,10 @@ use crate::login::refusals;
 use baton_model::endpoint::BmcKey;
 use baton_model::env::Mono;
 use baton_model::ids::WallMs;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcSession, CallResponse};
 use baton_model::node::jobs;
-use baton_model::node::logins::{self, Stage, age, budget_wait};
+use baton_model::node::logins::{Stage, age, budget_wait};
 use baton_model::node::provision::ProvisionState;
 use baton_model::state::ClusterState;
 use std::time::Duration;
@@ -110,7 +111,7 @@ impl NodeCore {
 
     /// Counts a refused login of the console. Other calls go on: it can have its own credentials.
     pub(super) fn on_console_refused(&mut self, context: Context<'_>, reason: &str) {
-        if context.level >= logins::LEVEL {
+        if context.has(Feature::Logins) {
             let mut report = self.logins();
             report.count(context.wall, reason);
             self.set_logins(report);

@@ -13,16 +13,15 @@ use crate::pool::Priority;
 use crate::work::steps;
 use crate::work::{self, NodeView, Rules, WorkKind, early_end};
 use baton_model::command::NodeChange;
-use baton_model::corrections::RELEASE_LEVEL;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId};
+use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::unfinished;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -63,8 +62,9 @@ impl NodeCore {
         match request {
             NodeRequest::Inspect => {
                 let mut live = self.live(context.now);
-                // Below feature level 3, the conductor that asks may be unable to decode this.
-                live.boot_problem.take_if(|_| context.level < 3);
+                // An older conductor that asks could not decode this.
+                live.boot_problem
+                    .take_if(|_| !context.has(Feature::LiveProblems));
                 let response = Ok(NodeResponse::Live(live));
                 out.push(Effect::Respond { caller, response });
             }
@@ -123,7 +123,7 @@ impl NodeCore {
                     // wait for the end of the running step. During an upgrade, the new owner can be
                     // running the previous version of baton, which would not resume that step.
                     let is_abort = matches!(request, NodeRequest::Provision { verb, .. } if verb == Verb::Abort);
-                    let is_resumed = context.level >= unfinished::LEVEL
+                    let is_resumed = context.has(Feature::UnfinishedWork)
                         || !is_abort
                         || steps::defer_abort(&self.record).is_none();
                     if suspends(&request, context.level)
@@ -280,7 +280,7 @@ impl NodeCore {
         let rules = Rules {
             allows_unmanaged: context.settings.inspection.allows_unmanaged,
             parent: context.parent,
-            has_old_api: context.level < RELEASE_LEVEL,
+            has_old_api: !context.has(Feature::StaleStopCheck),
             wait_step_max: Some(context.settings.limits.wait_step_seconds),
             provided: context.settings.provided,
         };

@@ -16,8 +16,9 @@ use crate::pool::Priority;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcError, Call, CallResponse};
-use baton_model::node::logins::{self, LoginReport, Stage, age};
+use baton_model::node::logins::{LoginReport, Stage, age};
 use baton_model::node::record::NodeRecord;
 use std::time::Duration;
 
@@ -136,7 +137,7 @@ impl NodeCore {
         mut result: Result<CallResponse, CallError>,
         out: &mut Vec<Effect>,
     ) -> Option<Result<CallResponse, CallError>> {
-        if context.level < logins::LEVEL {
+        if !context.has(Feature::Logins) {
             return Some(result);
         }
         let is_current = ticket > self.rotation.outdated;

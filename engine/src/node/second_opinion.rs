@@ -15,8 +15,9 @@ use crate::work::{RETRY_AFTER, can_be_handed_over};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcError, Call, CallResponse};
-use baton_model::node::detour::{self, Detour};
+use baton_model::node::detour::Detour;
 use baton_model::port::node::ProbeResult;
 use std::time::Duration;
 
@@ -124,7 +125,7 @@ impl NodeCore {
         }
         // Ignore failed calls about sensors and events: some BMCs are slow only with those.
         let is_optional = self.side_reads.is_sensor_call(ticket) || self.is_event_call(ticket);
-        let counts = context.level >= detour::LEVEL && !is_optional;
+        let counts = context.has(Feature::Detours) && !is_optional;
         match result {
             Err(CallError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
                 if counts =>

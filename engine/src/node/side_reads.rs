@@ -20,6 +20,7 @@ use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::{BiosInterface, PowerDriver};
 use baton_model::ids::Ticket;
+use baton_model::level::Feature;
 use baton_model::machine::{BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::provision::ProvisionState;
@@ -225,7 +226,7 @@ impl NodeCore {
             self.propose(None, changes, AfterCommit::Idle, out);
             return true;
         }
-        if reads.registry_due <= context.now && context.level >= 2 {
+        if reads.registry_due <= context.now && context.has(Feature::BiosRegistry) {
             reads.registry_due = NEVER;
             self.start_side_read(None, Call::ReadBiosRegistry, out);
         }

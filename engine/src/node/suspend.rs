@@ -11,20 +11,20 @@ use crate::work::WORK_LIMIT;
 use crate::work::early_end::{Cause, end_early};
 use crate::work::steps;
 use baton_model::command::{NodeChange, by};
+use baton_model::level::Feature;
 use baton_model::machine::Flow;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::ramdisk::Ramdisk;
-use baton_model::node::unfinished::{self, Suspended, Unfinished};
+use baton_model::node::unfinished::{Suspended, Unfinished};
 use baton_model::port::node::NodeRequest;
 
 /// Whether waiting work releases its lock for this request.
 pub(super) const fn suspends(request: &NodeRequest, level: u32) -> bool {
-    // The record can store a suspension only from a certain feature level (the version of the
-    // cluster's data format) on. Provision requests work at any level: every verb that a waiting
-    // state allows ends the work, so there is no suspension to store.
-    level >= unfinished::LEVEL || matches!(request, NodeRequest::Provision { .. })
+    // Every verb that a waiting state allows ends the work, so a provision request leaves no
+    // suspension to store.
+    Feature::UnfinishedWork.is_in(level) || matches!(request, NodeRequest::Provision { .. })
 }
 
 /// Returns the provision verb that starts the operation to which this waiting state belongs. The

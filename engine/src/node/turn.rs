@@ -6,9 +6,9 @@ use super::{AfterCommit, NodeCore};
 use crate::interface::{Context, Effect, LogEvent};
 use crate::work;
 use baton_model::command::NodeChange;
-use baton_model::corrections;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
+use baton_model::level::Feature;
 use baton_model::node::power::{Caller, PowerState};
 use baton_model::node::queued::{QueueStatus, Queued};
 use baton_model::port::node::NodeRequest;
@@ -31,7 +31,7 @@ impl NodeCore {
             } if context.settings.safeguards.paces_requests => (request, timeout_s, caller),
             _ => return None,
         };
-        let is_paced = context.level >= corrections::LEVEL
+        let is_paced = context.has(Feature::PacedPower)
             && request.target() == PowerState::On
             && PowerDriver::of(node).has_bmc()
             // A request from a child node to its parent is not queued: the child has already waited

@@ -5,6 +5,7 @@ use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by, files};
 use baton_model::command::NodeChange;
 use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{CallResponse, Network};
 use baton_model::node::edit::Refused;
 use baton_model::node::live::{self, Source};
@@ -24,7 +25,7 @@ impl WorkKind for Adopt {
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         let mut changes = agent::revoke(view);
         if live::needs_level(view.node) {
-            changes.extend(NodeChange::require_level(live::LEVEL));
+            changes.extend(NodeChange::require_level(Feature::ServedLiveImages.level()));
         }
         LockEntry::provision(changes)
     }

@@ -13,6 +13,7 @@ use baton_model::hardware::{
 };
 use baton_model::inspection::report::is_inspected;
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{
     AgentCall, BmcCommand, BootDevice, BootOrder, Call, Flow, Network, PowerAction, ProvisionCall,
 };
@@ -257,10 +258,9 @@ fn boot_actions(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Action>, St
     Ok(restart(view, settings, medium, way.device(), false))
 }
 
-/// Refuses HTTP boot until the cluster's feature level (the version of its data format) is at
-/// least 2. Older conductors cannot decode the HTTP boot command in the Raft log.
+/// Refuses HTTP boot until all conductors can decode its command.
 pub(super) fn check_level(view: NodeView<'_>) -> Result<(), String> {
-    if BootMethod::of(view.node) == Some(BootMethod::Http) && view.context.level < 2 {
+    if BootMethod::of(view.node) == Some(BootMethod::Http) && !view.context.has(Feature::HttpBoot) {
         return Err(
             "the boot interface redfish-https can be used once all conductors are upgraded"
                 .to_owned(),

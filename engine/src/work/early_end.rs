@@ -15,6 +15,7 @@ use crate::interface::Environment;
 use baton_model::command::{BreakLock, NodeChange, by};
 use baton_model::hardware::{PowerDriver, Provided};
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Flow, PowerAction};
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{IntentKind, Rewiring};
@@ -24,7 +25,7 @@ use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::ramdisk::{self, BootMethod};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::node::steps::{self, Progress};
-use baton_model::node::unfinished::{self, PowerCleanup, Unfinished};
+use baton_model::node::unfinished::{PowerCleanup, Unfinished};
 use baton_model::node::{cleanup, emergency, jobs};
 use baton_model::state::ClusterState;
 
@@ -115,7 +116,7 @@ pub(crate) fn end_early(
     if cause == Cause::Abort && Flow::of(state) == Some(Flow::Service) && left.power.is_none() {
         changes.push(by(Verb::Abort));
     }
-    if environment.level >= unfinished::LEVEL {
+    if environment.has(Feature::UnfinishedWork) {
         changes.push(NodeChange::Unfinished(left));
     }
     changes
@@ -125,7 +126,7 @@ pub(crate) fn end_early(
 /// abort: after a failure the deploy agent may still be writing, and an operator needs the
 /// running ramdisk to find the cause.
 fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfinished {
-    if environment.level < unfinished::LEVEL {
+    if !environment.has(Feature::UnfinishedWork) {
         return Unfinished::default();
     }
     let is_service = Flow::of(node.provision_state) == Some(Flow::Service);
@@ -220,7 +221,7 @@ pub(crate) fn abort(
         return Ok(defer_abort(node).map_or_else(|| aborted(node, environment), |mark| vec![mark]));
     }
     check_maintenance(node, "aborting")?;
-    if !ramdisk::is_left(node) || environment.level < unfinished::LEVEL {
+    if !ramdisk::is_left(node) || !environment.has(Feature::UnfinishedWork) {
         let token = steps::forget_ramdisk(node);
         return Ok(token.into_iter().chain([by(Verb::Abort)]).collect());
     }
@@ -281,7 +282,7 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
     let environment = with_all_services(level);
     let mut left = node.unfinished;
     let changes = match &intent.kind {
-        _ if level < unfinished::LEVEL => return Some(command),
+        _ if !state.has(Feature::UnfinishedWork) => return Some(command),
         IntentKind::Provision { .. } => {
             let error = command.error(&state.host_of(intent.holder), &intent.kind);
             end_early(node, Cause::BrokenLock, &error, environment)

@@ -1,6 +1,7 @@
 //! Decides which files conductors serve, and from which URL a BMC fetches an ISO image or firmware.
 
 use super::NodeView;
+use baton_model::level::Feature;
 use baton_model::machine::ProvisionCall;
 use baton_model::node::live::{self, Served, Source};
 use baton_model::node::ramdisk::{Ramdisk, boots_iso, external_url, own_medium};
@@ -23,7 +24,7 @@ pub(super) fn url_for_bmc(view: NodeView<'_>, token: &str, name: &str) -> Result
 /// itself; `None` if they cannot.
 fn serves_isos(view: NodeView<'_>) -> Option<bool> {
     let settings = view.context.settings;
-    (settings.files_url.is_some() && view.context.level >= live::LEVEL)
+    (settings.files_url.is_some() && view.context.has(Feature::ServedLiveImages))
         .then_some(settings.serves_isos)
 }
 

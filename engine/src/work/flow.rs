@@ -13,7 +13,7 @@ use baton_model::command::{LimitedWork, NodeChange};
 use baton_model::driver::python::is_truthy;
 use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
-use baton_model::level;
+use baton_model::level::{self, Feature};
 use baton_model::machine::{
     AgentCall, AgentSteps, BmcCommand, CallResponse, Flow, Network, ProvisionCall,
 };
@@ -24,7 +24,6 @@ use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::{self, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, forget_ramdisk, is_manual, name};
-use baton_model::node::unfinished;
 use baton_model::object::Kind;
 use std::time::Duration;
 
@@ -158,10 +157,9 @@ impl FlowWork {
             token.extend(forget_ramdisk(node));
             token.extend(agent::set_shutdown_pending(view, false));
         } else if has_stopped_agent
-            // The feature level is the version of the cluster's data format. Below level 3, the
-            // agent's token in the record is the only sign that a ramdisk has to be shut down. So
-            // at those levels, revoke the token only if a later step boots the ramdisk again.
-            && (view.context.level >= unfinished::LEVEL || steps::needs_agent_again(node, self.flow))
+            // Without this feature, the agent's token is the only sign that a ramdisk has to be
+            // shut down. So revoke it only if a later step boots the ramdisk again.
+            && (view.context.has(Feature::UnfinishedWork) || steps::needs_agent_again(node, self.flow))
         {
             token = agent::revoke(view);
         }
@@ -325,10 +323,10 @@ impl WorkKind for FlowWork {
             changes.extend(NodeChange::require_level(level));
         }
         // Use the long time limit of `agent::lock_entry` for steps that run in the agent, and for
-        // steps that need feature level (version of the cluster's data format) 2 or higher. Such
+        // steps that need the feature level of BMC jobs or a higher one. Such
         // steps can take days, and enforce their own timeouts. Use the long limit after an `unhold`
         // too, because the remaining steps can be of these kinds.
-        if is_unhold || steps::uses_agent(view.node) || level > level::FIRST {
+        if is_unhold || steps::uses_agent(view.node) || Feature::BmcJobs.is_in(level) {
             agent::lock_entry(changes)
         } else {
             LockEntry::provision(changes)

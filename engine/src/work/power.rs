@@ -12,6 +12,7 @@ use crate::relatives::{Relatives, parent_in_maintenance};
 use baton_model::command::NodeChange;
 use baton_model::corrections::Correction;
 use baton_model::hardware::{PowerDriver, Slot, fake, supported_power_requests};
+use baton_model::level::Feature;
 use baton_model::machine::{
     BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading, Sensor,
 };
@@ -21,7 +22,7 @@ use baton_model::node::power::{Caller, FAILED, PowerCause, PowerRequest, PowerSt
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::unfinished::{self, Suspended, Unfinished};
+use baton_model::node::unfinished::{Suspended, Unfinished};
 use baton_model::node::{boot, hold_rules};
 use baton_model::planted::planted;
 use std::time::Duration;
@@ -160,7 +161,7 @@ impl Power {
     /// machine.
     fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
         let node = view.node;
-        if view.context.level < unfinished::LEVEL {
+        if !view.context.has(Feature::UnfinishedWork) {
             return Vec::new();
         }
         // The request decides the power state, so cancel the power change of a pending clean-up.

@@ -8,6 +8,7 @@
 use super::steps;
 use crate::interface::Context;
 use baton_model::hardware::PowerDriver;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Health, PowerAction, Sensor, SensorKind};
 use baton_model::node::edit::Refused;
 use baton_model::node::emergency;
@@ -66,8 +67,8 @@ pub(super) fn awaits_updates(
     matches!(command, BmcCommand::Power(action) if *action != PowerAction::Nmi)
         && PowerDriver::of(node) == PowerDriver::Redfish
         && !context.settings.safeguards.update_timeout.is_zero()
-        // Below this level, an emergency power-off looks like any other request.
-        && context.level >= emergency::LEVEL
+        // To older conductors, an emergency power-off looks like any other request.
+        && context.has(Feature::UpdateWait)
         && !is_emergency
 }
 

@@ -9,8 +9,9 @@
 
 use super::Entry;
 use crate::command::{NodeChange, Reply};
-use crate::corrections::{Correction, Corrections, CorrectionsCommand, Hold, RELEASE_LEVEL};
+use crate::corrections::{Correction, Corrections, CorrectionsCommand, Hold};
 use crate::ids::NodeId;
+use crate::level::Feature;
 use crate::node::edit::clip;
 use crate::node::held::{Held, HoldReason};
 use crate::node::power::{PowerCause, PowerState};
@@ -28,7 +29,7 @@ impl Entry<'_> {
     ) -> Option<NodeChange> {
         let (expected, corrections) = (correction.expected, self.state.corrections());
         let is_braked = correction.limit.is_some_and(|limit| {
-            self.state.level() < RELEASE_LEVEL && self.state.is_braked()
+            !self.state.has(Feature::BrakeRelease) && self.state.is_braked()
                 || !corrections.allows(record.id, limit, self.at)
         });
         let reason = if correction.fault.is_some() {
@@ -65,7 +66,8 @@ impl Entry<'_> {
     /// Counts a difference towards the limit. Those that the brake has stopped count too, so that
     /// it stays engaged for as long as an incident goes on.
     pub(super) fn count_correction(&mut self, node: &NodeRecord) {
-        let is_stopped = self.state.level() >= RELEASE_LEVEL && node.is_held_for(HoldReason::Brake);
+        let is_stopped =
+            self.state.has(Feature::BrakeRelease) && node.is_held_for(HoldReason::Brake);
         if node.queued.is_some() || is_stopped {
             let at = self.at;
             self.corrections().count(node.id, at);

@@ -3,7 +3,7 @@
 use super::Entry;
 use crate::command::{EmergencyOff, NodeChange, Refusal, Reply, Session};
 use crate::ids::Incarnation;
-use crate::node::emergency::LEVEL;
+use crate::level::Feature;
 use crate::node::held::HoldReason;
 use crate::node::intent::IntentKind;
 use crate::node::power::{Caller, PowerRequest, PowerState};
@@ -22,7 +22,7 @@ impl Entry<'_> {
             ),
             _ => false,
         };
-        if self.state.level() >= LEVEL
+        if self.state.has(Feature::EmergencyOff)
             && changes.iter().any(is_request)
             && changes.iter().any(decides_power)
         {

@@ -12,6 +12,7 @@ use crate::command::{
     Reply,
 };
 use crate::ids::NodeId;
+use crate::level::Feature;
 use crate::node::record::NodeRecord;
 use crate::outbox::{DeadReason, EventStatus, OutboxEvent, WAITING_MAX, state_shown_to_nova};
 use crate::state::Change;
@@ -27,7 +28,7 @@ impl Entry<'_> {
         if let Some(unheard) = former.and_then(|former| state_shown_to_nova(self.state, former)) {
             event.before = Some(unheard);
         }
-        if self.state.level() < 2 {
+        if !self.state.has(Feature::PowerStateBeforeEvent) {
             event.before = None;
         }
         match former.filter(|former| former.is_waiting() || former.in_doubt) {

@@ -7,6 +7,7 @@ use crate::command::{PortEdit, Refusal, Reply};
 use crate::ids::{Epoch, NodeId, Revision};
 use crate::inspection::report;
 use crate::json::Json;
+use crate::level::Feature;
 use crate::machine::FoundPort;
 use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
@@ -135,10 +136,7 @@ impl Entry<'_> {
         };
         let serial = self.next_serial();
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
-        // Older versions of baton do not write these rows, and all conductors must compute the same
-        // state. So write them only from the cluster's feature level 2 on, at which no older
-        // version is running.
-        if rows.is_empty() && self.state.level() >= 2 {
+        if rows.is_empty() && self.state.has(Feature::MonitoringHistory) {
             let enforced = history::held(old, new, host, self.at, serial)
                 .or_else(|| history::enforced(old, new, host, self.at, serial));
             rows.extend(enforced.or_else(|| history::health(old, new, host, self.at, serial)));
@@ -177,7 +175,7 @@ impl Entry<'_> {
     pub(super) fn put_findings(&mut self, node: NodeId, kind: Kind, body: &Json) {
         let old = self.state.objects().get(kind, node.0).map(Arc::clone);
         let body = match &old {
-            Some(old) if kind == Kind::Firmware && self.state.level() >= 2 => {
+            Some(old) if kind == Kind::Firmware && self.state.has(Feature::FirmwareHistory) => {
                 with_history(&with_first_versions(body, &old.body), &old.body)
             }
             Some(old) if kind == Kind::Firmware => with_first_versions(body, &old.body),

@@ -6,6 +6,7 @@
 //! report is deleted when the machine is booted again or the inspection ends.
 
 use crate::json::Json;
+use crate::level::Feature;
 use crate::machine::WebCall;
 use crate::node::edit::NodeEdit;
 use crate::node::provision::ProvisionState;
@@ -90,10 +91,8 @@ pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Optio
         },
         Some(first) => {
             let first = Report::among(std::slice::from_ref(first));
-            // Older versions of baton ignore a second report, and all conductors must compute the
-            // same state. So a conflict is recorded only from feature level 3 on, when every
-            // conductor runs a version that does the same.
-            let is_conflict = state.level() >= 3 && first.collected.to_map() != collected.to_map();
+            let is_conflict = state.has(Feature::ReportConflicts)
+                && first.collected.to_map() != collected.to_map();
             (is_conflict && !first.has_conflict).then_some(Report {
                 has_conflict: true,
                 ..first

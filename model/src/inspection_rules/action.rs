@@ -6,7 +6,7 @@ use super::condition::{arguments, items};
 use super::fields;
 use super::template::fill;
 use crate::inspection::ports::check_field;
-use crate::level::FIRST;
+use crate::level::{FIRST, Feature};
 use crate::node::capabilities::set_capability;
 use serde_json::{Map, Value};
 
@@ -58,7 +58,9 @@ pub fn check(action: &Value) -> Result<(), String> {
 /// Returns the feature level at which all conductors can execute an action.
 pub(super) fn level(action: &Value) -> u32 {
     match arguments(action, ACTIONS, optional(action)) {
-        Ok((op, _)) if op == "api-call" || op.ends_with("-port-attribute") => 2,
+        Ok((op, _)) if op == "api-call" || op.ends_with("-port-attribute") => {
+            Feature::RuleCallsAndPorts.level()
+        }
         Ok((op, arguments)) => changed_field(&op, &arguments).map_or(FIRST, fields::level),
         Err(_) => FIRST,
     }

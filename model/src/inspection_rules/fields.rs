@@ -3,7 +3,7 @@
 use crate::driver::passwords;
 use crate::hardware::{ConsoleInterface, Enabled, Interfaces, Slot, compose};
 use crate::json::Json;
-use crate::level::FIRST;
+use crate::level::{FIRST, Feature};
 use crate::mask::{Audience, MASK, masked, unmask};
 use crate::node::edit::NodeEdit;
 use crate::node::kept::Kept;
@@ -93,7 +93,7 @@ fn is_interface(name: &str) -> bool {
 pub(super) fn level(name: &str) -> u32 {
     // The released versions accept a rule that sets `driver`, although it fails when it runs.
     if name == "shard" || is_interface(name) {
-        3
+        Feature::RuleInterfaces.level()
     } else {
         FIRST
     }

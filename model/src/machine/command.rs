@@ -74,11 +74,6 @@ pub struct ClockSetting {
     pub only_if_wrong: bool,
 }
 
-impl ClockSetting {
-    /// The feature level that adds the command.
-    pub const LEVEL: u32 = 4;
-}
-
 /// The argument of [`BmcCommand::SetPassword`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct NewPassword {

@@ -5,10 +5,6 @@ use crate::ids::WallMs;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The cluster feature level (version of the data format) from which a conductor can ask other
-/// conductors to probe a BMC.
-pub const LEVEL: u32 = 3;
-
 /// After a day without a move, the count of moves starts again: a network route that has worked
 /// that long is not flapping.
 const FORGET_AFTER_MS: u64 = 24 * 3_600_000;

@@ -5,9 +5,6 @@ use super::record::NodeRecord;
 use super::steps::{Progress, name};
 use crate::machine::Flow;
 
-/// The feature level from which a power-off without a majority can be committed afterwards.
-pub const LEVEL: u32 = 4;
-
 /// The `maintenance_reason` that marks a fenced node. It is stored, so it must not change.
 pub const FENCED: &str = "fenced by fence_baton";
 

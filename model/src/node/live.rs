@@ -13,9 +13,6 @@ use crate::url::{is_file_url, is_web_url};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-/// The feature level from which conductors serve ISO images and boot live instances over iPXE.
-pub const LEVEL: u32 = 3;
-
 /// The key of [`Served`] in `driver_internal_info`. The API masks its whole value, because the name
 /// contains `token`.
 const KEY: &str = "instance_files_token";
@@ -100,7 +97,7 @@ pub(crate) fn check(node: &NodeRecord) -> Result<(), String> {
     }
 }
 
-/// Whether only conductors with feature level [`LEVEL`] can boot this instance.
+/// Whether this instance cannot boot without the feature `ServedLiveImages`.
 #[must_use]
 pub fn needs_level(node: &NodeRecord) -> bool {
     Source::of(node).is_some_and(|source| {

@@ -6,9 +6,6 @@ use crate::json::Json;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The cluster feature level (version of the data format) from which the login state is stored.
-pub const LEVEL: u32 = 3;
-
 /// The limits on refused logins at one BMC, which keep the BMC from locking the account. Each pair
 /// `(n, d)` allows at most `n` refusals within a window. The window's length is the configuration
 /// option `auth_breaker_open` divided by `d`. With that option's default of 15 minutes, the limits

@@ -23,7 +23,7 @@ use crate::ids::{
 use crate::json::Json;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
-use crate::level::Since;
+use crate::level::{Feature, Since};
 use crate::machine::{BmcError, Health, LogAlarm};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -397,7 +397,7 @@ impl NodeRecord {
     /// entries are applied, so all versions of baton must get the same result.
     #[must_use]
     pub fn lock_against_edits(&self, level: u32) -> Option<&Intent> {
-        let gives_way = level >= 3 && self.waits_with_lock();
+        let gives_way = Feature::EditsWhileWaiting.is_in(level) && self.waits_with_lock();
         self.intent.as_deref().filter(|_| !gives_way)
     }
 }

@@ -5,10 +5,6 @@
 use super::provision::ProvisionState;
 use serde::{Deserialize, Serialize};
 
-/// The feature level (version of the cluster's data format) that adds [`Unfinished`]. At lower
-/// levels, only networks and volumes are cleaned up.
-pub const LEVEL: u32 = 3;
-
 /// The pending clean-up of a node. The default means that there is none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Unfinished {

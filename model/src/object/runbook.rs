@@ -2,6 +2,7 @@
 //! runbook suits.
 
 use super::Object;
+use crate::level::Feature;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 
@@ -38,7 +39,7 @@ pub fn steps(runbook: &Object) -> Vec<Value> {
 pub fn steps_to_run(runbook: &Object, level: u32) -> Vec<Value> {
     let mut steps = steps(runbook);
     // Conductors of earlier levels refuse the key `version`.
-    if level < 3 {
+    if !Feature::BaselineVersions.is_in(level) {
         return steps;
     }
     let body = Value::Object(runbook.body.to_map());

@@ -6,6 +6,7 @@ use crate::authority::authors;
 use crate::hardware::{DeployInterface, Provided, StorageInterface};
 use crate::ids::NodeId;
 use crate::json::Json;
+use crate::level::Feature;
 use crate::machine::Tenant;
 use crate::node::ramdisk::boots_from_volume;
 use crate::node::record::NodeRecord;
@@ -91,7 +92,7 @@ pub fn connector(state: &ClusterState, node: NodeId) -> Map<String, Value> {
 pub(crate) fn former_connectors(state: &ClusterState, new: &NodeRecord) -> Vec<Uuid> {
     let is_vacant = |node: &NodeRecord| node.provision_state.is_vacant();
     let was_vacant = state.node(new.id).is_some_and(|old| is_vacant(old));
-    if state.level() < 3 || !was_vacant && !is_vacant(new) {
+    if !state.has(Feature::FormerProjectCleanUp) || !was_vacant && !is_vacant(new) {
         return Vec::new();
     }
     let all = state.objects().of_node(new.id, Kind::VolumeConnector, None);

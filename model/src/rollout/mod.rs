@@ -15,9 +15,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// The feature level (version of the cluster's data format) that rollouts need.
-pub const LEVEL: u32 = 3;
-
 /// The most machines in one rollout. One proposal lists them all, with 37 bytes for each, and a
 /// proposal can have 1 MiB.
 pub const MACHINES_MAX: usize = 20_000;

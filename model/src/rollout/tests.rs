@@ -9,6 +9,7 @@ use crate::command::{
     Reply, Session, by,
 };
 use crate::ids::{ConductorId, Incarnation, LogIndex, StartCount};
+use crate::level::Feature;
 use crate::node::edit::NodeEdit;
 use crate::node::provision::ProvisionState::{Active, Available, Manageable};
 use crate::node::provision::Verb;
@@ -71,7 +72,7 @@ impl World {
             hardware: BTreeMap::new(),
             runs: Vec::new(),
         };
-        world.run(Command::RaiseLevel(LEVEL));
+        world.run(Command::RaiseLevel(Feature::Rollouts.level()));
         world.run(Command::ConductorUp(ConductorUp {
             session: SESSION,
             host: "one".into(),

@@ -19,6 +19,7 @@ use baton_model::boot_report::{
 use baton_model::hardware::StorageInterface;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{FirmwareFile, FirmwareSource, Flow};
 use baton_model::node::jobs;
 use baton_model::node::live::Served;
@@ -199,8 +200,7 @@ impl Records {
 
 /// Returns the URL keys that grant access to the image and the config drive. The agent's own key is
 /// derived from the agent token, so every conductor can compute the key. `level` is the cluster's
-/// feature level: the version of its data format, which rises only after all conductors have been
-/// upgraded.
+/// feature level.
 fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
     let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
     let Some(ramdisk) = Ramdisk::of(node).filter(|_| is_deployment) else {
@@ -209,7 +209,7 @@ fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
     let own = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
     // Below feature level 3, the key of the boot files is valid too. Older conductors accept only
     // that key, and behind a virtual IP address the agent's request can reach any conductor.
-    let legacy = (level < 3).then(|| ramdisk.files_token());
+    let legacy = (!Feature::AgentFilesKey.is_in(level)).then(|| ramdisk.files_token());
     let keys = legacy.into_iter().chain([own.as_str()]);
     keys.map(|key| Secret::new(key.into())).collect()
 }

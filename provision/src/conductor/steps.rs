@@ -13,6 +13,7 @@ use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
 use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, ProvisionError};
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::record::NodeRecord;
@@ -314,7 +315,7 @@ impl Inner {
         // Conductors below feature level 3 could not take over the installation of a container.
         let detects_bootc = self.records.options.detects_bootc
             && node.interfaces.deploy == DeployInterface::Autodetect
-            && self.records.state.read().level() >= 3;
+            && self.records.state.read().has(Feature::Bootc);
         let image = match self.direct.find(node).await? {
             Some(image) => image,
             None => match self.images.prepare(node).await {

@@ -9,7 +9,8 @@ use super::forward::{Forwarder, Refusal};
 use super::{Admin, power};
 use axum::http::{Method, StatusCode};
 use baton_model::ids::NodeId;
-use baton_model::node::emergency::{LEVEL, obstacle};
+use baton_model::level::Feature;
+use baton_model::node::emergency::obstacle;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::ProvisionState;
@@ -91,7 +92,11 @@ async fn end_work(admin: &Admin, api: &Forwarder, id: NodeId) -> Result<(), Stri
     // An ordinary power-off keeps its lock, because fencing could take longer than it does. But it
     // must not wait for an update.
     let level = admin.ports.state.read().level();
-    if level >= LEVEL && node.is_locked() && !is_in_the_way(&node) && may_switch(&node) {
+    if Feature::UpdateWait.is_in(level)
+        && node.is_locked()
+        && !is_in_the_way(&node)
+        && may_switch(&node)
+    {
         drop(timeout(RETRY_AFTER, admin.request(id, NodeRequest::IgnoreUpdate)).await);
     }
     // While some conductors run an older version (below feature level 3), a node stays in

@@ -15,6 +15,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
+use baton_model::level::Feature;
 use bytes::Bytes;
 use change::Change;
 use data_encoding::BASE64;
@@ -82,7 +83,7 @@ async fn prepare(
         let _permit = permit;
         let example = r#"{"action": "set", "file": "<base64>"}"#;
         let request: Request = AdminError::parse(&body, example)?;
-        admin.needs_level_3("Changing passwords")?;
+        admin.needs(Feature::Logins, "Changing passwords")?;
         let plan = request.plan(&admin, is_preview)?;
         Ok((request, plan))
     });

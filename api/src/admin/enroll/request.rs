@@ -10,6 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_inventory::{FILE_BYTES_MAX, ROWS_MAX};
 use baton_model::driver::redfish::parse_fingerprint;
+use baton_model::level::Feature;
 use baton_model::secret::Secret;
 use bytes::Bytes;
 use serde::Deserialize;
@@ -77,7 +78,7 @@ impl Request {
                  `trust` and `trust_changed`, and the flags `retry_logins` and `lines`.",
             )
         })?;
-        admin.needs_level_3("Enrolling from a file")?;
+        admin.needs(Feature::Enrollment, "Enrolling from a file")?;
         let given = |text: Option<String>| text.filter(|text| !text.is_empty());
         let mut credentials = body.username.iter().chain(&body.password);
         if credentials.any(|text| text.len() > CREDENTIAL_BYTES_MAX) {

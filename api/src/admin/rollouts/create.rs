@@ -11,6 +11,7 @@ use crate::http::reply::Reply;
 use axum::Extension;
 use axum::extract::State;
 use baton_model::ids::{NodeId, Revision};
+use baton_model::level::Feature;
 use baton_model::node::provision::ProvisionState::{self, Active, Available, Manageable};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, runbook};
@@ -102,7 +103,7 @@ pub(in crate::admin) async fn run(
     let example = r#"{"runbook": "<name>", "nodes": {"<name>": {"provision_state": "available"}}}"#;
     let request: NewRollout = AdminError::parse(&body, example)?;
     admin.ports.proposer.barrier().await?;
-    admin.needs_level_3("A rollout")?;
+    admin.needs(Feature::Rollouts, "A rollout")?;
     let count = request.nodes.len();
     if !(1..=MACHINES_MAX).contains(&count) {
         let text = format!("A rollout has 1 to {MACHINES_MAX} nodes, not {count}.");

@@ -11,6 +11,7 @@ use baton_model::console::is_enabled;
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::hardware::ConsoleInterface::{self, Fake, Graphical, Ipmi, NoConsole, Ssh, Unset};
 use baton_model::hardware::check_enabled;
+use baton_model::level::Feature;
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::record::NodeRecord;
@@ -19,9 +20,9 @@ use baton_model::port::node::{NodeRequest, NodeResponse};
 use serde_json::{Value, json};
 
 /// Checks that all conductors support serial consoles, because any conductor might take over the
-/// node. They do from `level()` 2, the cluster's data format version.
+/// node.
 fn check_level(cluster: &Cluster) -> Result<(), ApiError> {
-    if cluster.state().level() < 2 {
+    if !cluster.state().has(Feature::Consoles) {
         return Err(ApiError::bad(
             "Serial consoles can be used once all conductors are upgraded.",
         ));

@@ -7,12 +7,12 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::Extension;
-use baton_model::corrections;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, PowerAction};
 use baton_model::node::edit::Refused;
+use baton_model::node::hold_rules;
 use baton_model::node::power::{PowerRequest, PowerState, show};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::{emergency, hold_rules};
 use baton_model::port::node::{Caller, NodeRequest};
 use serde_json::Value;
 
@@ -45,7 +45,7 @@ pub(crate) async fn set(
         let refused = Refused::in_state(node.id, target, show(node.power_state));
         ApiError::bad(format!("{refused} {KNOWN_REQUESTS}"))
     })?;
-    let caller = if emergency.is_some() && cluster.state().level() >= emergency::LEVEL {
+    let caller = if emergency.is_some() && cluster.state().has(Feature::EmergencyOff) {
         Caller::Emergency
     } else if call.access.is_compute()
         || node.held.is_some() && paced.is_none() && may_be_compute(&call)
@@ -58,9 +58,8 @@ pub(crate) async fn set(
     } else {
         Caller::Operator
     };
-    let is_paced = paced.is_some()
-        && caller == Caller::Operator
-        && cluster.state().level() >= corrections::LEVEL;
+    let is_paced =
+        paced.is_some() && caller == Caller::Operator && cluster.state().has(Feature::PacedPower);
     let work = if is_paced {
         NodeRequest::PacedPower((request, timeout_s))
     } else {

@@ -7,6 +7,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use baton_model::hardware::ManagementInterface;
+use baton_model::level::Feature;
 use baton_model::machine::{self, BmcCommand, CallResponse};
 use baton_model::mask::MASK;
 use baton_model::node::boot::unsupported;
@@ -118,7 +119,7 @@ pub(crate) async fn eject(cluster: Handle, call: Call) -> Result<Reply, ApiError
         .collect::<Result<Vec<_>, _>>()?;
     kinds.sort_unstable();
     kinds.dedup();
-    if cluster.state().level() < 4 {
+    if !cluster.state().has(Feature::EjectSeveralMedia) {
         // The node's conductor may understand only one kind. The CD comes first.
         kinds.truncate(1);
     }

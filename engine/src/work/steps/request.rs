@@ -6,7 +6,7 @@ use super::step::StepRequest;
 use baton_model::command::NodeChange;
 use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
-use baton_model::level;
+use baton_model::level::{self, Feature};
 use baton_model::machine::Flow;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::live;
@@ -87,9 +87,7 @@ fn check_step(flow: Flow, request: StepRequest<'_>) -> Result<(), String> {
     Err(reason.to_owned())
 }
 
-/// Returns the feature level that the cluster needs for the steps of a provision request. The
-/// feature level is the version of the cluster's data format, and is raised when all conductors
-/// know the new version.
+/// Returns the feature level that the cluster needs for the steps of a provision request.
 pub(in crate::work) fn required_level(
     node: &NodeRecord,
     verb: Verb,
@@ -100,8 +98,9 @@ pub(in crate::work) fn required_level(
     };
     let definitions = steps.iter().filter_map(|step| resolve(node, flow, step));
     let of_interface = match node.interfaces.deploy {
-        DeployInterface::Bootc | DeployInterface::CustomAgent => 3,
-        _ if live::needs_level(node) && flow == Flow::Deploy => live::LEVEL,
+        DeployInterface::Bootc => Feature::Bootc.level(),
+        DeployInterface::CustomAgent => Feature::CustomAgent.level(),
+        _ if live::needs_level(node) && flow == Flow::Deploy => Feature::ServedLiveImages.level(),
         _ => level::FIRST,
     };
     definitions.fold(of_interface, |level, definition| {

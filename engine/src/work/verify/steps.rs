@@ -4,6 +4,7 @@
 use crate::work::steps::await_bmc_restart;
 use crate::work::{Action, NodeView};
 use baton_model::hardware::{ManagementInterface, PowerDriver, Slot};
+use baton_model::level::Feature;
 use baton_model::machine::Job::{self, ClearJobQueue, RestartBmc};
 use baton_model::machine::{BmcCommand, ClockSetting};
 use std::cmp::Reverse;
@@ -15,12 +16,9 @@ const IDRAC: [(&str, &[Job]); 3] = [
     ("management.reset_idrac", &[RestartBmc]),
 ];
 
-/// The feature level that added jobs.
-const JOB_LEVEL: u32 = 2;
-
 /// Returns the commands of all enabled steps in order. No two of them are equal.
 fn commands(view: NodeView<'_>) -> Vec<BmcCommand> {
-    let (node, settings, level) = (view.node, view.context.settings, view.context.level);
+    let (node, settings) = (view.node, view.context.settings);
     if PowerDriver::of(node) != PowerDriver::Redfish
         || node.interfaces.management != ManagementInterface::Redfish
     {
@@ -28,7 +26,9 @@ fn commands(view: NodeView<'_>) -> Vec<BmcCommand> {
     }
     let priority = |name: &str| settings.verify_priorities.get(name).copied();
     let mut all = Vec::new();
-    if Slot::Management.of(&node.interfaces) == "idrac-redfish" && level >= JOB_LEVEL {
+    if Slot::Management.of(&node.interfaces) == "idrac-redfish"
+        && view.context.has(Feature::BmcJobs)
+    {
         for (number, (name, jobs)) in (0..).zip(IDRAC) {
             for job in jobs {
                 let command = BmcCommand::Job(Box::new((number, job.clone())));
@@ -36,7 +36,7 @@ fn commands(view: NodeView<'_>) -> Vec<BmcCommand> {
             }
         }
     }
-    if settings.verifies_clock && level >= ClockSetting::LEVEL {
+    if settings.verifies_clock && view.context.has(Feature::BmcClock) {
         let command = BmcCommand::SetClock(Box::new(ClockSetting {
             time: None,
             offset: Some("+00:00".into()),

@@ -9,6 +9,7 @@ mod edges;
 mod formats;
 mod headers;
 mod invariants;
+mod levels;
 mod licences;
 mod menu;
 mod names;
@@ -74,6 +75,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
         formats::check,
         invariants::check,
         driver_keys::check,
+        levels::check,
         releases::check,
     ];
     let mut findings: Vec<_> = rules.iter().flat_map(|rule| rule(&tree)).collect();

@@ -20,9 +20,9 @@ pub(in crate::work) use fixed_jobs::await_bmc_restart;
 
 use super::step::{AnyStep, RamdiskRole, StepRequest};
 use baton_model::hardware::{self, DeployInterface, FAKE, IPMITOOL, PowerDriver, REDFISH, Slot};
-use baton_model::level;
+use baton_model::level::{self, Feature};
 use baton_model::machine::Flow::{self, Clean, Deploy, Service};
-use baton_model::machine::{ClockSetting, Job};
+use baton_model::machine::Job;
 use baton_model::node::power::PowerRequest::{Off, On, Reboot};
 use baton_model::node::ramdisk::boots_from_volume;
 use baton_model::node::record::NodeRecord;
@@ -52,9 +52,9 @@ pub(super) static ALL: &[StepDefinition] = &[
     row("bios.apply_configuration", REDFISH, ANY_FLOW, &ChangeBios::Apply).not_abortable(),
     row("bios.factory_reset", REDFISH, ANY_FLOW, &ChangeBios::FactoryReset).not_abortable(),
     row("management.configure_intel_speedselect", IPMITOOL, &[Deploy], &speed_select::SpeedSelect),
-    row("management.clear_event_log", REDFISH, &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
-    row("management.clear_event_log", IPMITOOL, &[Clean], &clear_log::ClearLog).level(2).only_on_request(),
-    row("management.set_bmc_clock", REDFISH, &[Clean], &set_clock::SetClock).level(ClockSetting::LEVEL).not_abortable(),
+    row("management.clear_event_log", REDFISH, &[Clean], &clear_log::ClearLog).needs(Feature::EventLog).only_on_request(),
+    row("management.clear_event_log", IPMITOOL, &[Clean], &clear_log::ClearLog).needs(Feature::EventLog).only_on_request(),
+    row("management.set_bmc_clock", REDFISH, &[Clean], &set_clock::SetClock).needs(Feature::BmcClock).not_abortable(),
 
     // Firmware updates are not allowed in a deployment: Nova switches the machine off as soon as a
     // deployment fails, and at that moment the BMC may still be writing firmware.
@@ -112,10 +112,8 @@ pub(in crate::work) struct StepDefinition {
     /// request.
     pub(super) priority: u64,
     pub(super) abortable: bool,
-    /// The feature level that introduced the step. The feature level is the version of the
-    /// cluster's data format, and is raised when all conductors know the new version. A cluster
-    /// with a lower level refuses a request with the step, because an older conductor could not
-    /// take the step over.
+    /// The feature level that introduced the step. A cluster with a lower level refuses a request
+    /// with the step, because an older conductor could not take the step over.
     pub(super) level: u32,
     /// If set, automated cleaning does not run this step, but the deploy agent's step of the same
     /// name.
@@ -171,7 +169,9 @@ const fn job_row(
     step: &'static dyn AnyStep,
 ) -> StepDefinition {
     let row = row(name, REDFISH, flows, step);
-    row.level(2).not_abortable().only_on_request()
+    row.needs(Feature::BmcJobs)
+        .not_abortable()
+        .only_on_request()
 }
 
 impl StepDefinition {
@@ -179,7 +179,8 @@ impl StepDefinition {
         Self { priority, ..self }
     }
 
-    const fn level(self, level: u32) -> Self {
+    const fn needs(self, feature: Feature) -> Self {
+        let level = feature.level();
         Self { level, ..self }
     }
 
