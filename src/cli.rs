@@ -3,7 +3,7 @@
 
 use crate::dev::{self, DevArgs};
 use crate::prepare::{self, Misconfigured};
-use crate::{aliases, cluster, help, output, run, setup, simulators};
+use crate::{cluster, compat, help, output, run, setup, simulators};
 use anyhow::Context as _;
 use baton_api::{ListenError, Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
@@ -167,7 +167,7 @@ pub(crate) fn main() -> ExitCode {
     CompleteEnv::with_factory(Cli::command).complete();
     let cli = Cli::parse();
     let line = std::env::args_os().filter_map(|word| word.into_string().ok());
-    for warning in aliases::warnings(line, &Cli::command()) {
+    for warning in compat::warnings(line, &Cli::command()) {
         output::warn(&warning);
     }
     match dispatch(cli.command) {

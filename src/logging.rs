@@ -1,6 +1,7 @@
 //! The log of a process. It goes to standard error. Its level can be changed by reloading the
 //! configuration with SIGHUP.
 
+use crate::compat;
 use anyhow::Context as _;
 use baton_config::Config;
 use baton_config::sections::LogFormat;
@@ -49,10 +50,7 @@ pub(crate) fn parse(filter: &str) -> anyhow::Result<Targets> {
     } else {
         ",openraft=error,openraft::raft=off"
     };
-    // Two crates were renamed. Accept their old names, which filters for earlier releases use.
-    let targets = filter
-        .replace("baton_compute", "baton_openstack")
-        .replace("baton_deploy", "baton_provision");
+    let targets = compat::log_filter(filter);
     // `russh` is always off, because this SSH library logs packets that contain passwords and keys.
     format!("{targets}{quiet},russh=off")
         .parse()

@@ -4,10 +4,10 @@
 //! every layer and connects the crates through the traits of `model::port`. It makes no decisions
 //! about machines. Each subcommand is in one file or folder.
 
-mod aliases;
 mod cli;
 mod clocks;
 mod cluster;
+mod compat;
 #[cfg(test)]
 mod contract;
 mod dev;

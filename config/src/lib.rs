@@ -13,6 +13,7 @@
 //! crate reads environment variables. Invariant: in a [`Config`] that [`Config::load`] returned,
 //! every value is within its bounds.
 
+mod compat;
 mod config;
 mod contradictions;
 pub mod document;
@@ -25,7 +26,6 @@ mod machine;
 mod option;
 mod problem;
 pub mod reloading;
-mod renamed;
 pub mod resources;
 pub mod sections;
 mod show;
@@ -36,6 +36,7 @@ pub mod text_file;
 pub mod tls;
 mod views;
 
+pub use compat::renamed;
 pub use config::Config;
 pub use from_ironic::{FromIronic, from_ironic};
 pub use live::{Change, LiveChange, NotLive, diff_live};
@@ -47,6 +48,5 @@ pub use option::raw::Raw;
 pub use option::spec::{Rule, Section, Spec};
 pub use option::{Kind, Misfit};
 pub use problem::{ConfigErrors, ConfigLocation, Problem};
-pub use renamed::renamed;
 pub use source::env::Environment;
 pub use suggest::nearest;

@@ -1,12 +1,12 @@
 //! How a [`Config`] is read: defaults first, then the file, then the environment.
 
+use crate::compat::Renamed;
 use crate::config::Config;
 use crate::contradictions;
 use crate::ironic;
 use crate::option::raw::Raw;
 use crate::option::spec::Section;
 use crate::problem::{ConfigErrors, ConfigLocation, Problem};
-use crate::renamed::Renamed;
 use crate::source::env::Environment;
 use crate::source::{OptionAssignment, Value, file};
 use crate::suggest::nearest;

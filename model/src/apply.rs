@@ -20,6 +20,7 @@ use crate::command::{
     ActOnNode, BreakLock, Command, DiscoveredNode, EditNode, Fence, NodeChange, Proposal, Refusal,
     Reply, Session, by,
 };
+use crate::compat::broken_lock;
 use crate::console;
 use crate::hardware::PowerDriver;
 use crate::ids::{
@@ -286,8 +287,7 @@ impl Entry<'_> {
             .outcome
             .as_ref()
             .is_none_or(|(at, _)| *at == revision);
-        let needs_clean_up =
-            self.state.has(Feature::BrokenLockCleanUp) && cleanup::is_needed_at_level_2(&record);
+        let marked_info = broken_lock::marked_info(self.state, &record);
         let intent = record
             .intent
             .take_if(|held| is_current && held.id == command.intent);
@@ -301,9 +301,8 @@ impl Entry<'_> {
         let changes = match command.outcome {
             Some((_, changes)) => changes,
             None if record.provision_state.is_working() => {
-                if needs_clean_up {
-                    let info = &mut record.driver_internal_info;
-                    *info = cleanup::marked(info, true);
+                if let Some(info) = marked_info {
+                    record.driver_internal_info = info;
                 }
                 vec![by(Verb::Fail)]
             }

@@ -11,6 +11,7 @@ pub mod authority;
 pub mod boot_report;
 pub mod causes;
 pub mod command;
+pub mod compat;
 pub mod console;
 pub mod corrections;
 pub mod driver;

@@ -73,13 +73,6 @@ pub(super) fn config(
     )
 }
 
-/// Removes the newer console interfaces from `config`, so that any baton version accepts the
-/// configuration. The first release of baton refuses to start with interfaces that it does not
-/// know.
-pub(super) fn for_any_version(config: &str) -> String {
-    config.replace(r#""redfish-ssh", "redfish-graphical", "#, "")
-}
-
 /// Shortens the timers in `config`, so that the user of a demo does not wait long.
 pub(super) fn for_demo(config: &str) -> String {
     let timers = "power_state_sync_max_retries = 1\npower_failure_recovery_interval = 10\n";

@@ -6,6 +6,7 @@
 //! prints the command with which the user can restart it.
 
 mod api;
+mod compat;
 mod conductors;
 mod demo;
 mod enroll;
@@ -155,7 +156,7 @@ impl DevArgs {
                 config = conductors::for_demo(&config);
             }
             if self.program.is_some() {
-                config = conductors::for_any_version(&config);
+                config = compat::for_any_version(&config);
             }
             let conductor = Conductor::start(&program, number, &data.path, &config)?;
             print(&conductor.describe());

@@ -5,7 +5,7 @@
 //! *hold* is a correction that is held back until an operator decides. An *outage* is a time in
 //! which the BMC did not respond.
 
-use super::NodeCore;
+use super::{NodeCore, compat};
 use crate::interface::{Context, Effect};
 use crate::work::safety;
 use baton_model::command::NodeChange;
@@ -14,7 +14,6 @@ use baton_model::level::Feature;
 use baton_model::machine::{Call, Sensor};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
-use baton_model::node::queued::Queued;
 
 impl NodeCore {
     /// Proposes a correction after two reads have both differed from `expected`. The Raft state
@@ -26,14 +25,7 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         if !context.has(Feature::Corrections) {
-            let change = Queued {
-                request: expected.into(),
-                timeout_s: None,
-                caller: None,
-                rack: None,
-                serial: 0,
-            };
-            return self.switch(context, &change, out);
+            return self.switch(context, &compat::immediate_correction(expected), out);
         }
         let is_outage = std::mem::take(&mut self.was_unreachable) && expected == PowerState::On;
         let limit = context.settings.safeguards.limit;

@@ -15,6 +15,7 @@
 mod agent;
 mod check;
 mod clean_up;
+mod compat;
 mod correct;
 mod events;
 mod health;

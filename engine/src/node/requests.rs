@@ -7,10 +7,9 @@
 use super::lock::purpose_of;
 use super::login::LoginStatus;
 use super::suspend::suspends;
-use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, check_request};
+use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, check_request, compat};
 use crate::interface::{CallerId, Context, Effect, LogEvent};
 use crate::pool::Priority;
-use crate::work::steps;
 use crate::work::{self, NodeView, Rules, WorkKind, early_end};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
@@ -119,13 +118,9 @@ impl NodeCore {
                 } else if !context.is_owner {
                     // The new owner can handle the request only when the lock is free. So if this
                     // conductor's work is in a waiting state such as `clean wait`, suspend the
-                    // work, which releases the lock. There is one exception: an abort that has to
-                    // wait for the end of the running step. During an upgrade, the new owner can be
-                    // running the previous version of baton, which would not resume that step.
-                    let is_abort = matches!(request, NodeRequest::Provision { verb, .. } if verb == Verb::Abort);
+                    // work, which releases the lock.
                     let is_resumed = context.has(Feature::UnfinishedWork)
-                        || !is_abort
-                        || steps::defer_abort(&self.record).is_none();
+                        || !compat::is_deferred_abort(&self.record, &request);
                     if suspends(&request, context.level)
                         && is_resumed
                         && self.check(context, &request).is_ok()

@@ -6,15 +6,15 @@
 //! (`work/clean_up.rs`).
 
 use super::provision::ProvisionState;
-use super::ramdisk::{self, Ramdisk};
+use super::ramdisk;
 use super::record::NodeRecord;
-use crate::hardware::{NetworkInterface, PowerDriver, Provided};
+use crate::hardware::{PowerDriver, Provided};
 use crate::json::Json;
 
 /// The key in `driver_internal_info`.
 const PENDING: &str = "network_cleanup_pending";
 
-fn has_commanded(node: &NodeRecord) -> bool {
+pub(crate) fn has_commanded(node: &NodeRecord) -> bool {
     let intent = node.intent.as_ref();
     intent.is_some_and(|intent| intent.write.is_some())
 }
@@ -44,17 +44,6 @@ pub fn may_have_switched(node: &NodeRecord) -> bool {
 /// now.
 pub fn is_needed(node: &NodeRecord, provided: Provided) -> bool {
     is_touched(node) && provided.connects(node)
-}
-
-/// The variant of [`is_needed`] that is used when an administrator forcibly releases a node's lock,
-/// in clusters of feature level 2 or higher. It runs while a Raft log entry is applied. So it must
-/// not change, because all versions of baton have to compute the same state from the log.
-pub(crate) fn is_needed_at_level_2(node: &NodeRecord) -> bool {
-    let is_touched = has_commanded(node)
-        || Ramdisk::of(node).is_some()
-        || node.provision_state == ProvisionState::Deleting;
-    is_touched
-        && (node.interfaces.network != NetworkInterface::Noop || node.interfaces.has_volumes())
 }
 
 /// Whether the node has the mark.

@@ -3,7 +3,10 @@
 
 /// The old and the current name of each renamed option, as `section.option`. Never remove a row, so
 /// that old configuration files keep working.
-const RENAMED: &[(&str, &str)] = &[("api.tls_minimum_version", "api.server_tls_minimum_version")];
+const RENAMED: &[(&str, &str)] = &[
+    // Renamed in 0.3.0.
+    ("api.tls_minimum_version", "api.server_tls_minimum_version"),
+];
 
 /// A table of old and current option names.
 #[derive(Clone, Copy)]

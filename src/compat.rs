@@ -1,9 +1,16 @@
-//! Warnings for renamed commands and options. The old name still works, because it is declared as a
-//! hidden `alias` in clap.
+//! Former names of commands, options and log targets.
 
 use clap::Command;
 
-/// Returns a warning for each argument of a command line that is an old name.
+/// Replaces the names that two crates had in baton 0.1.0 and 0.2.0.
+pub(crate) fn log_filter(filter: &str) -> String {
+    filter
+        .replace("baton_compute", "baton_openstack")
+        .replace("baton_deploy", "baton_provision")
+}
+
+/// Returns a warning for each argument of a command line that is an old name. Such a name still
+/// works, because it is a hidden `alias` in clap.
 pub(crate) fn warnings(
     line: impl IntoIterator<Item = String>,
     mut command: &Command,

@@ -1,0 +1,3 @@
+//! Code that only former versions of baton need. Each module names those versions.
+
+pub(crate) mod broken_lock;
