@@ -3,7 +3,7 @@
 
 use crate::dev::{self, DevArgs};
 use crate::prepare::{self, Misconfigured};
-use crate::{cluster, compat, help, output, run, setup, simulators};
+use crate::{cluster, compat, help, run, setup, simulators};
 use anyhow::Context as _;
 use baton_api::{ListenError, Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
@@ -14,6 +14,7 @@ use baton_config::{Config, ConfigErrors, Environment, FromIronic, document, expl
 use baton_model::level::LEVEL;
 use baton_openstack::OptionsError;
 use baton_openstack_sim::ComputeSimArgs;
+use baton_terminal::output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use clap_complete::env::{CompleteEnv, Shells};
 use std::path::PathBuf;

@@ -4,7 +4,7 @@
 //! `certs` creates certificates. The commands of `MembersCommand` use the admin endpoint of any
 //! running conductor.
 
-use crate::{clocks, output};
+use crate::clocks;
 use anyhow::{Context as _, bail};
 use baton_cli::MembersCommand;
 use baton_cluster::keys::new_key;
@@ -12,6 +12,7 @@ use baton_cluster::peer::certs;
 use baton_cluster::{Cluster, Options};
 use baton_config::{Config, Environment};
 use baton_engine::EngineRules;
+use baton_terminal::output;
 use clap::{Args, Subcommand};
 use std::fs::File;
 use std::io::BufReader;

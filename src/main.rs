@@ -13,7 +13,6 @@ mod contract;
 mod dev;
 mod help;
 mod logging;
-mod output;
 mod prepare;
 #[cfg(test)]
 mod reference;

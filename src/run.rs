@@ -1,7 +1,6 @@
 //! `baton run`: runs one conductor until it gets a stop signal.
 
 use crate::logging::{self, LogLevel};
-use crate::output;
 use crate::prepare::Misconfigured;
 use crate::runtimes::Runtimes;
 use crate::signals::{ControlSignals, StopSignal};
@@ -10,6 +9,7 @@ use crate::wiring::Process;
 use anyhow::Context as _;
 use baton_config::tls::scheme;
 use baton_config::{Config, Environment, diff_live};
+use baton_terminal::output;
 use sd_notify::NotifyState;
 use std::mem::ManuallyDrop;
 use std::path::Path;

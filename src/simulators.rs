@@ -1,11 +1,11 @@
 //! `baton bmc-sim` and `baton compute-sim`: each runs a simulator that serves network requests
 //! until Ctrl-C.
 
-use crate::output::print;
 use crate::signals::StopSignal;
 use anyhow::Context as _;
 use baton_bmc_sim::command::BmcSimArgs;
 use baton_openstack_sim::ComputeSimArgs;
+use baton_terminal::output::print;
 
 /// Serves simulated BMCs.
 pub(crate) async fn bmc_sim(args: BmcSimArgs) -> anyhow::Result<()> {

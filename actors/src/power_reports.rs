@@ -4,11 +4,11 @@
 
 use crate::shared::Shared;
 use crate::sync_pool::GetStats;
-use baton_model::freshness::FreshnessReport;
 use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::level::Feature;
 use baton_model::machine::{SensorCounts, SensorDigest};
 use baton_model::port::BoxFuture;
+use baton_model::port::freshness::FreshnessReport;
 use baton_model::port::peer::Peers;
 use baton_model::port::power::{LiveProblem, PowerReport, PowerReportResult, PowerReports};
 use baton_model::state::ConductorStatus;

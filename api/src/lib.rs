@@ -31,6 +31,7 @@ mod listeners;
 mod notifications;
 mod options;
 mod probes;
+mod request_checks;
 mod resource;
 mod traces;
 mod v1;

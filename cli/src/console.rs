@@ -2,7 +2,7 @@
 
 use super::status::{display_text, fields};
 use super::{AdminClient, ClientError, list};
-use baton_model::console::Filter;
+use baton_terminal::Filter;
 use clap::Args;
 
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};

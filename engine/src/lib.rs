@@ -14,6 +14,7 @@
 pub mod boot_times;
 pub mod emergency;
 mod event_log;
+pub mod freshness;
 pub mod interface;
 pub mod login;
 pub mod node;

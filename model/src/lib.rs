@@ -19,7 +19,6 @@ pub mod duration;
 pub mod endpoint;
 pub mod env;
 pub mod error_code;
-pub mod freshness;
 pub mod hardware;
 pub mod ids;
 pub mod inspection;

@@ -2,7 +2,7 @@
 
 use super::images::DevImages;
 use super::{Failure, Ports};
-use crate::output::print;
+use baton_terminal::output::print;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

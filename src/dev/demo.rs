@@ -4,7 +4,7 @@
 use super::api::{Api, POLL_INTERVAL};
 use super::images::DevImages;
 use super::{Failure, Ports};
-use crate::output::print;
+use baton_terminal::output::print;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::ops::Range;

@@ -3,9 +3,9 @@
 use super::api::{Api, POLL_INTERVAL, RETRY_TIMEOUT};
 use super::conductors::Conductor;
 use super::{Failure, Ports};
-use crate::output::print;
 use baton_bmc_sim::redfish::parts::mac;
 use baton_bmc_sim::{Farm, MachineInfo};
+use baton_terminal::output::print;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::path::Path;

@@ -13,12 +13,12 @@ mod enroll;
 mod images;
 mod ports;
 
-use crate::output::print;
 use crate::signals::StopSignal;
 use anyhow::Context as _;
 use baton_bmc_sim::redfish::personality::Personality;
 use baton_bmc_sim::{AgentVersion, Farm, FarmConfig, Guests, Layout, Timing, command};
 use baton_openstack_sim::{Simulator, section};
+use baton_terminal::output::print;
 use clap::Args;
 use conductors::Conductor;
 use images::DevImages;

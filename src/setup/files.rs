@@ -1,8 +1,8 @@
 //! Writes files so that an interruption leaves no half of one, and an operator's edits stay.
 
 use super::layout::Layout;
-use crate::output;
 use anyhow::Context as _;
+use baton_terminal::output;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};

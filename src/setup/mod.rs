@@ -14,10 +14,11 @@ mod ramdisk;
 mod services;
 mod site;
 
-use crate::{output, prepare};
+use crate::prepare;
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
 use baton_config::{Config, Environment};
+use baton_terminal::output;
 use files::{Files, Readers};
 use invitation::Invitation;
 use layout::Layout;

@@ -2,11 +2,11 @@
 
 use super::files::{self, Draft, Readers, digits, report};
 use super::layout::Layout;
-use crate::output;
 use anyhow::{Context as _, ensure};
 use baton_provision::boot::FILE_BYTES_MAX;
 use baton_provision::image::sha256_in;
 use baton_provision::web::{HostPolicy, Web, WebAddress, WebOptions};
+use baton_terminal::output;
 use sha2::{Digest as _, Sha256};
 use std::fs::File;
 use std::io::Read;

@@ -2,9 +2,9 @@
 
 use super::dnsmasq;
 use super::layout::{Layout, USER, for_shell};
-use crate::output;
 use anyhow::{Context as _, ensure};
 use baton_config::Config;
+use baton_terminal::output;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Output};

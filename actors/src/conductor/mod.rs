@@ -7,6 +7,7 @@
 //! match. Taking over the nodes of a failed conductor uses the same mechanism. A node actor that
 //! panics is rebuilt from the node record. If the conductor actor panics, the process exits.
 
+mod backoff;
 mod drain;
 mod placement;
 mod registry;
@@ -26,6 +27,7 @@ use crate::shared::Shared;
 use crate::sync_pool::BlockLogin;
 use crate::vital;
 use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, StreamHandler};
+use backoff::SessionBackoff;
 use baton_engine::node::FirstRead;
 use baton_model::command::{Command, ConductorUp, EditNode, Session};
 use baton_model::env::Mono;
@@ -33,7 +35,7 @@ use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::vital::Vitals;
-use baton_model::session::{SessionBackoff, SessionPeriods};
+use baton_model::session::SessionPeriods;
 use baton_model::state::{Attribute, ClusterState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -6,12 +6,13 @@
 //! Copies are in memory only. Each copy belongs to one tenant of the machine. A tenant is
 //! identified by the Raft log index at which the machine was given to that tenant.
 
+use super::history::History;
 use baton_config::sections::ConsoleSection;
-use baton_model::console::{Excerpt, History, is_enabled};
+use baton_model::console::is_enabled;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, Revision};
 use baton_model::ownership::{ConductorStatus, next_owner_of};
-use baton_model::port::console::{ConsoleRequest, ConsoleResponse, CopyRequest};
+use baton_model::port::console::{ConsoleRequest, ConsoleResponse, CopyRequest, Excerpt};
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use baton_model::port::peer::{Forwarded, Peers};
 use baton_model::state::StateView;

@@ -2,8 +2,9 @@
 //! history (the recent output), and the keystrokes queued for the BMC.
 
 use super::copies::TenantHistory;
+use super::history::History;
+use super::screen::Screen;
 use super::shared::Consoles;
-use baton_model::console::{History, Screen};
 use baton_model::ids::{LogIndex, NodeId, RequestId};
 use baton_model::machine::BmcError;
 use baton_model::node::edit::Refused;

@@ -6,8 +6,10 @@
 //! can rebuild it. The module `copies` supplies the history (the earlier output).
 
 mod copies;
+mod history;
 mod line;
 mod port;
+mod screen;
 mod shared;
 
 pub(crate) use copies::Copies;

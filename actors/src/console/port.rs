@@ -2,9 +2,9 @@
 //! The port has no authentication, so only listed addresses may connect, and clients receive no
 //! earlier output.
 
+use super::history::History;
 use super::line::Line;
 use super::shared::Consoles;
-use baton_model::console::History;
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::port::console::Terminal as _;
 use std::error::Error;

@@ -8,8 +8,8 @@
 use super::{Admin, AdminState};
 use crate::http::reply::Reply;
 use axum::extract::{Query, State};
-use baton_model::freshness::{Ages, FreshnessReport, StaleNode};
 use baton_model::ids::ConductorId;
+use baton_model::port::freshness::{Ages, FreshnessReport, StaleNode};
 use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
 use baton_model::port::power::PowerReportResult;
 use futures_util::StreamExt;

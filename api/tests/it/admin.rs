@@ -6,10 +6,10 @@ use axum::body::Bytes;
 use axum::http::{Method, Request, StatusCode};
 use baton_api::{AdminApi, AdminToken, ApiPorts, Auth, Policy, handle_admin_request};
 use baton_engine::EngineRules;
+use baton_engine::freshness::{Freshness, Watch};
 use baton_model::command::Command;
 use baton_model::driver::BmcTarget;
 use baton_model::env::Mono;
-use baton_model::freshness::{Freshness, FreshnessReport, Watch};
 use baton_model::ids::{ConductorId, LogIndex};
 use baton_model::machine::{
     BmcError, Call, CallResponse as MachineAnswer, PowerRead, PowerReading, SensorCounts,
@@ -20,6 +20,7 @@ use baton_model::port::cluster::{
     BackupParts, ChangeError, ClusterReport, ClusterStatus, Departure, MemberReport, MemberRole,
     Members, Proposer,
 };
+use baton_model::port::freshness::FreshnessReport;
 use baton_model::port::lease::OwnLease;
 use baton_model::port::machine::Machines;
 use baton_model::port::node::NodeGateway;

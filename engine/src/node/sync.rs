@@ -3,13 +3,13 @@
 //! `_power_failure_recovery`.
 
 use super::{AfterCommit, CONFIRM_AFTER, NodeCore, Phase, ReadPurpose};
+use crate::freshness::Watch;
 use crate::interface::{CallError, Context, Effect, LogEvent};
 use crate::pool::Priority;
 use crate::work::early_end::{Cause, end_early};
 use crate::work::{self, RETRY_AFTER};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
-use baton_model::freshness::Watch;
 use baton_model::hardware::PowerDriver;
 use baton_model::machine::{BmcError, Call, CallResponse, PowerReading};
 use baton_model::node::held::HoldReason;

@@ -3,12 +3,11 @@
 //! Ports, chassis, allocations, templates and the like differ in their fields and in a few rules.
 //! The API interprets the fields ([`Object::body`] holds them by name). [`rules`] checks
 //! uniqueness, references and when an object may change. Those checks run in `apply`, which
-//! executes Raft log entries and so sees a consistent state. [`request_checks`] has further checks
+//! executes Raft log entries and so sees a consistent state. The API has further checks
 //! that run before a change is proposed to the log.
 
 pub mod allocation;
 pub mod history;
-pub mod request_checks;
 pub mod rules;
 pub mod runbook;
 mod store;

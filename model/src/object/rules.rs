@@ -301,12 +301,14 @@ fn check_port_edit(node: &NodeRecord, old: &Object, new: &Object) -> Result<(), 
     Ok(())
 }
 
-pub(super) fn text<'a>(body: &'a Map<String, Value>, key: &str) -> Option<&'a str> {
+/// Returns a field of an object's body, if it is a string.
+#[must_use]
+pub fn text<'a>(body: &'a Map<String, Value>, key: &str) -> Option<&'a str> {
     body.get(key).and_then(Value::as_str)
 }
 
 /// The ports of a node that belong to a group.
-pub(super) fn members(
+pub fn members(
     state: &ClusterState,
     node: NodeId,
     group: Uuid,

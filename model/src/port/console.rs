@@ -3,7 +3,6 @@
 //! and a *tenant* is the current user of the machine.
 
 use super::BoxFuture;
-use crate::console::Excerpt;
 use crate::ids::{LogIndex, WallMs};
 use crate::machine::BmcError;
 use serde::{Deserialize, Serialize};
@@ -11,6 +10,17 @@ use serde::{Deserialize, Serialize};
 /// The maximum number of keystroke bytes in one request, and in the queue for the BMC. It is the
 /// size of the line buffer of a Linux terminal.
 pub const KEYS_MAX: usize = 4096;
+
+/// The tail of a history, sent to update a copy on another conductor.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Excerpt {
+    /// The position of the first byte of `text` in the whole output.
+    pub start: u64,
+    /// Filtered output.
+    pub text: String,
+    /// Positions, each with the time at which the text from there on was printed.
+    pub marks: Vec<(u64, WallMs)>,
+}
 
 /// A reader's position in the console output.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ pub mod compute;
 pub mod console;
 pub mod dry_run;
 pub mod emergency;
+pub mod freshness;
 pub mod lease;
 pub mod machine;
 pub mod network;

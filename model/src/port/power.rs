@@ -2,7 +2,7 @@
 //! health of BMC connections. Implemented by `baton-actors`.
 
 use super::BoxFuture;
-use crate::freshness::FreshnessReport;
+use super::freshness::FreshnessReport;
 use crate::ids::{ConductorId, NodeId, WallMs};
 use crate::level::Since;
 use crate::machine::{SensorCounts, SensorDigest};

@@ -1,4 +1,4 @@
-// A small terminal. It knows what the conductor lets through (model/src/console/filter.rs), which comes in whole sequences.
+// A small terminal. It knows what the conductor lets through (terminal/src/filter.rs), which comes in whole sequences.
 
 import { el } from './draw.js';
 

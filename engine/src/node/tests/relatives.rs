@@ -2,8 +2,8 @@
 //! node.
 
 use super::*;
+use crate::freshness::Watch;
 use crate::relatives::{RelativeProgress, has_own_supply, relative_progress};
-use baton_model::freshness::Watch;
 use serde_json::json;
 
 const PARENT: NodeId = NodeId(Uuid::from_u128(7));

@@ -2,8 +2,8 @@
 //! aborts, failures and takeovers.
 
 use super::*;
+use crate::freshness::Watch;
 use baton_model::apply::leave_backup;
-use baton_model::freshness::Watch;
 use baton_model::hardware::Slot;
 use baton_model::machine::Flow;
 use baton_model::node::edit::Refused;

@@ -44,7 +44,12 @@ const EDGES: &[(&str, &[&str])] = &[
     ("baton-cluster", &["baton-model", "baton-config"]),
     (
         "baton-actors",
-        &["baton-model", "baton-engine", "baton-config"],
+        &[
+            "baton-model",
+            "baton-engine",
+            "baton-config",
+            "baton-terminal",
+        ],
     ),
     (
         "baton-api",
@@ -61,10 +66,12 @@ const EDGES: &[(&str, &[&str])] = &[
         &[
             "baton-model",
             "baton-config",
+            "baton-terminal",
             "baton-http",
             "baton-inventory",
         ],
     ),
+    ("baton-terminal", &["baton-model"]),
     ("baton-load", &[]),
     ("baton-xtask", &["baton-model", "baton-config"]),
     ("baton-flows", &["baton-model", "baton-engine"]),
@@ -87,6 +94,7 @@ const EVERY_LAYER: &[&str] = &[
     "baton-actors",
     "baton-api",
     "baton-cli",
+    "baton-terminal",
     "baton-flows",
     "baton",
 ];

@@ -7,7 +7,7 @@ use baton_model::text::for_terminal;
 use std::io::{ErrorKind, Write as _, stderr, stdout};
 
 /// Prints a text on standard output. A closed pipe (`baton config show | head`) is not an error.
-pub(crate) fn print(text: &str) {
+pub fn print(text: &str) {
     let text = for_terminal(text);
     let newline = if text.ends_with('\n') { "" } else { "\n" };
     let mut out = stdout().lock();
@@ -20,12 +20,12 @@ pub(crate) fn print(text: &str) {
 }
 
 /// Prints a warning on standard error, so that programs do not mistake it for output.
-pub(crate) fn warn(text: &str) {
+pub fn warn(text: &str) {
     print_error(&format!("warning: {text}"));
 }
 
 /// Prints a text on standard error. A write error is ignored, because it cannot be reported
 /// anywhere.
-pub(crate) fn print_error(text: &str) {
+pub fn print_error(text: &str) {
     drop(writeln!(stderr().lock(), "{}", for_terminal(text)));
 }

@@ -2,7 +2,7 @@
 //! Everything else is dropped: it could set the clipboard or the title, or make the terminal send
 //! input as if its user had typed it.
 
-use crate::text::is_printable;
+use baton_model::text::is_printable;
 
 /// The maximum number of parameter bytes in an escape sequence that passes. Setting a 24-bit
 /// foreground and background colour needs 36 bytes.

@@ -1,25 +1,25 @@
 //! Checks of user requests that run in the API, before the change is proposed to the Raft log.
 //!
-//! The checks in [`rules`](super::rules) keep the records consistent. They run when a log entry is
+//! The checks in `model::object::rules` keep the records consistent. They run when a log entry is
 //! applied, so they must be the same in all versions of baton in a cluster. The checks here only
 //! refuse requests, with Ironic's statuses and texts, and may differ between versions. Another
 //! request could change the same records in the milliseconds between a check and the commit. That
 //! does no harm, because consistency does not depend on these checks.
 
-use super::rules::{members, text};
-use super::vif::vif_of;
-use super::{Kind, Object, ObjectCommand};
-use crate::command::{Command, EditNode};
-use crate::node::edit::{NodeEdit, Refused};
-use crate::node::provision::ProvisionState;
-use crate::state::ClusterState;
+use baton_model::command::{Command, EditNode};
+use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::provision::ProvisionState;
+use baton_model::object::rules::{members, text};
+use baton_model::object::vif::vif_of;
+use baton_model::object::{Kind, Object, ObjectCommand};
+use baton_model::state::ClusterState;
 use uuid::Uuid;
 
 /// Checks whether a user may request this change.
 ///
 /// # Errors
 /// Ironic's status and text.
-pub fn check_command(state: &ClusterState, command: &Command) -> Result<(), Refused> {
+pub(crate) fn check_command(state: &ClusterState, command: &Command) -> Result<(), Refused> {
     match command {
         Command::NodeEdit(edit) => check_owner(state, edit),
         Command::Object(ObjectCommand::Create(new)) => check_network(state, None, new),

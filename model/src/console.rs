@@ -1,13 +1,5 @@
-//! Serial consoles: which nodes have one, who may see the output, and how much of it is kept. The
-//! output is never in the Raft log.
-
-mod filter;
-mod history;
-mod screen;
-
-pub use filter::Filter;
-pub use history::{Excerpt, History};
-pub use screen::Screen;
+//! Serial consoles: which nodes have one, and who may see the output. The output is never in the
+//! Raft log.
 
 use crate::ids::LogIndex;
 use crate::node::provision::ProvisionState;

@@ -16,7 +16,7 @@ const SECRET_DIGITS: usize = 16;
 
 /// Collects the last lines of console output.
 #[derive(Debug, Default)]
-pub struct Screen {
+pub(crate) struct Screen {
     lines: VecDeque<String>,
     line: Vec<u8>,
     state: ParserState,
@@ -36,7 +36,7 @@ enum ParserState {
 
 impl Screen {
     /// Appends console output.
-    pub fn print(&mut self, text: &[u8]) {
+    pub(crate) fn print(&mut self, text: &[u8]) {
         for &byte in text {
             match (self.state, byte) {
                 (_, 0x1B) => self.state = ParserState::Escape,
@@ -77,7 +77,7 @@ impl Screen {
     }
 
     /// Returns the last lines, if there are new ones since the previous call.
-    pub fn last_lines(&mut self) -> Option<String> {
+    pub(crate) fn last_lines(&mut self) -> Option<String> {
         let lines = self.lines.make_contiguous();
         std::mem::take(&mut self.is_new).then(|| lines.join(" / "))
     }

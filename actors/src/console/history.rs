@@ -1,9 +1,9 @@
 //! The recent console output of a machine. Each reader keeps its own position, so a slow reader
 //! delays nobody.
 
-use super::filter::Filter;
-use crate::ids::WallMs;
-use serde::{Deserialize, Serialize};
+use baton_model::ids::WallMs;
+use baton_model::port::console::Excerpt;
+use baton_terminal::Filter;
 use std::collections::VecDeque;
 
 /// How long output is kept: a crash in the evening can still be read in the morning.
@@ -24,7 +24,7 @@ const SECRET: &str = "ipa-agent-token=";
 
 /// A bounded buffer of filtered console output. Positions count the bytes since it was created.
 #[derive(Debug)]
-pub struct History {
+pub(crate) struct History {
     filter: Filter,
     text: String,
     /// Whether the value of [`SECRET`] is being printed.
@@ -37,18 +37,10 @@ pub struct History {
     marks: VecDeque<(u64, WallMs)>,
 }
 
-/// The tail of a history, sent to update a copy on another conductor.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Excerpt {
-    start: u64,
-    text: String,
-    marks: Vec<(u64, WallMs)>,
-}
-
 impl History {
     /// Creates an empty history that keeps at most `bytes_max` bytes.
     #[must_use]
-    pub fn new(bytes_max: usize) -> Self {
+    pub(crate) fn new(bytes_max: usize) -> Self {
         Self {
             filter: Filter::default(),
             text: String::new(),
@@ -61,12 +53,12 @@ impl History {
 
     /// Returns the position of the next byte of output.
     #[must_use]
-    pub const fn end(&self) -> u64 {
+    pub(crate) const fn end(&self) -> u64 {
         self.start + self.text.len() as u64
     }
 
     /// Appends console output.
-    pub fn print(&mut self, now: WallMs, bytes: &[u8]) {
+    pub(crate) fn print(&mut self, now: WallMs, bytes: &[u8]) {
         self.expire(now);
         if self
             .marks
@@ -96,7 +88,7 @@ impl History {
     /// Returns the output from `position` on, if any, to update a copy of this history that ends at
     /// `position`.
     #[must_use]
-    pub fn excerpt(&self, position: u64) -> Option<Excerpt> {
+    pub(crate) fn excerpt(&self, position: u64) -> Option<Excerpt> {
         let text = self.since(Some(position));
         let start = self.end() - text.len() as u64;
         let first = self
@@ -112,7 +104,7 @@ impl History {
 
     /// Appends an excerpt. If the excerpt does not start where the stored text ends, it replaces
     /// the stored text.
-    pub fn absorb(
+    pub(crate) fn absorb(
         &mut self,
         Excerpt {
             start,
@@ -137,7 +129,7 @@ impl History {
     }
 
     /// Drops output that is too old.
-    pub fn expire(&mut self, now: WallMs) {
+    pub(crate) fn expire(&mut self, now: WallMs) {
         while self
             .marks
             .pop_front_if(|(_, at)| now.0.saturating_sub(at.0) > AGE_MAX_MS)
@@ -160,14 +152,14 @@ impl History {
 
     /// Returns the stored output from `position` on, or the last few screens for `None`.
     #[must_use]
-    pub fn since(&self, position: Option<u64>) -> &str {
+    pub(crate) fn since(&self, position: Option<u64>) -> &str {
         &self.text[self.index(position.unwrap_or(self.end().saturating_sub(TAIL_BYTES)))..]
     }
 
     /// Returns the lines that contain `query`, ignoring case, as plain text with the minute in
     /// which each ended.
     #[must_use]
-    pub fn search(&self, query: &str) -> Vec<(WallMs, String)> {
+    pub(crate) fn search(&self, query: &str) -> Vec<(WallMs, String)> {
         let (query, mut end) = (query.to_lowercase(), self.end());
         let lines = self.text.split_inclusive('\n').rev().filter_map(|line| {
             let after = self.marks.partition_point(|mark| mark.0 < end);
