@@ -1,9 +1,8 @@
 //! Defines the command line and dispatches its commands. An error is printed to standard error with
 //! its causes.
 
-use crate::dev::{self, DevArgs};
 use crate::prepare::{self, Misconfigured};
-use crate::{cluster, compat, help, run, setup, simulators};
+use crate::{clocks, cluster, compat, help, run, simulators};
 use anyhow::Context as _;
 use baton_api::{ListenError, Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
@@ -11,9 +10,11 @@ use baton_cli::{FleetCommand, fence};
 use baton_cluster::{ClusterError, Fatal, SetupError};
 use baton_config::tls::CertificateError;
 use baton_config::{Config, ConfigErrors, Environment, FromIronic, document, explain, from_ironic};
+use baton_dev::DevArgs;
 use baton_model::level::LEVEL;
 use baton_openstack::OptionsError;
 use baton_openstack_sim::ComputeSimArgs;
+use baton_setup::SetupArgs;
 use baton_terminal::output;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use clap_complete::env::{CompleteEnv, Shells};
@@ -60,7 +61,7 @@ pub(crate) struct Cli {
 enum Command {
     /// Make this host a conductor: configuration, certificates, API user, deploy agent and network
     /// boot. It is safe to run again.
-    Setup(setup::SetupArgs),
+    Setup(SetupArgs),
     /// Run one conductor until SIGTERM or Ctrl-C.
     Run {
         /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
@@ -207,8 +208,11 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
             return crate::runtimes::fit_address_space()
                 .and_then(|()| run::run(Config::file(config.as_deref())));
         }
-        Command::Setup(args) => return block_on(setup::run(args)),
-        Command::Dev(args) => return block_on(dev::run(args)),
+        Command::Setup(args) => {
+            let check = |config: &Config| prepare::check(config).context(Misconfigured);
+            return block_on(baton_setup::run(args, &*clocks::env().clock, check));
+        }
+        Command::Dev(args) => return block_on(simulators::dev(args)),
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {
             let running = command.run(&output::print, &output::warn, |config| {

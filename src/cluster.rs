@@ -8,7 +8,7 @@ use crate::clocks;
 use anyhow::{Context as _, bail};
 use baton_cli::MembersCommand;
 use baton_cluster::keys::new_key;
-use baton_cluster::peer::certs;
+use baton_cluster::peer::certs::{self, CA_DAYS, CERTIFICATE_DAYS};
 use baton_cluster::{Cluster, Options};
 use baton_config::{Config, Environment};
 use baton_engine::EngineRules;
@@ -25,12 +25,6 @@ use std::time::Duration;
 /// for two TTLs ensures that the cluster has noticed the death of an earlier member with the same
 /// host name.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The default validity of a conductor's certificate: five years.
-pub(crate) const CERTIFICATE_DAYS: u16 = 1825;
-
-/// The default validity of a certificate authority: twenty years.
-pub(crate) const CA_DAYS: u16 = 7300;
 
 /// `baton cluster`
 #[derive(Debug, Subcommand)]

@@ -2,7 +2,7 @@
 //!
 //! This crate is the composition root. It has the command line, and is the only place that sees
 //! every layer and connects the crates through the traits of `model::port`. It makes no decisions
-//! about machines. Each subcommand is in one file or folder.
+//! about machines.
 
 mod cli;
 mod clocks;
@@ -10,7 +10,6 @@ mod cluster;
 mod compat;
 #[cfg(test)]
 mod contract;
-mod dev;
 mod help;
 mod logging;
 mod prepare;
@@ -18,7 +17,6 @@ mod prepare;
 mod reference;
 mod run;
 mod runtimes;
-mod setup;
 mod signals;
 mod simulators;
 mod state_report;

@@ -1,11 +1,17 @@
-//! `baton bmc-sim` and `baton compute-sim`: each runs a simulator that serves network requests
-//! until Ctrl-C.
+//! `baton dev`, `baton bmc-sim` and `baton compute-sim`: each runs until Ctrl-C.
 
 use crate::signals::StopSignal;
 use anyhow::Context as _;
 use baton_bmc_sim::command::BmcSimArgs;
+use baton_dev::DevArgs;
 use baton_openstack_sim::ComputeSimArgs;
 use baton_terminal::output::print;
+
+/// Runs a cluster with simulated machines.
+pub(crate) async fn dev(args: DevArgs) -> anyhow::Result<()> {
+    let mut stop = StopSignal::listen()?;
+    baton_dev::run(args, stop.received()).await
+}
 
 /// Serves simulated BMCs.
 pub(crate) async fn bmc_sim(args: BmcSimArgs) -> anyhow::Result<()> {

@@ -19,6 +19,12 @@ const CA_CERTIFICATE: &str = "ca.pem";
 const CA_KEY: &str = "ca.key";
 const DAY: Duration = Duration::from_secs(86_400);
 
+/// The default validity of a conductor's certificate: five years.
+pub const CERTIFICATE_DAYS: u16 = 1825;
+
+/// The default validity of a certificate authority: twenty years.
+pub const CA_DAYS: u16 = 7300;
+
 /// The certificates to create.
 #[derive(Clone, Debug)]
 pub struct CertsRequest {

@@ -1,8 +1,7 @@
 //! Checks that crates depend on each other only as the layering allows, and that certain
 //! third-party libraries (`CONFINED`) are used only by certain crates.
 //!
-//! The layers, from the lowest: `model <- config <- bmc, compute, deploy, cluster, actors, api <-
-//! the binary and the chaos tests`. Crates of the same layer call each other only through the
+//! ARCHITECTURE.md shows the layers. Crates of the same layer call each other only through the
 //! traits in `model::port`. A simulator crate is one layer above the crate of the matching client,
 //! although the tests of that client use the simulator.
 
@@ -72,6 +71,25 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("baton-terminal", &["baton-model"]),
+    (
+        "baton-setup",
+        &[
+            "baton-model",
+            "baton-config",
+            "baton-terminal",
+            "baton-cluster",
+            "baton-provision",
+        ],
+    ),
+    (
+        "baton-dev",
+        &[
+            "baton-http",
+            "baton-terminal",
+            "baton-bmc-sim",
+            "baton-openstack-sim",
+        ],
+    ),
     ("baton-load", &[]),
     ("baton-xtask", &["baton-model", "baton-config"]),
     ("baton-flows", &["baton-model", "baton-engine"]),
@@ -95,6 +113,8 @@ const EVERY_LAYER: &[&str] = &[
     "baton-api",
     "baton-cli",
     "baton-terminal",
+    "baton-setup",
+    "baton-dev",
     "baton-flows",
     "baton",
 ];

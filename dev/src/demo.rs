@@ -1,9 +1,9 @@
 //! `baton dev --demo`: a scripted scenario. Machines are deployed, BMCs stop responding or refuse
 //! logins, a conductor dies, and a rack loses its power and gets it back.
 
-use super::api::{Api, POLL_INTERVAL};
-use super::images::DevImages;
-use super::{Failure, Ports};
+use crate::api::{Api, POLL_INTERVAL};
+use crate::images::DevImages;
+use crate::{Failure, Ports};
 use baton_terminal::output::print;
 use hyper::Method;
 use serde_json::{Value, json};

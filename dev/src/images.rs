@@ -1,6 +1,6 @@
 //! The simulator's images, as files that the conductors of `baton dev` read.
 
-use super::Failure;
+use crate::Failure;
 use baton_bmc_sim::images::{DISK, content};
 use std::fs;
 use std::path::{Path, PathBuf};

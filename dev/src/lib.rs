@@ -13,7 +13,6 @@ mod enroll;
 mod images;
 mod ports;
 
-use crate::signals::StopSignal;
 use anyhow::Context as _;
 use baton_bmc_sim::redfish::personality::Personality;
 use baton_bmc_sim::{AgentVersion, Farm, FarmConfig, Guests, Layout, Timing, command};
@@ -39,7 +38,7 @@ type Failure = Box<dyn Error + Send + Sync>;
 
 /// The options of `baton dev`.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct DevArgs {
+pub struct DevArgs {
     /// Number of simulated machines.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     nodes: u32,
@@ -80,9 +79,8 @@ pub(crate) struct DevArgs {
     conductors: u8,
 }
 
-/// Runs a cluster with simulated machines and a simulated compute service.
-pub(crate) async fn run(args: DevArgs) -> anyhow::Result<()> {
-    let stop = StopSignal::listen()?;
+/// Runs a cluster with simulated machines and a simulated compute service, until `stop` completes.
+pub async fn run(args: DevArgs, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
     let ports = args.ports().map_err(anyhow::Error::from_boxed)?;
     let started = Simulator::start(([127, 0, 0, 1], ports.compute()).into()).await;
     let compute = started.context("could not start the simulated compute service")?;
@@ -113,13 +111,13 @@ impl DevArgs {
         })
     }
 
-    /// Runs the cluster until a stop signal arrives. `nova` is the section of the conductors'
+    /// Runs the cluster until `stop` completes. `nova` is the section of the conductors'
     /// configuration that points to the compute service.
     async fn run_cluster(
         self,
         ports: Ports,
         nova: &str,
-        mut stop: StopSignal,
+        stop: impl Future<Output = ()>,
     ) -> Result<(), Failure> {
         let given = self.data_dir.as_ref().map(std::path::absolute);
         let data = DataDir::open(given.transpose()?)?;
@@ -185,7 +183,7 @@ impl DevArgs {
         };
         let outcome = tokio::select! {
             biased;
-            () = stop.received() => Ok(()),
+            () = stop => Ok(()),
             outcome = up => outcome,
         };
         for conductor in &cluster {

@@ -2,10 +2,10 @@
 //! tries each conductor. Every conductor runs a dnsmasq of its own, and they share no state (ADR
 //! 47).
 
-use super::files::{self, Files, Readers};
-use super::layout::{self, Layout};
-use super::network::{self, Network};
-use super::site::{CONDUCTORS_WITH_FAILOVER, Dhcp, Site};
+use crate::files::{self, Files, Readers};
+use crate::layout::{self, Layout};
+use crate::network::{self, Network};
+use crate::site::{CONDUCTORS_WITH_FAILOVER, Dhcp, Site};
 use anyhow::{Context as _, ensure};
 use std::net::Ipv4Addr;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! A client for the HTTP APIs that `baton dev` starts on this host. It can retry, because the
 //! conductors may still be starting or electing a leader.
 
-use super::Failure;
+use crate::Failure;
 use baton_http::{Transport, json_request};
 use hyper::{Method, Request};
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! The conductors that `baton dev` starts: their configuration files and their processes.
 
-use super::images::DevImages;
-use super::{Failure, Ports};
+use crate::images::DevImages;
+use crate::{Failure, Ports};
 use baton_terminal::output::print;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};

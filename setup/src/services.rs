@@ -1,7 +1,7 @@
 //! Creates the cluster, and starts the conductor and its dnsmasq.
 
-use super::dnsmasq;
-use super::layout::{Layout, USER, for_shell};
+use crate::dnsmasq;
+use crate::layout::{Layout, USER, for_shell};
 use anyhow::{Context as _, ensure};
 use baton_config::Config;
 use baton_terminal::output;

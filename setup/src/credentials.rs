@@ -1,13 +1,12 @@
 //! Creates the certificates, the first API user, and the `clouds.yaml` with that user's password.
 
-use super::files::{self, Readers, report};
-use super::layout::Layout;
-use super::site::{Conductor, Site};
-use crate::clocks;
-use crate::cluster::{CA_DAYS, CERTIFICATE_DAYS};
+use crate::files::{self, Readers, report};
+use crate::layout::Layout;
+use crate::site::{Conductor, Site};
 use anyhow::{Context as _, ensure};
 use baton_cluster::peer::certs::{self, CertsRequest};
 use baton_config::Config;
+use baton_model::ids::WallMs;
 use rand::distr::{Alphanumeric, SampleString as _};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -29,16 +28,16 @@ fn authority(layout: &Layout) -> PathBuf {
     layout.etc.join("authority")
 }
 
-fn make(dir: &Path, conductor: Option<&Conductor>) -> anyhow::Result<()> {
+fn make(dir: &Path, conductor: Option<&Conductor>, now: WallMs) -> anyhow::Result<()> {
     let request = CertsRequest {
         hosts: Vec::from_iter(conductor.map(|conductor| conductor.name.clone())),
         // Clients then need no DNS entry to verify the API.
         shared: Vec::from_iter(conductor.map(|conductor| conductor.address.to_string())),
         dir: dir.to_owned(),
-        days: CERTIFICATE_DAYS,
-        ca_days: CA_DAYS,
+        days: certs::CERTIFICATE_DAYS,
+        ca_days: certs::CA_DAYS,
     };
-    certs::make(&request, clocks::env().clock.wall())?;
+    certs::make(&request, now)?;
     Ok(())
 }
 
@@ -55,14 +54,14 @@ pub(super) fn check_authority(layout: &Layout) -> anyhow::Result<()> {
 }
 
 /// Issues a new certificate. No copy of its key stays with the authority.
-pub(super) fn issue(conductor: &Conductor, layout: &Layout) -> anyhow::Result<Issued> {
+pub(super) fn issue(conductor: &Conductor, layout: &Layout, now: WallMs) -> anyhow::Result<Issued> {
     check_authority(layout)?;
     let dir = authority(layout);
     let [certificate, key] =
         ["pem", "key"].map(|kind| dir.join(format!("{}.{kind}", conductor.name)));
     let clear = || files::remove(&certificate).and_then(|()| files::remove(&key));
     clear()?;
-    make(&dir, Some(conductor))?;
+    make(&dir, Some(conductor), now)?;
     let issued = Issued {
         certificate: files::read(&certificate)?,
         key: files::read(&key)?,
@@ -72,13 +71,18 @@ pub(super) fn issue(conductor: &Conductor, layout: &Layout) -> anyhow::Result<Is
 }
 
 /// Creates what is missing of the certificates and the user.
-pub(super) fn provide(site: &Site, config: &Config, layout: &Layout) -> anyhow::Result<()> {
+pub(super) fn provide(
+    site: &Site,
+    config: &Config,
+    layout: &Layout,
+    now: WallMs,
+) -> anyhow::Result<()> {
     let dir = authority(layout);
     if !layout.ca().exists() {
         if !dir.exists() && site.conductors.len() == 1 {
             let draft = dir.with_added_extension("part");
             drop(fs::remove_dir_all(&draft));
-            make(&draft, None)?;
+            make(&draft, None, now)?;
             fs::rename(&draft, &dir)
                 .with_context(|| format!("could not create {}", dir.display()))?;
             report("wrote", &dir);
@@ -94,7 +98,7 @@ pub(super) fn provide(site: &Site, config: &Config, layout: &Layout) -> anyhow::
     if layout.certificate().exists() && layout.key().exists() {
         report("kept", &layout.certificate());
     } else {
-        let issued = issue(site.own(), layout)?;
+        let issued = issue(site.own(), layout, now)?;
         // After an interruption, the old certificate must not stay beside the new key.
         files::remove(&layout.certificate())?;
         write(&layout.key(), &issued.key, Readers::Conductor, layout)?;

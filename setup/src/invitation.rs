@@ -2,12 +2,13 @@
 //! names the format, a line of JSON, the kernel and the ramdisk. So all conductors boot the same
 //! agent, and each has a copy of its own.
 
-use super::files::{self, Draft, Files, Readers, report};
-use super::layout::Layout;
-use super::ramdisk::{self, Incoming};
-use super::site::{Conductor, Site};
-use super::{configuration, credentials};
+use crate::files::{self, Draft, Files, Readers, report};
+use crate::layout::Layout;
+use crate::ramdisk::{self, Incoming};
+use crate::site::{Conductor, Site};
+use crate::{configuration, credentials};
 use anyhow::{Context as _, ensure};
+use baton_model::ids::WallMs;
 use baton_terminal::output;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
@@ -123,7 +124,12 @@ impl Invitation {
 }
 
 /// Writes an invitation into the current directory for each of the arguments of `--invite`.
-pub(super) fn write_all(invited: &[String], site: &Site, layout: &Layout) -> anyhow::Result<()> {
+pub(super) fn write_all(
+    invited: &[String],
+    site: &Site,
+    layout: &Layout,
+    now: WallMs,
+) -> anyhow::Result<()> {
     let invited = invited.iter().map(|text| text.parse());
     let invited = invited.collect::<anyhow::Result<Vec<Conductor>>>()?;
     let mut text = "\nAn invitation contains a key and the API's password. Copy each one to its host with scp,\n\
@@ -133,7 +139,7 @@ pub(super) fn write_all(invited: &[String], site: &Site, layout: &Layout) -> any
         if invited.contains(conductor) {
             let name = &conductor.name;
             let path = PathBuf::from(format!("{name}.invitation"));
-            write(&path, position, site, layout)?;
+            write(&path, position, site, layout, now)?;
             report("wrote", &path);
             text += &format!("  {name}$ baton setup --join {name}.invitation\n");
         }
@@ -145,13 +151,19 @@ pub(super) fn write_all(invited: &[String], site: &Site, layout: &Layout) -> any
     Ok(())
 }
 
-fn write(path: &Path, position: usize, inviter: &Site, layout: &Layout) -> anyhow::Result<()> {
+fn write(
+    path: &Path,
+    position: usize,
+    inviter: &Site,
+    layout: &Layout,
+    now: WallMs,
+) -> anyhow::Result<()> {
     let site = Site {
         position,
         edits: configuration::edits(inviter, layout)?,
         ..inviter.clone()
     };
-    let issued = credentials::issue(site.own(), layout)?;
+    let issued = credentials::issue(site.own(), layout, now)?;
     let clouds = files::read_optional(&layout.clouds())?.map(|text| {
         let text = text.replace(&inviter.api_url(), &site.api_url());
         text.replace(&layout.ca().display().to_string(), CA_PATH)

@@ -1,8 +1,8 @@
 //! Enrolls the simulated machines through the public API, several at a time, as any client would.
 
-use super::api::{Api, POLL_INTERVAL, RETRY_TIMEOUT};
-use super::conductors::Conductor;
-use super::{Failure, Ports};
+use crate::api::{Api, POLL_INTERVAL, RETRY_TIMEOUT};
+use crate::conductors::Conductor;
+use crate::{Failure, Ports};
 use baton_bmc_sim::redfish::parts::mac;
 use baton_bmc_sim::{Farm, MachineInfo};
 use baton_terminal::output::print;

@@ -1,7 +1,7 @@
 //! [`Site`]: the settings of `baton setup`. They are stored, so that a later run needs no options.
 
-use super::files::{self, Readers};
-use super::layout::{self, Layout};
+use crate::files::{self, Readers};
+use crate::layout::{self, Layout};
 use anyhow::{Context as _, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;

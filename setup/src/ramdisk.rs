@@ -1,7 +1,7 @@
 //! Puts a verified copy of the deploy agent's kernel and ramdisk on this conductor.
 
-use super::files::{self, Draft, Readers, digits, report};
-use super::layout::Layout;
+use crate::files::{self, Draft, Readers, digits, report};
+use crate::layout::Layout;
 use anyhow::{Context as _, ensure};
 use baton_provision::boot::FILE_BYTES_MAX;
 use baton_provision::image::sha256_in;

@@ -1,6 +1,6 @@
 //! Writes files so that an interruption leaves no half of one, and an operator's edits stay.
 
-use super::layout::Layout;
+use crate::layout::Layout;
 use anyhow::Context as _;
 use baton_terminal::output;
 use sha2::{Digest as _, Sha256};

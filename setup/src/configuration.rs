@@ -1,8 +1,8 @@
 //! Generates `baton.toml`, and carries an operator's edits of it over to invited conductors.
 
-use super::files;
-use super::layout::Layout;
-use super::site::{Edit, Site};
+use crate::files;
+use crate::layout::Layout;
+use crate::site::{Edit, Site};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use toml::{Table, Value};

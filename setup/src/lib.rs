@@ -14,10 +14,10 @@ mod ramdisk;
 mod services;
 mod site;
 
-use crate::prepare;
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
 use baton_config::{Config, Environment};
+use baton_model::env::Clock;
 use baton_terminal::output;
 use files::{Files, Readers};
 use invitation::Invitation;
@@ -38,7 +38,7 @@ const OF_THE_SITE: [&str; 6] = [
 
 /// The arguments of `baton setup`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct SetupArgs {
+pub struct SetupArgs {
     /// The address of this host in the network of the machines. Default: its only one.
     #[arg(long, value_name = "IP")]
     address: Option<Ipv4Addr>,
@@ -130,8 +130,13 @@ impl SetupArgs {
     }
 }
 
-/// Sets up the conductor, and prints each step.
-pub(crate) async fn run(args: SetupArgs) -> anyhow::Result<()> {
+/// Sets up the conductor, and prints each step. `check` fails if a conductor cannot start with a
+/// configuration.
+pub async fn run(
+    args: SetupArgs,
+    clock: &dyn Clock,
+    check: fn(&Config) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let layout = Layout::new(args.dir.as_deref())?;
     let _lock = layout.create()?;
     let earlier = Site::load(&layout)?;
@@ -166,12 +171,12 @@ pub(crate) async fn run(args: SetupArgs) -> anyhow::Result<()> {
     let config = load()?;
     match &invitation {
         Some(invitation) => invitation.unpack_credentials(&mut files, &layout)?,
-        None => credentials::provide(&site, &config, &layout)?,
+        None => credentials::provide(&site, &config, &layout, clock.wall())?,
     }
     if let Some(boot) = &boot {
         boot.write(&mut files, &layout)?;
     }
-    prepare::check(&config).context(prepare::Misconfigured)?;
+    check(&config)?;
     let left = config.cluster.data_dir.join(LEFT_FILE);
     if invitation.is_some() && left.exists() {
         std::fs::remove_file(&left)
@@ -183,7 +188,7 @@ pub(crate) async fn run(args: SetupArgs) -> anyhow::Result<()> {
 
     if !args.invite.is_empty() {
         services::start(&layout, boot.is_some(), false).await?;
-        return invitation::write_all(&args.invite, &site, &layout);
+        return invitation::write_all(&args.invite, &site, &layout, clock.wall());
     }
     let commands = services::start(&layout, boot.is_some(), is_changed).await?;
     let boot = boot.map_or_else(
