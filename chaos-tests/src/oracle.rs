@@ -51,7 +51,7 @@ struct Inner {
     entries: BTreeMap<(u64, u64), (Host, u64)>,
     nodes: BTreeMap<NodeId, Vec<Version>>,
     disagreements: Vec<Disagreement>,
-    served_though_drained: Vec<(u64, Box<str>)>,
+    drain_violations: Vec<(u64, Box<str>)>,
     /// The last session of each conductor (its right to manage nodes), and whether that session has
     /// ended.
     sessions: BTreeMap<ConductorId, (Incarnation, bool)>,
@@ -137,8 +137,8 @@ impl Oracle {
 
     /// When a conductor was given nodes although it was drained, with the conductor's host name.
     #[must_use]
-    pub fn served_though_drained(&self) -> Vec<(u64, Box<str>)> {
-        self.inner().served_though_drained.clone()
+    pub fn drain_violations(&self) -> Vec<(u64, Box<str>)> {
+        self.inner().drain_violations.clone()
     }
 
     fn observe(
@@ -191,7 +191,7 @@ impl Oracle {
                     .conductor(*id)
                     .filter(|record| record.status == ConductorStatus::Up);
                 if let Some(record) = serves.filter(|record| state.is_drained(&record.host)) {
-                    inner.served_though_drained.push((at, record.host.clone()));
+                    inner.drain_violations.push((at, record.host.clone()));
                 }
                 let status = state
                     .conductor(*id)

@@ -1,6 +1,4 @@
 //! [`SessionTracker`]: how the leader finds expired [sessions](baton_model::session).
-//!
-//! A new leader has seen no renewals, so it first grants every session one full period.
 
 use baton_model::command::Session;
 use baton_model::env::Mono;
@@ -17,7 +15,7 @@ pub(crate) struct SessionTracker {
     /// safe: without a quorum, the `ConductorDown` log entry that ends such a session can be
     /// pending for a long time. When the entry commits, it ends the session regardless of any
     /// renewal in between.
-    over: BTreeSet<Session>,
+    expired: BTreeSet<Session>,
 }
 
 impl SessionTracker {
@@ -28,7 +26,7 @@ impl SessionTracker {
         Self {
             periods,
             renewed: BTreeMap::new(),
-            over: BTreeSet::new(),
+            expired: BTreeSet::new(),
         }
     }
 
@@ -37,7 +35,7 @@ impl SessionTracker {
     /// sender will not act for longer than one period from `now`. Ignored for a session that has
     /// expired.
     pub(crate) fn record_renewal(&mut self, session: Session, now: Mono) {
-        if !self.over.contains(&session) {
+        if !self.expired.contains(&session) {
             let renewed = self.renewed.entry(session).or_insert(now);
             *renewed = now.max(*renewed);
         }
@@ -49,7 +47,7 @@ impl SessionTracker {
     #[must_use]
     pub(crate) fn grant(&mut self, session: Session, arrived: Mono) -> bool {
         self.record_renewal(session, arrived);
-        !self.over.contains(&session)
+        !self.expired.contains(&session)
     }
 
     /// Extends all sessions by `span`, during which the leader was paused or starved of CPU time
@@ -68,22 +66,22 @@ impl SessionTracker {
         live: impl IntoIterator<Item = Session>,
         now: Mono,
     ) -> (Vec<Session>, Option<Mono>) {
-        let mut over = Vec::new();
+        let mut expired = Vec::new();
         let mut next = None;
         let mut known = BTreeMap::new();
         for session in live {
             let renewed = self.renewed.get(&session).copied().unwrap_or(now);
             known.insert(session, renewed);
             let ends = renewed + self.periods.grace();
-            if ends <= now || self.over.contains(&session) {
-                over.push(session);
+            if ends <= now || self.expired.contains(&session) {
+                expired.push(session);
             } else {
                 next = Some(next.map_or(ends, |at: Mono| at.min(ends)));
             }
         }
         self.renewed = known;
-        self.over = over.iter().copied().collect();
-        (over, next)
+        self.expired = expired.iter().copied().collect();
+        (expired, next)
     }
 }
 
@@ -109,8 +107,8 @@ mod tests {
         leader.record_renewal(session(1), Mono(5000));
         let stops = PERIODS.holder_until(Mono(5000));
         assert_eq!(leader.expired([session(1)], stops).0, Vec::new());
-        let (over, next) = leader.expired([session(1)], Mono(6199));
-        assert_eq!((over, next), (Vec::new(), Some(Mono(6200))));
+        let (expired, next) = leader.expired([session(1)], Mono(6199));
+        assert_eq!((expired, next), (Vec::new(), Some(Mono(6200))));
         assert_eq!(leader.expired([session(1)], Mono(6200)).0, vec![session(1)]);
         assert!(stops + PERIODS.margin() * 2 <= Mono(6200));
     }
@@ -126,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn time_in_which_the_leader_was_deaf_counts_against_nobody() {
+    fn a_leader_pause_extends_all_sessions() {
         let mut leader = SessionTracker::new(PERIODS);
         leader.record_renewal(session(1), Mono(1000));
         leader.extend_all(Duration::from_millis(5000), Mono(6500));
@@ -159,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_from_before_the_term_that_is_granted_in_it_lasts_a_full_period() {
+    fn a_renewal_received_before_the_term_lasts_a_full_period() {
         // Conductor 1 is the previous leader. The new leader last heard from it at 4700. A renewal
         // from conductor 1 arrived at 4990, and is granted only after the new term has begun.
         let mut leader = SessionTracker::new(PERIODS);
@@ -172,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_that_was_long_under_way_takes_no_time_from_a_newer_one() {
+    fn a_delayed_renewal_does_not_shorten_the_session() {
         let mut leader = SessionTracker::new(PERIODS);
         leader.record_renewal(session(1), Mono(2000));
         assert!(leader.grant(session(1), Mono(1500)));

@@ -90,7 +90,6 @@ pub(super) fn api_port(data: &Path) -> Option<u16> {
     api.lines().next()?.parse().ok()
 }
 
-/// One conductor process.
 pub(super) struct Conductor {
     number: u8,
     config: PathBuf,

@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_port_whose_answer_was_lost_is_not_made_again() {
+    async fn a_lost_response_creates_no_second_port() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let api = Api::new(listener.local_addr().unwrap().port());
         let received = tokio::spawn(serve_api(listener, 7));

@@ -5,7 +5,6 @@ use baton_bmc_sim::images::{DISK, content};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The folder with the files.
 #[derive(Clone, Debug)]
 pub(super) struct DevImages(PathBuf);
 

@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn it_starts_three_conductors_and_sixty_machines_unless_told_otherwise() {
+    fn defaults_are_three_conductors_and_sixty_machines() {
         let args = TestCli::try_parse_from(["dev"]).map(|alone| alone.args);
         let args = args.unwrap();
         assert_eq!((args.nodes, args.api_port, args.conductors), (60, None, 3));

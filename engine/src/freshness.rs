@@ -1,7 +1,5 @@
 //! Tracks how recently the power state of each machine was confirmed, to show whether power sync
-//! keeps up. It covers the nodes that this conductor *owns*, that is, manages. The *age* of a node
-//! is the time since its BMC last confirmed the power state. A node is *stale* if its age exceeds a
-//! limit.
+//! keeps up. A node is *stale* if its [age](baton_model::port::freshness) exceeds a limit.
 //!
 //! The actor that manages a node records each confirmation here. A report is built in one pass over
 //! all nodes. Only nodes that power sync reads can be stale, so a node in manual maintenance or in
@@ -149,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stalest_come_first_and_those_never_confirmed_before_all() {
+    fn report_lists_unconfirmed_nodes_then_the_stalest() {
         let mut all = Freshness::new();
         for n in 0..5u64 {
             let confirmed = (n > 0).then(|| at(n * 100));

@@ -1,7 +1,7 @@
 //! The decisions that one conductor makes alone:
 //!
 //! - the node core, the state machine that manages one node;
-//! - *work* (any operation that needs a node's lock) and the steps of that work;
+//! - work and its steps;
 //! - the sync pool, which schedules all calls to BMCs;
 //! - the outbox, which delivers power events to Nova.
 //!

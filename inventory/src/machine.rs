@@ -26,7 +26,7 @@ impl fmt::Display for Place {
 /// A machine of a file, or why it cannot be used.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
-    /// Where it is.
+    /// The position in the file, for messages.
     pub place: Place,
     /// The error names the column and the cause, and never contains a password.
     pub machine: Result<Machine, String>,
@@ -59,7 +59,7 @@ pub struct Bmc {
 /// The fixed address of the operating system.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StaticAddress {
-    /// The address.
+    /// Without the prefix length.
     pub address: IpAddr,
     /// The length of the network's prefix.
     pub prefix: u8,
@@ -78,7 +78,7 @@ pub struct StaticAddress {
 pub struct Machine {
     /// The name of the node, and the host name of its operating system.
     pub name: Option<String>,
-    /// Its BMC.
+    /// `None` if the file names no BMC for the machine.
     pub bmc: Option<Bmc>,
     /// The user of the BMC.
     pub username: Option<String>,

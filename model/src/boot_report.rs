@@ -7,7 +7,7 @@
 use crate::authority::authors::project_controls_inspection;
 use crate::env::Clock;
 use crate::ids::{NodeId, RequestId, Revision};
-use crate::inspection::report::is_inspected;
+use crate::inspection::report::is_inspecting;
 use crate::node::ramdisk::{BootMethod, Ramdisk};
 use crate::node::record::NodeRecord;
 use crate::object::Kind;
@@ -118,7 +118,7 @@ impl BootReporter {
 /// ramdisk, so a project must not be able to cause this.
 #[must_use]
 pub fn is_found_by_bmc(state: &ClusterState, node: &NodeRecord) -> bool {
-    is_inspected(node)
+    is_inspecting(node)
         && BootMethod::of(node) == Some(BootMethod::Network)
         && !has_port(state, node)
         && !project_controls_inspection(node)

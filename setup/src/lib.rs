@@ -27,7 +27,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 /// The options that an invitation decides.
-const OF_THE_SITE: [&str; 6] = [
+const INVITATION_OPTIONS: [&str; 6] = [
     "address",
     "name",
     "port",
@@ -67,10 +67,10 @@ pub struct SetupArgs {
     #[arg(long)]
     virtual_media: bool,
     /// Write the file `NAME.invitation`, with which another conductor joins. Can be repeated.
-    #[arg(long, value_name = "NAME=IP", conflicts_with = "join", conflicts_with_all = OF_THE_SITE)]
+    #[arg(long, value_name = "NAME=IP", conflicts_with = "join", conflicts_with_all = INVITATION_OPTIONS)]
     invite: Vec<String>,
     /// Join the cluster that has written this invitation.
-    #[arg(long, value_name = "FILE", conflicts_with_all = OF_THE_SITE)]
+    #[arg(long, value_name = "FILE", conflicts_with_all = INVITATION_OPTIONS)]
     join: Option<PathBuf>,
     /// Put all files into this directory, and start no service. This needs no root.
     #[arg(long, value_name = "DIR")]

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_direct_routes_are_networks_and_the_router_belongs_to_its_own() {
+    fn routing_table_yields_direct_networks_with_their_router() {
         let hex = |text: &str| {
             let address: Ipv4Addr = text.parse().unwrap();
             format!("{:08X}", u32::from_ne_bytes(address.octets()))

@@ -121,7 +121,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     #[test]
-    fn only_what_draws_passes() {
+    fn only_text_and_drawing_sequences_pass() {
         let drawing = "\x1b[2J\x1b[1;31mgrün\x1b[m\x1b[?25l\x1b7\x08\r\n";
         assert_eq!(Filter::default().pass(drawing.as_bytes()), drawing);
         let rest = "a\x1b]52;c;eA==\x07b\x1b[6n\x1b[21t\x05\x1bP$qm\x1b\\c\u{9b}\x1b[?1000h\x1b[3J\x1b(0\x1b[99999L\u{202e}d\x1b]0;\ne";
@@ -132,7 +132,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
         #[test]
-        fn no_bytes_leave_other_controls_however_they_are_split(
+        fn split_input_never_yields_other_control_sequences(
             words in prop::collection::vec(prop_oneof![
                 any::<u8>().prop_map(|byte| vec![byte]),
                 "\x1b[\\[\\]P]?[0-9;?]{0,4}[a-z]?".prop_map(String::into_bytes),

@@ -11,7 +11,7 @@ use std::io::Read as _;
 use std::os::fd::AsFd as _;
 use std::process::{Command, Stdio};
 
-/// It ends with the last process in it.
+/// A network namespace, removed when its last process exits.
 pub(crate) struct Namespace(Running);
 
 impl Namespace {

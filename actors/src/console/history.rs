@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_token_of_the_agent_is_hidden_however_it_arrives() {
+    fn agent_token_is_masked_across_chunks() {
         let line = b"quiet ipa-agent-token=00ff root=a";
         for size in 1..=line.len() {
             let mut history = History::new(1024);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_has_the_same_last_lines_and_times_however_far_it_lags() {
+    fn a_lagging_copy_gets_the_same_lines_and_times() {
         for lag in [1, 2, 5, 60] {
             let (mut history, mut copy) = (History::new(200), History::new(100));
             for number in 1..=120 {
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_keeps_its_end_and_any_position_can_be_read() {
+    fn overflow_keeps_the_newest_output_readable() {
         let mut history = History::new(100);
         for number in 0..500 {
             let (before, line) = (history.end(), format!("€€€{number}\n"));

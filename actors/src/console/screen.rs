@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_lines_are_told_once_without_colours_and_secrets() {
+    fn last_lines_are_returned_once_without_colours_and_secrets() {
         let mut screen = Screen::default();
         assert_eq!(screen.last_lines(), None);
         screen.print(b"\x1b[2J\x1b[1;1HPXE-E18\r\n\r\nBooting\x1b[0m from \x1b[3");

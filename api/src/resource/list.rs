@@ -124,7 +124,7 @@ fn each_matching<T: Item>(
     });
 }
 
-/// Returns the requested page in an order that no index has. Items with equal values are ordered
+/// Returns the requested page, sorted by an unindexed field. Items with equal values are ordered
 /// by creation. It visits all records, but keeps at most two pages of them.
 fn sorted<T: Item>(
     state: &ClusterState,

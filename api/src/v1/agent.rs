@@ -28,7 +28,7 @@ use baton_model::mask::{Audience, MASK, mask};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::inspected::{InspectionInput, bmc_addresses, discovered};
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{Heartbeat, Ramdisk, allows_lookup, boots_iso, own_medium};
+use baton_model::node::ramdisk::{Heartbeat, Ramdisk, allows_lookup, boots_iso, operator_iso_url};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::node::NodeRequest;
@@ -87,7 +87,7 @@ fn token_for(
     call: &Call,
     node: &NodeRecord,
 ) -> Result<Option<String>, Reason> {
-    let is_in_medium = boots_iso(node) && own_medium(node).is_none();
+    let is_in_medium = boots_iso(node) && operator_iso_url(node).is_none();
     match token_to_give(node) {
         Some(_) if !call.version.has(TOKENS) => Err(Reason::TooOld),
         Some(_) if !origin.may_be_agent(cluster) => Err(Reason::ForeignNetwork),
@@ -329,7 +329,7 @@ pub(crate) async fn continue_inspection(
         (node, _) => node,
     };
     let id = match (node, found) {
-        (Ok(node), _) if report::is_inspected(&node) && Ramdisk::of(&node).is_some() => {
+        (Ok(node), _) if report::is_inspecting(&node) && Ramdisk::of(&node).is_some() => {
             keep_report(&cluster, &node, &call).await?;
             node.id
         }
@@ -358,13 +358,14 @@ fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
 }
 
 async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Result<(), ApiError> {
-    let collected = report::kept(collected(&call.body));
+    let collected = report::storable_data(collected(&call.body));
     // The feature level is the version of the cluster's data format. It stays below 2 while some
     // conductors run an older version of baton. In that case the agent's report is not stored, and
     // the inspection continues without the report.
     let is_taken = {
         let state = cluster.state();
-        state.has(Feature::InspectionReports) && report::after(&state, node, &collected).is_some()
+        state.has(Feature::InspectionReports)
+            && report::merge_report(&state, node, &collected).is_some()
     };
     if !is_taken {
         return Ok(());
@@ -456,7 +457,7 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
     }
     let node = unknown_machine(cluster, driver)?;
     let options = &cluster.options().inspection;
-    let collected = &report::kept(collected(&call.body));
+    let collected = &report::storable_data(collected(&call.body));
     let evidence = InspectionInput {
         options,
         enabled: &cluster.options().enabled,

@@ -5,7 +5,7 @@ use super::moment;
 use crate::world::World;
 
 pub(super) fn check(world: &World) -> Vec<String> {
-    let served = world.oracle().served_though_drained();
+    let served = world.oracle().drain_violations();
     let describe = |(at, host): &(u64, Box<str>)| {
         format!(
             "{host} was given nodes at {} although it was drained",

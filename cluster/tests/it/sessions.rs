@@ -116,7 +116,7 @@ impl Clock for Failing {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_watches_no_sessions_any_more_has_to_exit() {
+async fn session_watcher_panic_is_fatal() {
     let mut options = alone(memory(&[MemDisk::default()])(1));
     // The task that checks for expired sessions reads the clock several times per TTL.
     options.sessions.ttl = Duration::from_millis(400);

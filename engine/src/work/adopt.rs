@@ -45,7 +45,7 @@ impl WorkKind for Adopt {
             let prepare = files::prepare_live(view, true);
             actions.extend(prepare.map(|call| agent::poll_call(view, call)));
         }
-        if ramdisk::is_left(node) {
+        if ramdisk::may_still_be_running(node) {
             // Fast track has left the deploy ramdisk running. So eject the ramdisk's virtual
             // medium, and move the machine from the ramdisk's network to that of the instance.
             actions.extend(agent::eject(node));

@@ -11,7 +11,7 @@ use baton_model::command::NodeChange;
 use baton_model::hardware::{
     ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
 };
-use baton_model::inspection::report::is_inspected;
+use baton_model::inspection::report::is_inspecting;
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{
@@ -119,7 +119,7 @@ pub(super) fn check(
 /// lookup.
 fn is_unmanaged(view: NodeView<'_>) -> bool {
     let (node, settings) = (view.node, view.context.settings);
-    if !settings.inspection.allows_unmanaged || !is_inspected(node) || settings.files_url.is_none()
+    if !settings.inspection.allows_unmanaged || !is_inspecting(node) || settings.files_url.is_none()
     {
         return false;
     }
@@ -228,7 +228,7 @@ pub(super) fn reconnect(view: NodeView<'_>) -> Option<Action> {
     let (node, state) = (view.node, view.node.provision_state);
     let network = match Flow::of(state) {
         _ if state.is_deployed() => Network::Instance,
-        _ if ramdisk::is_left(node) && !state.is_failed() => Network::Ramdisk,
+        _ if ramdisk::may_still_be_running(node) && !state.is_failed() => Network::Ramdisk,
         // A `hold` step has paused the flow, and no ramdisk is running: it was not booted yet, or
         // was already shut down.
         Some(Flow::Deploy | Flow::Service) => Network::Instance,

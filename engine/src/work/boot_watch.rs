@@ -8,7 +8,7 @@ use baton_model::boot_report::{
     WRONG_TOKEN,
 };
 use baton_model::env::Mono;
-use baton_model::inspection::report::is_inspected;
+use baton_model::inspection::report::is_inspecting;
 use baton_model::node::ramdisk::{BootMethod, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
@@ -60,7 +60,7 @@ impl BootWatch {
     pub(crate) fn update(&mut self, node: &NodeRecord, context: Context<'_>) {
         let has = |kind| context.objects.iter().any(|object| object.kind == kind);
         self.method = BootMethod::of(node).or(Some(BootMethod::Network));
-        self.is_found_by_bmc = is_inspected(node) && !has(Kind::Port);
+        self.is_found_by_bmc = is_inspecting(node) && !has(Kind::Port);
         if Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.was_looked_up()) {
             self.advance(Stage::LookedUp);
         } else if has(Kind::Report) {

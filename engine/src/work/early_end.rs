@@ -90,7 +90,7 @@ pub(crate) fn end_early(
     }
     changes.push(NodeChange::InternalInfo(info));
     let mut instance = node.instance_info.to_map();
-    if ramdisk::is_rescued(node) && instance.remove(ramdisk::HASHED_PASSWORD).is_some() {
+    if ramdisk::boots_rescue_ramdisk(node) && instance.remove(ramdisk::HASHED_PASSWORD).is_some() {
         changes.push(NodeChange::InstanceInfo(Json::from_map(&instance)));
     }
 
@@ -130,7 +130,7 @@ fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfi
         return Unfinished::default();
     }
     let is_service = Flow::of(node.provision_state) == Some(Flow::Service);
-    let has_ramdisk = ramdisk::is_left(node);
+    let has_ramdisk = ramdisk::may_still_be_running(node);
     let has_live_medium = !is_service && ramdisk::is_live(node) && cleanup::is_touched(node);
     let powers_off = powers_off(node, cause, environment);
     let power = match cause {
@@ -221,7 +221,7 @@ pub(crate) fn abort(
         return Ok(defer_abort(node).map_or_else(|| aborted(node, environment), |mark| vec![mark]));
     }
     check_maintenance(node, "aborting")?;
-    if !ramdisk::is_left(node) || !environment.has(Feature::UnfinishedWork) {
+    if !ramdisk::may_still_be_running(node) || !environment.has(Feature::UnfinishedWork) {
         let token = steps::forget_ramdisk(node);
         return Ok(token.into_iter().chain([by(Verb::Abort)]).collect());
     }
@@ -243,7 +243,7 @@ pub(super) fn aborted(node: &NodeRecord, environment: Environment) -> Vec<NodeCh
             let flow = flow.as_str();
             format!("By request, the {flow} operation was aborted{during}")
         }
-        None if ramdisk::is_rescued(node) => {
+        None if ramdisk::boots_rescue_ramdisk(node) => {
             "By request, the rescue operation was aborted".to_owned()
         }
         None => "Inspection was aborted by request.".to_owned(),

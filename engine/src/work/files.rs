@@ -4,7 +4,7 @@ use super::NodeView;
 use baton_model::level::Feature;
 use baton_model::machine::ProvisionCall;
 use baton_model::node::live::{self, Served, Source};
-use baton_model::node::ramdisk::{Ramdisk, boots_iso, external_url, own_medium};
+use baton_model::node::ramdisk::{Ramdisk, boots_iso, external_url, operator_iso_url};
 use baton_model::url::is_web_url;
 use serde_json::{Map, Value};
 
@@ -30,7 +30,7 @@ fn serves_isos(view: NodeView<'_>) -> Option<bool> {
 
 /// Returns the URL of an operator's ISO image with the deploy agent, if the BMC gets it unchanged.
 fn direct_ramdisk_url(view: NodeView<'_>) -> Option<String> {
-    own_medium(view.node).filter(|url| is_web_url(url) && serves_isos(view) != Some(true))
+    operator_iso_url(view.node).filter(|url| is_web_url(url) && serves_isos(view) != Some(true))
 }
 
 /// Whether the files with the deploy agent come from conductors.

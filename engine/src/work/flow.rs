@@ -71,7 +71,7 @@ impl FlowWork {
         let node = view.node;
         let settings = view.context.settings;
         if !node.automated_clean.unwrap_or(settings.automated_clean) {
-            if ramdisk::is_left(node) && !self.leaves_agent(view) {
+            if ramdisk::may_still_be_running(node) && !self.leaves_agent(view) {
                 // Begin a flow without steps, so that its end shuts down the ramdisk that an
                 // earlier operation has left running.
                 return Next::Save(Progress::of(node, Flow::Clean).begin(Vec::new()));
@@ -167,7 +167,7 @@ impl FlowWork {
             changes.extend(progress.enter(index).into_iter().chain(token));
             return Next::Save(changes);
         }
-        if ramdisk::is_left(node) && !has_ended {
+        if ramdisk::may_still_be_running(node) && !has_ended {
             if had_step {
                 // Store the last step as done first, so that it is not repeated after a takeover.
                 changes.extend(progress.pause().into_iter().chain(token));

@@ -273,7 +273,7 @@ impl Entry<'_> {
     }
 
     pub(super) fn put_report(&mut self, node: NodeId, collected: &Json) -> Result<Reply, Refusal> {
-        if let Some(body) = report::after(self.state, &self.record(node)?, collected) {
+        if let Some(body) = report::merge_report(self.state, &self.record(node)?, collected) {
             self.put_findings(node, Kind::Report, &body);
         }
         Ok(self.done())

@@ -11,7 +11,7 @@ use crate::ids::glance_id;
 use crate::machine::BootMode;
 use crate::node::boot::{wanted_mode, wants_secure_boot};
 use crate::node::ramdisk::{
-    BootMethod, boots_from_volume, boots_iso, external_url, is_rescued, named_medium,
+    BootMethod, boots_from_volume, boots_iso, boots_rescue_ramdisk, external_url, named_medium,
 };
 use crate::node::record::NodeRecord;
 use crate::node::{capabilities, live};
@@ -146,7 +146,7 @@ pub fn validate(node: &NodeRecord, slot: Slot, provided: Provided) -> Validation
         Slot::Console if interfaces.console.is_served() => {
             Validation::of(ConsoleTarget::parse(node, &interfaces.console))
         }
-        Slot::Boot if boots_iso(node) => iso(node, provided, is_rescued(node)),
+        Slot::Boot if boots_iso(node) => iso(node, provided, boots_rescue_ramdisk(node)),
         Slot::Boot if BootMethod::of(node).is_some() => ramdisk(node, provided, false),
         Slot::Rescue if interfaces.rescue == RescueInterface::Agent => {
             if boots_iso(node) {

@@ -55,7 +55,7 @@ impl Report {
 /// Returns the collector data to store. If `collected` is too large, or is `None` because it was
 /// unreadable, returns an error in the agent's format instead.
 #[must_use]
-pub fn kept(collected: Option<Map<String, Value>>) -> Json {
+pub fn storable_data(collected: Option<Map<String, Value>>) -> Json {
     let all = collected.as_ref().map(Json::from_map);
     all.filter(|all| all.as_str().len() <= BODY_BYTES_MAX)
         .unwrap_or_else(|| {
@@ -69,7 +69,7 @@ pub fn kept(collected: Option<Map<String, Value>>) -> Json {
 
 /// Whether the node is being inspected.
 #[must_use]
-pub const fn is_inspected(node: &NodeRecord) -> bool {
+pub const fn is_inspecting(node: &NodeRecord) -> bool {
     matches!(
         node.provision_state,
         ProvisionState::Inspecting | ProvisionState::InspectWait
@@ -82,8 +82,8 @@ pub const fn is_inspected(node: &NodeRecord) -> bool {
 /// report differs from the first, neither is known to be genuine, and the report is marked with
 /// `has_conflict`. Further reports are ignored.
 #[must_use]
-pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Option<Json> {
-    Ramdisk::of(node).filter(|ramdisk| is_inspected(node) && ramdisk.url.is_none())?;
+pub fn merge_report(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Option<Json> {
+    Ramdisk::of(node).filter(|ramdisk| is_inspecting(node) && ramdisk.url.is_none())?;
     let report = match state.objects().get(Kind::Report, node.id.0) {
         None => Report {
             collected: collected.clone(),
@@ -105,7 +105,7 @@ pub fn after(state: &ClusterState, node: &NodeRecord, collected: &Json) -> Optio
 /// Whether this change of a node makes its report outdated.
 pub(crate) fn is_outdated(old: &NodeRecord, new: &NodeRecord) -> bool {
     let boot = |node| Ramdisk::of(node).map(|ramdisk| ramdisk.files_token().to_owned());
-    !is_inspected(new) || (boot(new).is_some() && boot(new) != boot(old))
+    !is_inspecting(new) || (boot(new).is_some() && boot(new) != boot(old))
 }
 
 /// Returns all records that the inspection of this node reads: inspection rules, ports, the

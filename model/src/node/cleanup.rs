@@ -1,9 +1,8 @@
 //! The clean-up *mark*: a flag in `driver_internal_info` which says that the node's networks and
 //! volumes have to be cleaned up.
 //!
-//! *Work* is an operation on a node, such as a deployment. If work ends early, the Raft log entry
-//! that records its end also sets the mark. The mark stays until the clean-up has succeeded
-//! (`work/clean_up.rs`).
+//! If work ends early, the Raft log entry that records its end also sets the mark. The mark stays
+//! until the clean-up has succeeded (`work/clean_up.rs`).
 
 use super::provision::ProvisionState;
 use super::ramdisk;
@@ -29,7 +28,7 @@ pub fn is_touched(node: &NodeRecord) -> bool {
     // detect.
     let connects_first = state == Unrescuing || state == Deploying && ramdisk::is_live(node);
     has_commanded(node)
-        || ramdisk::is_left(node)
+        || ramdisk::may_still_be_running(node)
         || state.is_waiting()
         || state == Deleting
         || node.disable_power_off && connects_first
@@ -37,7 +36,7 @@ pub fn is_touched(node: &NodeRecord) -> bool {
 
 /// Whether the recorded power state may be wrong because of the work on this node.
 pub fn may_have_switched(node: &NodeRecord) -> bool {
-    (has_commanded(node) || ramdisk::is_left(node)) && PowerDriver::of(node).has_bmc()
+    (has_commanded(node) || ramdisk::may_still_be_running(node)) && PowerDriver::of(node).has_bmc()
 }
 
 /// Whether the machine's networks or volumes would need a clean-up if the work on this node ended

@@ -271,7 +271,12 @@ mod tests {
         let long = json!("a".repeat(300 << 10));
         let deep = (0..122).fold(json!(1), |inner, _| json!([inner]));
         let sent = Map::from_iter([("data".to_owned(), long.clone())]);
-        assert!(report::kept(Some(sent)).to_map().keys().eq(["error"]));
+        assert!(
+            report::storable_data(Some(sent))
+                .to_map()
+                .keys()
+                .eq(["error"])
+        );
         for (more, error) in [(json!([deep]), "too deeply"), (long, "are kept")] {
             let card = json!({"name": "eth0", "more": more, "mac_address": "52:54:00:00:00:01"});
             let sent = json!({"interfaces": [card], "memory": {"physical_mb": 1}});

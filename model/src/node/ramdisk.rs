@@ -95,7 +95,7 @@ pub fn instance_boots_from_network(node: &NodeRecord) -> bool {
 
 /// Whether the machine could still be running a ramdisk: one was booted, and baton has not shut it
 /// down yet.
-pub fn is_left(node: &NodeRecord) -> bool {
+pub fn may_still_be_running(node: &NodeRecord) -> bool {
     Ramdisk::of(node).is_some() || node.unfinished.ramdisk && PowerDriver::of(node).has_bmc()
 }
 
@@ -110,7 +110,7 @@ pub fn boots_iso(node: &NodeRecord) -> bool {
 
 /// Whether the ramdisk that the node boots now is for a rescue.
 #[must_use]
-pub const fn is_rescued(node: &NodeRecord) -> bool {
+pub const fn boots_rescue_ramdisk(node: &NodeRecord) -> bool {
     matches!(
         node.provision_state,
         ProvisionState::Rescuing | ProvisionState::RescueWait
@@ -143,8 +143,8 @@ pub(crate) fn named_medium(node: &NodeRecord, is_rescue: bool) -> Option<(&'stat
 
 /// Returns where the operator's ISO image for the node's current operation can be downloaded.
 #[must_use]
-pub fn own_medium(node: &NodeRecord) -> Option<String> {
-    named_medium(node, is_rescued(node)).map(|(_, url)| url)
+pub fn operator_iso_url(node: &NodeRecord) -> Option<String> {
+    named_medium(node, boots_rescue_ramdisk(node)).map(|(_, url)| url)
 }
 
 /// Returns `driver_info/external_http_url`, the URL at which this node's BMC reaches conductors.
@@ -298,7 +298,7 @@ impl Ramdisk {
     #[must_use]
     pub fn token_to_give(&self, node: &NodeRecord) -> Option<&str> {
         let is_free = !self.boot.was_looked_up && self.url.is_none();
-        let has_it = boots_iso(node) && own_medium(node).is_none();
+        let has_it = boots_iso(node) && operator_iso_url(node).is_none();
         (is_free && !has_it).then_some(&self.token)
     }
 

@@ -2,7 +2,7 @@
 
 use crate::boot::{BootFile, BootImage};
 use baton_config::sections::ConductorSection;
-use baton_model::node::ramdisk::{is_rescued, own_medium};
+use baton_model::node::ramdisk::{boots_rescue_ramdisk, operator_iso_url};
 use baton_model::node::record::NodeRecord;
 use serde_json::Value;
 
@@ -49,7 +49,7 @@ impl Ramdisks {
 
     /// Returns the files for the node's current operation. The error is worded for `last_error`.
     pub(super) fn of(&self, node: &NodeRecord) -> Result<BootImage, String> {
-        if let Some(iso) = own_medium(node) {
+        if let Some(iso) = operator_iso_url(node) {
             let iso = BootFile::parse(&iso).map(BootImage::Iso);
             return iso.map_err(|reason| format!("the ISO image in driver_info: {reason}"));
         }
@@ -62,7 +62,7 @@ impl Ramdisks {
         };
         // The deploy ramdisk can also rescue, so a separate rescue ramdisk is optional.
         let file = |what: &str, default: Option<BootFile>| {
-            let rescue = given(format!("rescue_{what}")).filter(|_| is_rescued(node));
+            let rescue = given(format!("rescue_{what}")).filter(|_| boots_rescue_ramdisk(node));
             let file = rescue.or_else(|| given(format!("deploy_{what}")));
             file.or(default.map(Ok)).ok_or_else(|| {
                 format!(

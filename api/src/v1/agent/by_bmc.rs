@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, scan};
 use baton_model::boot_report::{has_port, is_found_by_bmc};
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
-use baton_model::inspection::report::is_inspected;
+use baton_model::inspection::report::is_inspecting;
 use baton_model::machine::Inventory;
 use baton_model::node::inspected::bmc_addresses;
 use baton_model::node::record::NodeRecord;
@@ -28,7 +28,7 @@ pub(super) async fn find(
     let allows_unmanaged = cluster.options().inspection.allows_unmanaged;
     let mut nodes: Vec<Arc<NodeRecord>> = {
         let state = cluster.state();
-        let inspected = state.expecting_agents().filter(|node| is_inspected(node));
+        let inspected = state.expecting_agents().filter(|node| is_inspecting(node));
         let wanted = inspected.filter(|node| allows_unmanaged || is_found_by_bmc(&state, node));
         wanted.cloned().collect()
     };

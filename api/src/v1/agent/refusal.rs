@@ -6,7 +6,7 @@ use crate::http::origin::Origin;
 use baton_model::boot_report::{
     BootReport, REFUSED, UNKNOWN_AGENT, WRONG_TOKEN, is_found_by_bmc, list_macs,
 };
-use baton_model::inspection::report::is_inspected;
+use baton_model::inspection::report::is_inspecting;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::text::one_line;
@@ -148,7 +148,7 @@ impl Refusal {
                 // The inventory before this lookup has told more.
                 Reason::UnknownMacs(_) => !is_found_by_bmc(&state, node),
                 Reason::UnknownNode => false,
-                _ => is_inspected(node),
+                _ => is_inspecting(node),
             })
         };
         for send in sends {

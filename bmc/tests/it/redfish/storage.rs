@@ -85,7 +85,7 @@ async fn a_volume_is_created_and_deleted_at_controllers_with_quirks() {
 }
 
 #[tokio::test]
-async fn the_limits_of_controllers_are_known_before_they_refuse() {
+async fn storage_read_reports_controller_limits() {
     let world = World::of(62, vec![&CISCO, &IDRAC10, &ILO6]).await;
     let mut found = Vec::new();
     for (machine, gib) in world.machines.iter().zip([960, 100, 960]) {

@@ -205,7 +205,7 @@ fn the_token_shares_no_bits_with_other_secrets() {
 }
 
 #[test]
-fn a_flood_causes_few_reads_and_their_failures_no_fault() {
+fn event_flood_is_rate_limited_and_sets_no_fault() {
     for bmc in [Ok(PowerReading::On), dead()] {
         let mut world = World::streaming();
         world.bmc = bmc;

@@ -30,9 +30,8 @@ impl Step for ConfigureRaid {
         require_power_off(request)
     }
 
-    /// A step for software RAID is left to the deploy agent. But a step that has begun its BMC jobs
-    /// never is: the jobs change `raid_config`, so `is_software` could give a different answer in
-    /// the middle of the step.
+    /// A step for software RAID is left to the deploy agent. Never delegate after the first BMC
+    /// job: jobs change `raid_config`, so `is_software` could change in the middle of the step.
     fn is_left_to_agent(&self, node: &NodeRecord, step: &Value) -> bool {
         step.get(jobs::KEY).is_none() && layout::is_software(node, step)
     }
