@@ -7,6 +7,7 @@
 
 use crate::conductor::{CHANGE_WAIT_MAX, Registry};
 use crate::node::effects::{READ_TIMEOUT, WALK_TIMEOUT};
+use baton_model::compat::forwarding;
 use baton_model::duration::millis;
 use baton_model::ids::{ConductorId, NodeId, RequestId, Revision};
 use baton_model::node::edit::Refused;
@@ -94,7 +95,10 @@ impl Router {
         let record = state.node(request.node);
         let record = record.ok_or_else(|| Refused::no_such_node(request.node))?;
         let concerns_work = match &request.request {
-            NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) | NodeRequest::Inspect => true,
+            NodeRequest::Heartbeat(_)
+            | NodeRequest::Seen(_)
+            | NodeRequest::Observed(_)
+            | NodeRequest::Inspect => true,
             // An operation that only waits for the machine (as in `clean wait`) still holds the
             // node's lock, but does not block the request types below. They must go to the
             // conductor that runs the operation.
@@ -118,15 +122,17 @@ impl Router {
         request: &Forwarded,
     ) -> Result<NodeResponse, NodeError> {
         let limit = self.lock_wait() + RESPONSE_MARGIN + time_of_bmc(&request.request);
+        let mut sent = request.clone();
+        sent.request = forwarding::outgoing_request(sent.request, self.state.read().level());
         let result = tokio::select! {
             biased;
-            answered = self.peers.forward(owner, request.clone(), limit) => answered,
+            answered = self.peers.forward(owner, sent, limit) => answered,
             // The owner may be suspended or partitioned and never respond. As soon as the node has
             // moved, stop waiting and retry at the new owner.
             () = self.moved_from(owner, request) => return Err(NodeError::NotOwner(None)),
         };
         match result {
-            Ok(response) => response,
+            Ok(response) => response.map_err(forwarding::incoming_error),
             // Nothing was sent: the owner is starting, gone, or about to be replaced. Look up the
             // owner again.
             Err(PeerCallError::NotSent { reason }) => {
@@ -223,6 +229,7 @@ mod tests {
     use baton_model::node::record::NodeRecord;
     use baton_model::port::peer::PeerHandler;
     use baton_model::port::power::PowerReportResult;
+    use baton_model::timeline::Entry;
     use std::sync::Mutex;
     use uuid::Uuid;
 
@@ -241,6 +248,8 @@ mod tests {
             request: Forwarded,
             _: Duration,
         ) -> BoxFuture<'_, ForwardResult> {
+            let has_kind = matches!(request.request, NodeRequest::Observed(_));
+            assert!(!has_kind, "these clusters have an older feature level");
             self.requests.lock().unwrap().push((to, request.id));
             let answer = self.responses.lock().unwrap().pop().unwrap();
             Box::pin(async move {
@@ -316,10 +325,14 @@ mod tests {
         let router = Router::new(ConductorId(1), state, peers.clone(), registry, lock_wait);
         let ask = |request| router.request(node, RequestId("req-1".into()), request);
 
-        ask(NodeRequest::Seen("it booted".into())).await.unwrap();
+        ask(NodeRequest::Observed(Entry::plain("it booted")))
+            .await
+            .unwrap();
         ask(NodeRequest::SyncNow).await.unwrap();
         cluster.commit(Command::ConductorDown(holder_session));
-        ask(NodeRequest::Seen("it booted".into())).await.unwrap();
+        ask(NodeRequest::Observed(Entry::plain("it booted")))
+            .await
+            .unwrap();
         let asked = peers.requests.lock().unwrap();
         let asked: Vec<_> = asked.iter().map(|(conductor, _)| *conductor).collect();
         assert_eq!(asked, [holder, owner, owner]);

@@ -19,6 +19,7 @@ use crate::sync_pool::{Configure, SyncPoolActor};
 use actix::Addr;
 use baton_config::Config;
 use baton_config::sections::ConsoleSection;
+use baton_model::compat::forwarding;
 use baton_model::endpoint::BlockPrefix;
 use baton_model::env::Env;
 use baton_model::ids::NodeId;
@@ -429,7 +430,10 @@ impl PeerHandler for PeerRequestHandler {
                         .map(NodeResponse::Console)
                         .ok_or(NodeError::NotOwner(None))
                 }
-                request => self.nodes.request(node, id, request).await,
+                request => {
+                    let response = self.nodes.request(node, id, request).await;
+                    response.map_err(|error| forwarding::outgoing_error(error, self.nodes.level()))
+                }
             }
         })
     }

@@ -8,7 +8,8 @@
 use baton_config::{Config, tls};
 use baton_http::{Transport, json_request};
 use baton_model::ids::WallMs;
-use baton_model::port::node::{EndedWork, FAILED, PRINTS};
+use baton_model::port::node::EndedWork;
+use baton_model::timeline::{Entry, EntryKind};
 use hyper::Request;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -90,20 +91,18 @@ fn spans(work: &EndedWork) -> Vec<Value> {
     let uuid = work.node.to_string();
     let name = work.name.as_deref().unwrap_or(&uuid);
     whole["attributes"] = json!([attribute("node.uuid", &uuid), attribute("node.name", name)]);
-    // A timeline entry has the form `name: detail`, and only the name becomes the span's name.
-    // Entries with console output are left out, because only operators are allowed to see that
-    // output.
-    let seen = work.seen.iter().map(|(at, what)| {
-        let (name, detail) = what.split_once(": ").unwrap_or((what, ""));
-        (*at, name, detail)
-    });
-    let seen: Vec<(WallMs, &str, &str)> = seen.filter(|(_, name, _)| *name != PRINTS).collect();
-    if let Some((_, _, message)) = seen.iter().rfind(|(_, name, _)| *name == FAILED) {
+    // Console output is left out, because only operators are allowed to see it.
+    let mut seen: Vec<_> = work.seen.iter().collect();
+    seen.retain(|(_, entry)| entry.kind != EntryKind::Console);
+    let mut entries = seen.iter().map(|(_, entry)| entry);
+    let failure = entries.rfind(|entry| entry.kind == EntryKind::Failure);
+    if let Some((_, message)) = failure.and_then(Entry::parts) {
         whole["status"] = json!({"code": 2, "message": message});
     }
-    let ends = seen.iter().skip(1).map(|(at, ..)| *at);
+    let ends = seen.iter().skip(1).map(|(at, _)| *at);
     let parts = seen.iter().zip(ends.chain([work.until])).zip(2..);
-    let parts = parts.map(|(((since, name, detail), until), id)| {
+    let parts = parts.map(|(((since, entry), until), id)| {
+        let (name, detail) = entry.parts().unwrap_or_else(|| (entry.text(), ""));
         let mut part = span(id, name, *since, until);
         part["parentSpanId"] = whole["spanId"].clone();
         part["attributes"] = json!([attribute("detail", detail)]);

@@ -210,7 +210,7 @@ fn checked(
         set.map_err(|misfit| format!("{shown} {}", misfit.0))?;
     }
     // baton ignores the letter case of a choice. Ironic does not, so it never ran with `NoAuth`.
-    if spec.kind.starts_with("one of") && config.get(spec.section, spec.key) != raw {
+    if spec.is_choice && config.get(spec.section, spec.key) != raw {
         return Err(format!("{shown} is not {}", spec.kind));
     }
     Ok(raw)

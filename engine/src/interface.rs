@@ -12,6 +12,7 @@
 use super::relatives::{Parent, Relatives};
 use crate::pool::Priority;
 use baton_model::command::{NodeChange, Reply};
+use baton_model::compat::texts;
 use baton_model::env::Mono;
 use baton_model::hardware::Provided;
 use baton_model::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
@@ -19,6 +20,7 @@ use baton_model::level::Feature;
 use baton_model::machine::{
     BmcError, BmcSession, Call, CallResponse, ErrorClass, Flow, ProvisionError, SensorCounts,
 };
+use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::held::HoldReason;
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
@@ -95,6 +97,15 @@ impl Context<'_> {
         }
     }
 
+    /// The change that sets `last_error`.
+    pub(super) fn error(&self, info: impl Into<ErrorInfo>, text: &str) -> NodeChange {
+        if texts::has_kinds(self.level) {
+            NodeChange::Error((info.into(), text.into()))
+        } else {
+            NodeChange::LastError(Some(text.into()))
+        }
+    }
+
     /// The change that records a power state.
     pub(super) const fn power(&self, state: Option<PowerState>, cause: PowerCause) -> NodeChange {
         NodeChange::Power {
@@ -113,20 +124,17 @@ impl Context<'_> {
     }
 
     /// Whether power sync is allowed to read the machine but must not act on the result. That is
-    /// the case during a firmware update of the node, its parent or a child. It is also the case
+    /// the case during a firmware update of the node's parent or a child. It is also the case
     /// while the node's parent is off or in maintenance, because the node is then expected to be
-    /// off or unreachable.
-    pub(super) fn is_only_observed(&self, node: &NodeRecord) -> bool {
-        /// The key in `driver_internal_info` that marks a running firmware update.
-        const FIRMWARE_UPDATE: &str = "\"redfish_fw_updates\"";
-        node.driver_internal_info.as_str().contains(FIRMWARE_UPDATE)
-            || self.relative_flashes
+    /// off or unreachable. The node's own update holds its lock, which stops power sync.
+    pub(super) fn is_only_observed(&self) -> bool {
+        self.relative_flashes
             || !planted("sync-parents") && self.parent.is_some_and(|parent| !parent.gives_power())
     }
 
     /// Whether power sync may change the machine's power state or the recorded one.
     pub(super) fn is_synced(&self, node: &NodeRecord) -> bool {
-        node.wants_power_sync() && !self.is_only_observed(node)
+        node.wants_power_sync() && !self.is_only_observed()
     }
 }
 

@@ -9,7 +9,6 @@
 use baton_model::driver::python::flag;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::node::edit::Refused;
-use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
@@ -153,11 +152,8 @@ pub fn relative_progress(
 /// emergency extends to the children: if one waited for an update, the parent would stay on.
 #[must_use]
 pub fn caller_for_relatives(node: &NodeRecord) -> Caller {
-    match node.intent.as_ref().map(|intent| &intent.kind) {
-        Some(IntentKind::Power {
-            caller: Some(Caller::Emergency),
-            ..
-        }) => Caller::Emergency,
+    match node.lock_caller() {
+        Some(Caller::Emergency) => Caller::Emergency,
         _ => Caller::Relative,
     }
 }

@@ -4,7 +4,7 @@
 use super::interface::{Effect, LogEvent};
 use baton_model::ids::WallMs;
 use baton_model::machine::{AgentCall, Call, ProvisionCall};
-use baton_model::port::node::{FAILED, PRINTS};
+use baton_model::timeline::{Entry, EntryKind};
 use std::collections::VecDeque;
 
 /// The number of entries that are kept. A deployment adds about thirty.
@@ -21,58 +21,63 @@ const CONCURRENT_SUBJECTS: usize = 3;
 /// Timestamped messages, oldest first. They exist only in the memory of the conductor that manages
 /// the node.
 #[derive(Clone, Debug, Default)]
-pub(super) struct NodeTimeline(VecDeque<(WallMs, Box<str>)>);
+pub(super) struct NodeTimeline(VecDeque<(WallMs, Entry)>);
 
 impl NodeTimeline {
-    /// Adds a message, unless it equals the last one.
-    pub(super) fn add(&mut self, at: WallMs, message: Box<str>) {
-        if self.0.back().is_some_and(|(_, last)| *last == message) {
+    /// Adds an entry, unless it equals the last one.
+    pub(super) fn add(&mut self, at: WallMs, entry: Entry) {
+        if self.0.back().is_some_and(|(_, last)| *last == entry) {
             return;
         }
         if self.0.len() >= ENTRIES_MAX {
             self.0.pop_front();
         }
-        self.0.push_back((at, message));
+        self.0.push_back((at, entry));
     }
 
     /// Adds an observation of the form `subject: state`. It replaces a recent entry with the same
     /// subject, so that a slow boot does not push out all other entries.
-    pub(super) fn observe(&mut self, at: WallMs, message: Box<str>) {
-        let subject = message.split_once(": ").map(|(thing, _)| thing);
-        let is_same = |(_, known): &(WallMs, Box<str>)| {
-            subject.is_some() && known.split_once(": ").map(|(thing, _)| thing) == subject
+    pub(super) fn observe(&mut self, at: WallMs, entry: Entry) {
+        let is_same = |(_, known): &(WallMs, Entry)| {
+            let both = known.parts().zip(entry.parts());
+            both.is_some_and(|((known, _), (subject, _))| known == subject)
         };
         let recent = self.0.len().saturating_sub(CONCURRENT_SUBJECTS);
         if let Some(index) = self.0.iter().skip(recent).position(is_same) {
             self.0.remove(recent + index);
         }
-        self.add(at, message);
+        self.add(at, entry);
     }
 
     /// Adds entries for the commands, agent calls, state transitions and failures among `effects`.
     pub(super) fn add_effects(&mut self, at: WallMs, effects: &[Effect]) {
         for effect in effects {
-            let message = match effect {
+            let entry = match effect {
                 Effect::Call {
                     call: Call::Send { command, .. },
                     ..
-                } => format!("sent to the BMC: {command}"),
+                } => Entry::new(EntryKind::Other, "sent to the BMC", command),
                 Effect::Call {
                     call: Call::Provision(ProvisionCall::Agent(AgentCall::RunStep { step, .. })),
                     ..
-                } => format!(
-                    "step in the deploy agent: {}",
-                    baton_model::node::steps::name_of(step)
+                } => Entry::new(
+                    EntryKind::Other,
+                    "step in the deploy agent",
+                    baton_model::node::steps::name_of(step),
                 ),
                 Effect::Call {
                     call: Call::Provision(call),
                     ..
-                } => call.operation().to_owned(),
-                Effect::Log(LogEvent::Moved { to, .. }) => format!("provision state: {to}"),
-                Effect::Log(LogEvent::WorkFailed { error }) => format!("{FAILED}: {error}"),
+                } => Entry::plain(call.operation()),
+                Effect::Log(LogEvent::Moved { to, .. }) => {
+                    Entry::new(EntryKind::StateChange, "provision state", to)
+                }
+                Effect::Log(LogEvent::WorkFailed { error }) => {
+                    Entry::new(EntryKind::Failure, "failed", error)
+                }
                 _ => continue,
             };
-            self.add(at, message.into());
+            self.add(at, entry);
         }
     }
 
@@ -80,22 +85,24 @@ impl NodeTimeline {
     pub(super) fn last(&self, now: WallMs) -> String {
         self.0.back().map_or_else(
             || "no activity from the machine".to_owned(),
-            |(at, message)| format!("{message}, {} s ago", now.0.saturating_sub(at.0) / 1000),
+            |(at, entry)| {
+                let age_s = now.0.saturating_sub(at.0) / 1000;
+                format!("{}, {age_s} s ago", entry.text())
+            },
         )
     }
 
     /// Summarizes the entries from `since` on; `None` if there are none.
     pub(super) fn summary(&self, since: WallMs) -> Option<Box<str>> {
-        let is_reported_elsewhere = |message: &str| {
-            let kind = message.split_once(": ").map(|(kind, _)| kind);
-            kind.is_some_and(|kind| ["provision state", FAILED, PRINTS].contains(&kind))
-        };
-        let entries = self
-            .0
-            .iter()
-            .filter(|(at, message)| *at >= since && !is_reported_elsewhere(message));
-        let parts =
-            entries.map(|(at, message)| format!("{} s: {message}", (at.0 - since.0) / 1000));
+        const REPORTED_ELSEWHERE: [EntryKind; 3] = [
+            EntryKind::StateChange,
+            EntryKind::Failure,
+            EntryKind::Console,
+        ];
+        let parts = self
+            .since(since)
+            .filter(|(_, entry)| !REPORTED_ELSEWHERE.contains(&entry.kind))
+            .map(|(at, entry)| format!("{} s: {}", (at.0 - since.0) / 1000, entry.text()));
         let mut summary = parts.collect::<Vec<_>>().join("; ");
         while summary.len() > SUMMARY_BYTES_MAX {
             summary.pop();
@@ -103,27 +110,35 @@ impl NodeTimeline {
         (!summary.is_empty()).then(|| summary.into())
     }
 
-    /// Returns all entries, oldest first.
+    pub(super) fn since(&self, since: WallMs) -> impl Iterator<Item = &(WallMs, Entry)> {
+        self.0.iter().filter(move |(at, _)| *at >= since)
+    }
+
+    /// Returns the texts of all entries, oldest first.
     pub(super) fn entries(&self) -> Vec<(WallMs, Box<str>)> {
-        self.0.iter().cloned().collect()
+        let entries = self.0.iter();
+        entries
+            .map(|(at, entry)| (*at, entry.text().into()))
+            .collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use EntryKind::{Console, Other, StateChange};
 
     #[test]
     fn the_summary_of_some_work_is_what_happened_since_it_began() {
         let mut timeline = NodeTimeline::default();
         for (at, what) in [
-            (1, "sent to the BMC: power off"),
-            (10, "provision state: deploying"),
-            (12, "sent to the BMC: power on"),
-            (14, "the machine prints: login:"),
-            (80, "the deploy agent called"),
+            (1, Entry::new(Other, "sent to the BMC", "power off")),
+            (10, Entry::new(StateChange, "provision state", "deploying")),
+            (12, Entry::new(Other, "sent to the BMC", "power on")),
+            (14, Entry::new(Console, "the machine prints", "login:")),
+            (80, Entry::plain("the deploy agent called")),
         ] {
-            timeline.add(WallMs(at * 1000), what.into());
+            timeline.add(WallMs(at * 1000), what);
         }
         let summary = timeline.summary(WallMs(10_000));
         assert_eq!(
@@ -136,11 +151,17 @@ mod tests {
     #[test]
     fn repeated_observations_of_one_subject_take_one_entry() {
         let mut timeline = NodeTimeline::default();
-        timeline.add(WallMs(0), "sent to the BMC: power on".into());
+        timeline.add(WallMs(0), Entry::new(Other, "sent to the BMC", "power on"));
         for step in 1..=100_u64 {
             let at = WallMs(step * 1000);
-            timeline.observe(at, format!("fetched the ramdisk: {step} %").into());
-            timeline.observe(at, format!("the machine prints: line {step}").into());
+            timeline.observe(
+                at,
+                Entry::new(Other, "fetched the ramdisk", format!("{step} %")),
+            );
+            timeline.observe(
+                at,
+                Entry::new(Console, "the machine prints", format!("line {step}")),
+            );
         }
         let entries = timeline.entries();
         let all: Vec<&str> = entries.iter().map(|(_, what)| &**what).collect();

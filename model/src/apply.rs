@@ -296,7 +296,7 @@ impl Entry<'_> {
         let error = command.error(&self.state.host_of(intent.holder), &intent.kind);
         record.epoch = record.epoch.next();
         record.unfenced = intent.write.map(Box::new).or(record.unfenced);
-        record.last_error = Some(clip(&error));
+        record.set_last_error(Some(&error), None);
         end_power_request(&mut record, intent.holder, self.at);
         let changes = match command.outcome {
             Some((_, changes)) => changes,
@@ -506,7 +506,8 @@ impl Entry<'_> {
                     .ok_or_else(|| Refusal::Rule(illegal(record, verb)))?;
                 move_to(record, to, target, self.at);
             }
-            NodeChange::LastError(text) => record.last_error = text.map(|text| clip(&text)),
+            NodeChange::LastError(text) => record.set_last_error(text.as_deref(), None),
+            NodeChange::Error((info, text)) => record.set_last_error(Some(&text), Some(info)),
             NodeChange::EnterMaintenance { fault, reason } => {
                 if !record.maintenance {
                     record.maintenance = true;
@@ -556,7 +557,7 @@ impl Entry<'_> {
                 edit.apply(&mut edited);
                 match checked.and_then(|()| self.check_unique(&edited)) {
                     Ok(()) => *record = edited,
-                    Err(Refusal::Rule(refused)) => record.last_error = Some(clip(&refused.text)),
+                    Err(Refusal::Rule(refused)) => record.set_last_error(Some(&refused.text), None),
                     Err(other) => return Err(other),
                 }
             }
@@ -673,7 +674,7 @@ impl Entry<'_> {
                 logins::follow_edit(old, &mut record, self.position.index, self.at);
             }
             record.update_hold(old);
-            record.update_queued(old);
+            record.update_queued(old, self.state.level());
             if old.login_refused.is_some() && record.login_refused.is_none() {
                 record.login_reason = self.position.index;
             }

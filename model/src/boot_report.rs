@@ -1,8 +1,7 @@
 //! Reports on a machine that boots the deploy agent. The machine's requests can arrive at any
 //! conductor, which passes on what it has seen to the conductor of the node.
 //!
-//! A report is a [`NodeRequest::Seen`] of the form `subject: details`, so conductors of all
-//! versions accept it. It is never written to the Raft log, because such requests need no login.
+//! A report is never written to the Raft log, because such requests need no login.
 
 use crate::authority::authors::project_controls_inspection;
 use crate::env::Clock;
@@ -15,34 +14,9 @@ use crate::port::BoxFuture;
 use crate::port::node::{NodeGateway, NodeRequest};
 use crate::state::ClusterState;
 use crate::throttle::Throttle;
-use std::fmt;
+use crate::timeline::{Entry, EntryKind};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The subject of a refused request of the node's agent.
-pub const REFUSED: &str = "baton refused the deploy agent";
-/// The subject of a boot file that the machine has requested and not received.
-pub const NOT_SERVED: &str = "baton could not serve a boot file";
-/// The subject of a script request with MAC addresses of no port. It goes to all booting nodes.
-pub const UNKNOWN_MACHINE: &str = "an unknown machine requested a boot script";
-/// The subject of a refused request that matches no node. It goes to all booting nodes.
-pub const UNKNOWN_AGENT: &str = "baton refused the deploy agent of an unknown machine";
-
-/// The advice for a wrong token. That refusal follows every lookup that gave no token, so it must
-/// not replace the report of the lookup.
-pub const WRONG_TOKEN: &str = "Check whether the machine runs the ramdisk of an earlier boot, \
-    or one that baton did not give it";
-
-/// The subject of a download is the client's address, this text, and the name of the file.
-pub const FETCHED: &str = " fetched the ";
-/// The name of the machine's own script.
-pub const SCRIPT: &str = "iPXE script";
-/// The name of the kernel.
-pub const KERNEL: &str = "kernel";
-/// The name of the ramdisk.
-pub const RAMDISK: &str = "ramdisk";
-/// The name of the virtual CD.
-pub const MEDIUM: &str = "boot ISO";
 
 /// A repeated report is sent once in this time. Agents retry every few seconds.
 const REPEAT_AFTER: Duration = Duration::from_secs(5);
@@ -53,17 +27,26 @@ const RECIPIENTS_MAX: usize = 1000;
 
 /// Why a boot does not proceed.
 pub struct BootReport {
-    /// One of the subjects of this module.
-    pub subject: &'static str,
+    /// The kind of problem.
+    pub kind: EntryKind,
     /// What happened. It quotes nothing of a request but addresses that were parsed.
     pub details: String,
     /// What to check.
     pub advice: &'static str,
 }
 
-impl fmt::Display for BootReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}. {}", self.subject, self.details, self.advice)
+impl BootReport {
+    /// Returns the report as an entry of the timeline.
+    #[must_use]
+    pub fn entry(&self) -> Entry {
+        let subject = match self.kind {
+            EntryKind::NotServed => "baton could not serve a boot file",
+            EntryKind::UnknownMachine => "an unknown machine requested a boot script",
+            EntryKind::UnknownAgent => "baton refused the deploy agent of an unknown machine",
+            _ => "baton refused the deploy agent",
+        };
+        let details = format!("{}. {}", self.details, self.advice);
+        Entry::new(self.kind, subject, details)
     }
 }
 
@@ -89,7 +72,7 @@ impl BootReporter {
         let key = (node.id, node.revision, report.advice);
         self.sent.admits(self.clock.now(), key).then_some(())?;
         let (nodes, node) = (Arc::clone(&self.nodes), node.id);
-        let request = NodeRequest::Seen(report.to_string().into());
+        let request = NodeRequest::Observed(report.entry());
         Some(Box::pin(async move {
             // A report that gets lost is sent again when the machine retries.
             drop(nodes.request(node, RequestId("boot".into()), request).await);
@@ -151,6 +134,21 @@ pub fn list_macs(macs: &[impl AsRef<str>]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reports_have_the_texts_that_older_conductors_parse() {
+        use EntryKind::{AgentRefused, NotServed, UnknownAgent, UnknownMachine};
+        for kind in [AgentRefused, NotServed, UnknownAgent, UnknownMachine] {
+            let (details, advice) = ("a: b".to_owned(), "Check it");
+            let entry = BootReport {
+                kind,
+                details,
+                advice,
+            }
+            .entry();
+            assert_eq!(crate::compat::texts::entry(entry.text()), entry);
+        }
+    }
 
     #[test]
     fn only_mac_addresses_are_quoted() {

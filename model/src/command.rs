@@ -31,6 +31,7 @@ use crate::level::{Feature, Since};
 use crate::machine::{BiosRegistry, BootMode, Flow, FoundPort, LogAlarm};
 use crate::node::detour::Detour;
 use crate::node::edit::{NodeEdit, Refused};
+use crate::node::error_info::ErrorInfo;
 use crate::node::held::Held;
 use crate::node::intent::{BmcWrite, Intent, IntentKind};
 use crate::node::logins::LoginReport;
@@ -449,6 +450,9 @@ pub enum NodeChange {
     /// that an older conductor could not take over.
     #[serde(serialize_with = "crate::level::require")]
     RequireLevel(u32),
+    /// Set `last_error` together with its description.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Error((ErrorInfo, Box<str>)),
 }
 
 impl NodeChange {

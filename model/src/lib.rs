@@ -42,4 +42,5 @@ mod shared_map;
 pub mod state;
 pub mod text;
 pub mod throttle;
+pub mod timeline;
 pub mod url;

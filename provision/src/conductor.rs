@@ -25,7 +25,7 @@ use crate::store::{Store, StoreOptions};
 use crate::switch::Switches;
 use crate::web::{HostPolicy, Web, WebOptions};
 use baton_config::Config;
-use baton_model::boot_report::{BootReporter, FETCHED, is_found_by_bmc};
+use baton_model::boot_report::{BootReporter, is_found_by_bmc};
 use baton_model::causes::with_causes;
 use baton_model::env::Env;
 use baton_model::hardware::DeployInterface;
@@ -42,6 +42,7 @@ use baton_model::port::volume::Volumes;
 use baton_model::port::work::WorkRules;
 use baton_model::secret::Secret;
 use baton_model::state::StateView;
+use baton_model::timeline::Entry;
 use hyper::{Request, Response};
 use networks::Neutron;
 use ramdisks::Ramdisks;
@@ -480,8 +481,7 @@ fn reporter(nodes: Arc<dyn NodeGateway>, runtime: Handle) -> impl Fn(Fetch) + Se
             reported.insert((fetch.node, fetch.item), now);
         }
         let percent = (position * 100).checked_div(fetch.bytes).unwrap_or(100);
-        let (peer, item) = (fetch.peer, fetch.item.as_str());
-        let request = NodeRequest::Seen(format!("{peer}{FETCHED}{item}: {percent} %").into());
+        let request = NodeRequest::Observed(Entry::fetched(fetch.peer, fetch.item, percent));
         let (nodes, node) = (Arc::clone(&nodes), fetch.node);
         runtime.spawn(async move {
             let id = RequestId("fetch".into());

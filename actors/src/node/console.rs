@@ -15,7 +15,8 @@ use baton_model::level::Feature;
 use baton_model::node::edit::Refused;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::port::console::ConsoleRequest;
-use baton_model::port::node::{NodeError, NodeRequest, NodeResponse, PRINTS};
+use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
+use baton_model::timeline::{Entry, EntryKind};
 
 impl Handler<LoginRefused> for NodeActor {
     type Result = ();
@@ -67,7 +68,8 @@ impl NodeActor {
         }
         let node = ctx.address();
         console.report_boot((boots && target.is_ok()).then_some(move |lines| {
-            let request = NodeRequest::Seen(format!("{PRINTS}: {lines}").into());
+            let entry = Entry::new(EntryKind::Console, "the machine prints", lines);
+            let request = NodeRequest::Observed(entry);
             let id = RequestId("console".into());
             // A lost report is harmless, because the next lines follow soon.
             drop(node.try_send(HandleRequest { id, request }));

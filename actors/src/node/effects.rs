@@ -471,8 +471,7 @@ impl NodeActor {
                     let until = self.shared.env.clock.wall();
                     let held_ms = u64::try_from(held_ms).unwrap_or(u64::MAX);
                     let since = WallMs(until.0.saturating_sub(held_ms));
-                    let mut seen = self.core.live(self.shared.env.clock.now()).timeline;
-                    seen.retain(|(at, _)| *at >= since);
+                    let seen = self.core.timeline_since(since);
                     let name = self.core.record().name.clone();
                     EndedWork {
                         node,

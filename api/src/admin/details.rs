@@ -3,7 +3,7 @@
 
 use super::AdminState;
 use super::error::{AdminError, AdminResult};
-use super::fleet::{error_cause, name};
+use super::fleet::name;
 use super::trouble::NodeProblem;
 use crate::http::ident::parse_uuid;
 use crate::http::reply::Reply;
@@ -115,7 +115,7 @@ impl Details {
             disk_bytes,
             image: source.and_then(image_name),
             problems: NodeProblem::of(node).map(|one| one.description()).collect(),
-            error: error_cause(node).map(str::to_owned),
+            error: node.error_cause().map(str::to_owned),
         }
     }
 }

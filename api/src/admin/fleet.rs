@@ -87,15 +87,6 @@ pub(super) fn name(node: &NodeRecord) -> Box<str> {
     name.unwrap_or_else(|| node.id.to_string().into())
 }
 
-/// Returns the node's last error. When power sync gives up, it writes Ironic's long sentence before
-/// the error of the BMC, and that sentence is left out.
-pub(super) fn error_cause(node: &NodeRecord) -> Option<&str> {
-    let error = node.last_error.as_deref()?;
-    let of_sync = error.strip_prefix("During sync_power_state");
-    let cause = of_sync.and_then(|rest| rest.split_once(" Error: "));
-    Some(cause.map_or(error, |(_, cause)| cause))
-}
-
 /// Returns the node's attention level: 0 none, 1 locked, 2 in maintenance, 3 needs attention.
 pub(super) fn attention_level(node: &NodeRecord) -> u8 {
     if NodeProblem::of(node).next().is_some() {

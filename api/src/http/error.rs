@@ -8,7 +8,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use baton_model::command::Refusal;
 use baton_model::ids::NodeId;
-use baton_model::node::edit::Refused;
+use baton_model::node::edit::{RefusalKind, Refused};
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::NodeError;
 use std::borrow::Cow;
@@ -41,6 +41,7 @@ enum Shape {
 pub(crate) struct ApiError {
     pub(crate) status: StatusCode,
     pub(crate) text: Cow<'static, str>,
+    kind: RefusalKind,
     shape: Shape,
     pub(crate) retry_after_s: Option<u32>,
     challenge: Option<Cow<'static, str>>,
@@ -57,6 +58,7 @@ impl ApiError {
         Self {
             status,
             text,
+            kind: RefusalKind::Other,
             shape: Shape::Application,
             retry_after_s: None,
             challenge: None,
@@ -237,7 +239,20 @@ impl From<Refused> for ApiError {
     fn from(refused: Refused) -> Self {
         let status =
             StatusCode::from_u16(refused.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        Self::new(status, refused.text.into_string())
+        Self {
+            kind: refused.kind,
+            ..Self::new(status, refused.text.into_string())
+        }
+    }
+}
+
+impl From<ApiError> for Refused {
+    fn from(error: ApiError) -> Self {
+        Self {
+            status: error.status.as_u16(),
+            text: error.text.into(),
+            kind: error.kind,
+        }
     }
 }
 
@@ -280,6 +295,13 @@ impl From<NodeError> for ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn conversions_keep_the_kind_of_a_refusal() {
+        let locked = ApiError::refused(NodeId::default(), Refusal::Locked { host: "one".into() });
+        assert!(!Refused::from(ApiError::conflict(locked.text.clone())).is_locked());
+        assert!(Refused::from(locked).is_locked());
+    }
 
     #[test]
     fn bodies_carry_json_in_json() {

@@ -7,7 +7,7 @@
 
 use super::authority::authorize;
 use super::field::Field;
-use super::form::unexpected_key;
+use super::form::{Form, unexpected_key};
 use super::item::{Editable, Item};
 use super::select::Selection;
 use super::table::{ItemEdit, Resource};
@@ -143,7 +143,12 @@ fn validated<T: Item>(
     value: &Value,
 ) -> Result<Value, ApiError> {
     let taken = field.form.validate(call, field.name, value);
-    taken.map_err(|text| resource.schema(&text))
+    taken.map_err(|text| match field.form {
+        // Ironic checks these formats after the schema.
+        Form::Mac | Form::Uuid if value.is_string() => ApiError::bad(text),
+        Form::Schema(_) => ApiError::bad(format!("Schema error for {}: {text}", field.name)),
+        _ => resource.schema(&text),
+    })
 }
 
 /// 201 with a new item.

@@ -41,6 +41,8 @@ pub(crate) enum Form {
     Uuid,
     /// A custom validator, which gets the field's name and the value.
     Own(fn(&Call, &str, &Value) -> Result<Value, String>),
+    /// Like `Own`, for a field with a schema of its own: errors name the field, not the resource.
+    Schema(fn(&Call, &str, &Value) -> Result<Value, String>),
 }
 
 impl Form {
@@ -86,7 +88,7 @@ impl Form {
                     show(value).trim_matches('\'')
                 )),
             },
-            Self::Own(check) => check(call, name, value),
+            Self::Own(check) | Self::Schema(check) => check(call, name, value),
         }
     }
 }

@@ -98,12 +98,8 @@ impl<T: Item> Resource<T> {
         FilterSet::all(self.source.clone())
     }
 
-    /// Returns 400 for an invalid value, with the prefix `Schema error for …: ` before `text`. The
-    /// prefix is omitted if `text` is already one of Ironic's complete messages.
+    /// Returns 400 for an invalid value, with the prefix `Schema error for …: ` before `text`.
     pub(crate) fn schema(&self, text: &str) -> ApiError {
-        if text.starts_with("Expected ") || text.starts_with("Schema error") {
-            return ApiError::bad(text.to_owned());
-        }
         ApiError::bad(format!("Schema error for {}: {text}", self.word))
     }
 }

@@ -9,6 +9,7 @@ use crate::http::ident::parse_uuid;
 use crate::http::reply::Reply;
 use baton_model::object::Kind;
 use baton_model::port::node::NodeRequest;
+use baton_model::timeline::{Entry, EntryKind};
 use serde_json::Value;
 
 /// Events that neutron sends (Ironic `api/controllers/v1/event.py`).
@@ -49,8 +50,9 @@ pub(crate) async fn take(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         let state = cluster.state();
         let find = |kind| state.objects().by_address(kind, &address)?.node;
         let node = state.node(find(Kind::Port).or_else(|| find(Kind::Portgroup))?)?;
-        let what = format!("Neutron reports its port {port}: {status}");
-        Some((node.clone(), NodeRequest::Seen(what.into())))
+        let subject = format!("Neutron reports its port {port}");
+        let entry = Entry::new(EntryKind::Other, &subject, status);
+        Some((node.clone(), NodeRequest::Observed(entry)))
     };
     let entries: Vec<_> = events
         .iter()

@@ -29,7 +29,7 @@ pub(crate) static PORTS: Resource<ObjectItem> = Resource {
         object("extra", 1),
         shown("internal_info", 18).default("{}").unsortable(),
         body("is_smartnic", 53, Form::Flag).default("false"),
-        body("local_link_connection", 19, Form::Own(local_link))
+        body("local_link_connection", 19, Form::Schema(local_link))
             .default("{}")
             .unsortable(),
         body("physical_network", 34, Form::Own(physical_network)),
@@ -113,7 +113,7 @@ const LINK_KEYS: [&str; 8] = [
 /// Validates `local_link_connection`, which says how a port is wired to its switch. It needs
 /// `switch_id` and `port_id`, or `port_id` and `hostname`, or the `network_type` `unmanaged`.
 fn local_link(call: &Call, name: &str, value: &Value) -> Result<Value, String> {
-    let wrong = |reason: &str| Err(format!("Schema error for {name}: {reason}"));
+    let wrong = |reason: &str| Err(reason.to_owned());
     let Value::Object(link) = value else {
         return wrong(&wrong_type(name, value, "'object'"));
     };

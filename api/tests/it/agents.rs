@@ -153,7 +153,11 @@ async fn reports(world: &World, node: NodeId) -> Vec<String> {
     let mut requests = world.owner.requests.lock().expect("not poisoned");
     let own = requests.extract_if(.., |(to, ..)| *to == node);
     own.filter_map(|(.., request)| match request {
-        NodeRequest::Seen(text) => Some(text.into()),
+        NodeRequest::Observed(entry) => {
+            let parsed = baton_model::compat::texts::entry(entry.text());
+            assert_eq!(parsed, entry, "older conductors get only the text");
+            Some(entry.text().into())
+        }
         _ => None,
     })
     .collect()

@@ -281,9 +281,10 @@ impl NodeGateway for Owner {
                     }
                     Ok(NodeResponse::Accepted)
                 }
-                NodeRequest::SyncNow | NodeRequest::Heartbeat(_) | NodeRequest::Seen(_) => {
-                    Ok(NodeResponse::Accepted)
-                }
+                NodeRequest::SyncNow
+                | NodeRequest::Heartbeat(_)
+                | NodeRequest::Seen(_)
+                | NodeRequest::Observed(_) => Ok(NodeResponse::Accepted),
                 NodeRequest::Connect(_) | NodeRequest::IgnoreUpdate => Ok(NodeResponse::Done),
                 NodeRequest::Password(work) => {
                     if let Some(run) = &mut *self.on_password.lock().expect("not poisoned") {

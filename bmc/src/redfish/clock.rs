@@ -2,6 +2,7 @@
 
 use super::change::version_in;
 use super::conversation::Conversation;
+use super::decode;
 use baton_model::machine::{BmcError, ClockSetting};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -33,12 +34,13 @@ impl Conversation<'_> {
         let system = self.read_system().await?;
         let path = self.first_manager_path(&system).await?;
         let start = Timestamp::now();
-        let manager = self.required(&path).await?;
+        let response = self.get(&path).await?;
+        let manager = decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?;
         if setting.only_if_wrong && shows(&manager, start, start) {
             return Ok(());
         }
 
-        let version = version_in(&self.get(&path).await?.headers);
+        let version = version_in(&response.headers);
         let start = Timestamp::now();
         let current = format!("{:.0}", start.display_with_offset(Offset::UTC));
         let time = setting.time.as_deref().unwrap_or(&current);

@@ -86,7 +86,10 @@ impl Conversation<'_> {
             error => return Err(error),
         };
         let text = task::without_addresses(&self.error_text(&response));
-        Ok(CallResponse::Task(Task::new(state, text)))
+        Ok(CallResponse::Task(Task {
+            http_status: Some(response.status.as_u16()),
+            ..Task::new(state, text)
+        }))
     }
 
     async fn prepare_flash(

@@ -158,6 +158,7 @@ pub(super) fn task(resource: &Value) -> Option<Task> {
         wants_restart,
         message: parts.join(", ").into(),
         handed_to,
+        http_status: None,
     })
 }
 

@@ -18,6 +18,7 @@ macro_rules! choice {
     (impl $Choice:ident { $($Variant:ident = $word:literal,)+ }) => {
         impl $crate::option::Kind for $Choice {
             type Type = Self;
+            const CHOICE: bool = true;
             fn describe() -> String {
                 $crate::option::choice::one_of(&[$($word),+])
             }

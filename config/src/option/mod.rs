@@ -23,6 +23,8 @@ pub trait Kind {
     type Type: Clone + PartialEq + std::fmt::Debug;
     /// Whether values are credentials, to be shown as `***`.
     const SECRET: bool = false;
+    /// Whether the value is one of a few fixed words.
+    const CHOICE: bool = false;
     /// Whether 0 means "off", and is therefore allowed even if the option's lower bound is higher.
     const ZERO_IS_OFF: bool = false;
 

@@ -91,6 +91,8 @@ pub struct Spec {
     pub default: Raw,
     /// Whether its values are credentials.
     pub secret: bool,
+    /// Whether the value is one of a few fixed words.
+    pub is_choice: bool,
     zero_is_off: bool,
     from_text: fn(&str) -> Raw,
     rule: Rule,
@@ -111,6 +113,7 @@ impl Spec {
             kind: K::describe(),
             default,
             secret: K::SECRET,
+            is_choice: K::CHOICE,
             zero_is_off: K::ZERO_IS_OFF,
             from_text: K::from_text,
             rule,

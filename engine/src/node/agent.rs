@@ -7,6 +7,7 @@ use baton_model::json::Json;
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::ramdisk::{Heartbeat, NO_TOKEN, Ramdisk};
+use baton_model::timeline::Entry;
 
 impl NodeCore {
     /// Handles a heartbeat, which the agent sends periodically and after it has finished a command.
@@ -49,7 +50,7 @@ impl NodeCore {
         };
         let event = if has_new_data {
             let message = format!("heartbeat of the deploy agent from {}", heartbeat.url);
-            self.timeline.add(context.wall, message.into());
+            self.timeline.add(context.wall, Entry::plain(message));
             let mut info = self.record.driver_internal_info.to_map();
             Ramdisk::record_heartbeat(&mut info, heartbeat);
             WorkEvent::AgentHeartbeat(vec![

@@ -34,6 +34,7 @@ pub fn check_request(
         | NodeRequest::IgnoreUpdate
         | NodeRequest::Console(_)
         | NodeRequest::Heartbeat(_)
+        | NodeRequest::Observed(_)
         | NodeRequest::Seen(_) => return Ok(()),
         NodeRequest::Ask(call) => return query::check(node, call),
         NodeRequest::Provision { verb, .. } => check_verb(node, *verb)?,

@@ -137,7 +137,7 @@ impl NodeCore {
 
     /// If the running operation is waiting for the machine's networks to be connected, makes the
     /// operation poll their status at once. Called for each progress message about the machine
-    /// (`NodeRequest::Seen`), because such a message can mean that the switch port has been
+    /// (`NodeRequest::Observed`), because such a message can mean that the switch port has been
     /// configured.
     pub(super) fn poll_networks(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if let Some(work) = self.phase.take_work_if(Work::is_connecting) {

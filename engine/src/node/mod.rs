@@ -57,6 +57,7 @@ use baton_model::node::power::PowerState;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::{NodeRecord, REQUESTS_REMEMBERED};
 use baton_model::port::node::NodeLive;
+use baton_model::timeline::{Entry, EntryKind};
 use events::Events;
 use login::LoginStatus;
 use login_budget::Refusals;
@@ -328,8 +329,8 @@ impl NodeCore {
                 rtt,
             } => {
                 if let Ok(CallResponse::Task(task)) = &result {
-                    let message = format!("task of the BMC: {}", task.message);
-                    self.timeline.observe(context.wall, message.into());
+                    let entry = Entry::new(EntryKind::Other, "task of the BMC", &task.message);
+                    self.timeline.observe(context.wall, entry);
                 }
                 self.on_response(context, ticket, result, rtt, &mut out);
             }
@@ -386,6 +387,12 @@ impl NodeCore {
             event_problem: self.event_problem(),
             boot_problem: self.boot_problem().map(Into::into),
         }
+    }
+
+    /// Returns the entries of the timeline from `since` on, oldest first.
+    #[must_use]
+    pub fn timeline_since(&self, since: WallMs) -> Vec<(WallMs, Entry)> {
+        self.timeline.since(since).cloned().collect()
     }
 
     fn waiting_for(&self, now: Mono) -> Option<Box<str>> {

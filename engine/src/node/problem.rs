@@ -2,23 +2,31 @@
 //! that does not proceed, and a BMC that has just stopped responding.
 
 use super::NodeCore;
-use crate::interface::{Context, Effect, LogEvent};
+use crate::interface::{CallerId, Context, Effect, LogEvent};
 use crate::work::BootWatch;
-use baton_model::boot_report::REFUSED;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::port::power::LiveProblem;
+use baton_model::timeline::{Entry, EntryKind};
 
 impl NodeCore {
     /// Takes a message about the machine from any conductor.
-    pub(super) fn on_seen(&mut self, context: Context<'_>, message: Box<str>) {
+    pub(super) fn on_observed(
+        &mut self,
+        context: Context<'_>,
+        caller: CallerId,
+        entry: Entry,
+        out: &mut Vec<Effect>,
+    ) {
         let watch = &mut self.contact.boot;
         // An agent can also be refused after its boot, or while the node expects none.
-        if message.starts_with(REFUSED) {
+        if matches!(entry.kind, EntryKind::AgentRefused | EntryKind::WrongToken) {
             watch.get_or_insert_default();
         }
-        if watch.as_mut().is_none_or(|watch| watch.observe(&message)) {
-            self.timeline.observe(context.wall, message);
+        if watch.as_mut().is_none_or(|watch| watch.observe(&entry)) {
+            self.timeline.observe(context.wall, entry);
         }
+        self.poll_networks(context, out);
+        out.push(Effect::accept(caller));
     }
 
     /// Follows a boot, and logs each of its problems once.

@@ -111,7 +111,7 @@ impl NodeCore {
             AfterCommit::FinishWork(work) => {
                 out.extend(work.response_effect());
                 // A correction that an update has prevented is no step towards a power fault.
-                if self.contact.updates.blocking().is_some() {
+                if self.contact.updates.is_blocking() {
                     self.failures = 0;
                 }
                 self.due = self.next_due(context);
@@ -132,7 +132,7 @@ impl NodeCore {
             // The Raft state machine has refused the node's queued power change because it breaks a
             // rule, so cancel the change. Retries would block the rack's power-on queue for as long
             // as the rule applies.
-            return self.cancel_turn(&refused.text, out);
+            return self.cancel_turn(context, &refused.text, out);
         }
         if let AfterCommit::FinishWork(work) = &then {
             out.extend(work.response_effect());

@@ -12,6 +12,7 @@ use crate::interface::{CallerId, Context, Effect, LogEvent};
 use crate::pool::Priority;
 use crate::work::{self, NodeView, Rules, WorkKind, early_end};
 use baton_model::command::NodeChange;
+use baton_model::compat::texts;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId};
@@ -22,6 +23,7 @@ use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
+use baton_model::timeline::Entry;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -77,7 +79,7 @@ impl NodeCore {
                 Some(task) => {
                     self.contact.updates.ignore();
                     let message = format!("an operator has overridden the task {task}");
-                    self.timeline.add(context.wall, message.into());
+                    self.timeline.add(context.wall, Entry::plain(message));
                     Effect::accept(caller)
                 }
                 None => {
@@ -101,11 +103,8 @@ impl NodeCore {
             NodeRequest::Heartbeat(heartbeat) => {
                 self.on_heartbeat(context, caller, &heartbeat, out)
             }
-            NodeRequest::Seen(observation) => {
-                self.on_seen(context, observation);
-                self.poll_networks(context, out);
-                out.push(Effect::accept(caller));
-            }
+            NodeRequest::Seen(text) => self.on_observed(context, caller, texts::entry(&text), out),
+            NodeRequest::Observed(entry) => self.on_observed(context, caller, entry, out),
             NodeRequest::Power { .. }
             | NodeRequest::PacedPower(_)
             | NodeRequest::Provision { .. }

@@ -12,6 +12,7 @@ use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::machine::{BmcError, Call, CallResponse, PowerReading};
+use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::held::HoldReason;
 use baton_model::node::power::{PowerCause, PowerState, show};
 use baton_model::node::provision::Takeover;
@@ -49,8 +50,8 @@ impl NodeCore {
             && !self.record.has_provision_lock()
             && context.settings.sync_interval.is_some()
             && PowerDriver::of(&self.record) != PowerDriver::None
-            && !context.is_only_observed(&self.record)
-            && self.contact.updates.blocking().is_none()
+            && !context.is_only_observed()
+            && !self.contact.updates.is_blocking()
         {
             Watch::Sync
         } else {
@@ -66,8 +67,8 @@ impl NodeCore {
             let interval = context.settings.recovery_interval;
             interval.map(|_| ReadPurpose::Recovery)
         } else if self.record.wants_power_sync() {
-            let is_updated = self.contact.updates.blocking().is_some();
-            let purpose = if is_updated || context.is_only_observed(&self.record) {
+            let is_updated = self.contact.updates.is_blocking();
+            let purpose = if is_updated || context.is_only_observed() {
                 ReadPurpose::Observe
             } else {
                 ReadPurpose::Sync
@@ -169,7 +170,7 @@ impl NodeCore {
     pub(super) fn purpose_applies(&self, context: Context<'_>, purpose: ReadPurpose) -> bool {
         match purpose {
             ReadPurpose::Sync | ReadPurpose::Confirm(_) => {
-                context.is_synced(&self.record) && self.contact.updates.blocking().is_none()
+                context.is_synced(&self.record) && !self.contact.updates.is_blocking()
             }
             ReadPurpose::Observe => self.record.wants_power_sync(),
             ReadPurpose::Recovery => needs_recovery(&self.record),
@@ -366,8 +367,10 @@ impl NodeCore {
             self.record.id,
             show(self.record.power_state),
         );
+        let mut info = ErrorInfo::default();
         if let Some(error) = error {
             reason.push_str(" Error: ");
+            info = ErrorInfo::with_cause_at(reason.len());
             reason.push_str(error);
         }
         let reason: Box<str> = reason.into();
@@ -376,7 +379,7 @@ impl NodeCore {
         }));
         let mut changes = vec![
             context.power(actual, PowerCause::Sync),
-            NodeChange::LastError(Some(reason.clone())),
+            context.error(info, &reason),
             NodeChange::EnterMaintenance {
                 fault: Fault::Power,
                 reason,

@@ -10,6 +10,7 @@ mod credentials;
 mod deployment;
 mod drivers;
 mod emergency;
+mod error_kinds;
 mod events;
 mod fencing;
 mod flash_guard;
@@ -90,6 +91,8 @@ struct World {
     /// The Redfish task that the BMC reports for each long-running job, such as a firmware update.
     breaker_resets: u32,
     task: Option<Task>,
+    /// The server error with which the BMC responds to a job.
+    job_error: Option<Task>,
     listed_tasks: Option<Vec<ListedTask>>,
     task_reads: u32,
     firmware_inventory: FirmwareInventory,
@@ -224,6 +227,7 @@ impl World {
             vendor: None,
             breaker_resets: 0,
             task: None,
+            job_error: None,
             listed_tasks: None,
             task_reads: 0,
             firmware_inventory: FirmwareInventory::default(),
@@ -538,6 +542,9 @@ impl World {
                 session,
             } => {
                 self.sent(command, &session)?;
+                if let Some(error) = self.job_error.clone() {
+                    return Ok(CallResponse::Task(error));
+                }
                 let task = self.task.as_ref().map(|_| "/task".into());
                 Ok(CallResponse::Receipt(Receipt {
                     task,

@@ -9,6 +9,7 @@ use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
+use baton_model::node::error_info::ErrorKind;
 use baton_model::node::power::{Caller, PowerState};
 use baton_model::node::queued::{QueueStatus, Queued};
 use baton_model::port::node::NodeRequest;
@@ -102,7 +103,7 @@ impl NodeCore {
                 caller,
             };
             if let Err(refused) = self.check(context, &request) {
-                self.cancel_turn(&refused.text, out);
+                self.cancel_turn(context, &refused.text, out);
                 return true;
             }
         }
@@ -111,9 +112,10 @@ impl NodeCore {
     }
 
     /// Removes a queued change that is no longer allowed, and stores the reason in `last_error`.
-    pub(super) fn cancel_turn(&mut self, cause: &str, out: &mut Vec<Effect>) {
+    pub(super) fn cancel_turn(&mut self, context: Context<'_>, cause: &str, out: &mut Vec<Effect>) {
         let error = self.record.queued.as_ref().map(|one| one.failure(cause));
-        let changes = vec![NodeChange::Queue(None), NodeChange::LastError(error)];
+        let mut changes = vec![NodeChange::Queue(None)];
+        changes.extend(error.map(|error| context.error(ErrorKind::Power, &error)));
         self.propose_if_unchanged(changes, out);
     }
 

@@ -3,15 +3,12 @@
 //! [`baton_model::boot_report`].
 
 use crate::interface::Context;
-use baton_model::boot_report::{
-    FETCHED, KERNEL, MEDIUM, NOT_SERVED, RAMDISK, REFUSED, SCRIPT, UNKNOWN_AGENT, UNKNOWN_MACHINE,
-    WRONG_TOKEN,
-};
 use baton_model::env::Mono;
 use baton_model::inspection::report::is_inspecting;
 use baton_model::node::ramdisk::{BootMethod, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
+use baton_model::timeline::{Entry, EntryKind, Item};
 use std::time::Duration;
 
 /// A boot without progress for this long is a problem, unless such machines usually take longer.
@@ -51,7 +48,7 @@ pub(crate) struct BootWatch {
     /// stage.
     error: Option<(Box<str>, Stage)>,
     /// The last report on an unknown machine that can be this one.
-    unknown: Option<Box<str>>,
+    unknown: Option<Entry>,
     logged: Vec<Box<str>>,
 }
 
@@ -74,42 +71,36 @@ impl BootWatch {
         }
     }
 
-    /// Takes a message for the timeline. Returns whether the timeline should show it.
-    pub(crate) fn observe(&mut self, message: &str) -> bool {
-        let (subject, details) = message.split_once(": ").unwrap_or((message, ""));
-        match subject {
-            REFUSED if details.ends_with(WRONG_TOKEN) => {
-                if self.error.is_some() {
-                    return false;
-                }
-                self.error = Some((message.into(), self.stage));
-            }
+    /// Takes an observation. Returns whether the timeline should show it.
+    pub(crate) fn observe(&mut self, entry: &Entry) -> bool {
+        use EntryKind::{
+            AgentRefused, Fetched, NotServed, UnknownAgent, UnknownMachine, WrongToken,
+        };
+        match entry.kind {
+            WrongToken if self.error.is_some() => return false,
+            WrongToken | NotServed => self.error = Some((entry.text().into(), self.stage)),
             // The report of a download can arrive later, through another conductor.
-            REFUSED => self.error = Some((message.into(), self.stage.max(Stage::Loaded))),
-            NOT_SERVED => self.error = Some((message.into(), self.stage)),
-            UNKNOWN_MACHINE | UNKNOWN_AGENT => {
-                let can_be_this = match (subject, self.stage) {
-                    (UNKNOWN_MACHINE, Stage::Nothing) => {
-                        let known = self.unknown.as_deref().unwrap_or_default();
-                        !known.starts_with(UNKNOWN_AGENT)
-                    }
-                    (UNKNOWN_AGENT, Stage::Nothing) => self.is_found_by_bmc,
-                    (UNKNOWN_AGENT, Stage::Loaded) => true,
+            AgentRefused => self.error = Some((entry.text().into(), self.stage.max(Stage::Loaded))),
+            UnknownMachine | UnknownAgent => {
+                let known = self.unknown.as_ref().map(|known| known.kind);
+                let can_be_this = match (entry.kind, self.stage) {
+                    (UnknownMachine, Stage::Nothing) => known != Some(UnknownAgent),
+                    (UnknownAgent, Stage::Nothing) => self.is_found_by_bmc,
+                    (UnknownAgent, Stage::Loaded) => true,
                     _ => false,
                 };
                 if can_be_this {
-                    self.unknown = Some(message.into());
+                    self.unknown = Some(entry.clone());
                 }
                 return false;
             }
-            _ => match (subject.split_once(FETCHED), details) {
-                (Some((_, SCRIPT)), _) => self.advance(Stage::Script),
-                (Some((_, KERNEL)), "100 %") => self.advance(Stage::Kernel),
-                (Some((_, RAMDISK)), "100 %") | (Some((_, MEDIUM)), _) => {
-                    self.advance(Stage::Loaded);
-                }
+            Fetched { item, is_complete } => match (item, is_complete) {
+                (Item::Script, _) => self.advance(Stage::Script),
+                (Item::Kernel, true) => self.advance(Stage::Kernel),
+                (Item::Ramdisk, true) | (Item::Medium, _) => self.advance(Stage::Loaded),
                 _ => {}
             },
+            _ => {}
         }
         true
     }
@@ -181,10 +172,10 @@ impl BootWatch {
 
     fn with_unknown(&self, text: String) -> String {
         // The script request of an unknown machine is expected while a node has no port.
-        let is_expected = |text: &str| self.is_found_by_bmc && text.starts_with(UNKNOWN_MACHINE);
-        let unknown = self.unknown.as_deref();
-        match unknown.filter(|unknown| self.error.is_none() && !is_expected(unknown)) {
-            Some(unknown) => format!("{text}. Meanwhile, {unknown}"),
+        let is_expected = |kind| self.is_found_by_bmc && kind == EntryKind::UnknownMachine;
+        let unknown = self.unknown.as_ref();
+        match unknown.filter(|unknown| self.error.is_none() && !is_expected(unknown.kind)) {
+            Some(unknown) => format!("{text}. Meanwhile, {}", unknown.text()),
             None => text,
         }
     }

@@ -12,6 +12,7 @@ use baton_model::command::NodeChange;
 use baton_model::machine::{Call, CallResponse};
 use baton_model::node::cleanup;
 use baton_model::node::edit::Refused;
+use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
@@ -32,15 +33,6 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(crate) struct CleanUp;
-
-/// Returns the error of the original operation: `last_error` without the text that the clean-up has
-/// appended.
-fn first_error(node: &NodeRecord) -> &str {
-    let error = node.last_error.as_deref().unwrap_or_default();
-    error
-        .split_once(NOT_CLEANED_UP)
-        .map_or(error, |(first, _)| first.trim_end())
-}
 
 fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
     let node = view.node;
@@ -78,10 +70,15 @@ impl WorkKind for CleanUp {
     fn end(&self, view: NodeView<'_>, last_response: Option<CallResponse>) -> Next {
         let node = view.node;
         let Some(CallResponse::Power(read)) = last_response else {
-            let error = Some(first_error(node)).filter(|error| !error.is_empty());
+            let error = match node.error_before_clean_up() {
+                "" => NodeChange::LastError(None),
+                first => view
+                    .context
+                    .error(node.error_info().with_clean_up_at(None), first),
+            };
             return Next::Done(vec![
                 NodeChange::InternalInfo(cleanup::marked(&node.driver_internal_info, false)),
-                NodeChange::LastError(error.map(Into::into)),
+                error,
             ]);
         };
         let power = view.power(PowerState::from_reading(read.power), PowerCause::Step);
@@ -104,11 +101,17 @@ impl WorkKind for CleanUp {
         }
     }
 
+    fn failure_info(&self, node: &NodeRecord) -> ErrorInfo {
+        let is_retried = !node.unfinished.needs_bmc();
+        let at = is_retried.then(|| node.error_before_clean_up().len());
+        node.error_info().with_clean_up_at(at)
+    }
+
     fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
-        let first = first_error(node);
+        let first = node.error_before_clean_up();
         if !node.unfinished.needs_bmc() {
-            let text = format!("{first} {NOT_CLEANED_UP}{error}");
-            return text.trim_start().to_owned();
+            let space = if first.is_empty() { "" } else { " " };
+            return format!("{first}{space}{NOT_CLEANED_UP}{error}");
         }
         let first = first.trim_end_matches('.');
         match node.unfinished.power {

@@ -180,9 +180,10 @@ fn is_off_for_job(node: &NodeRecord) -> bool {
         .and_then(|intent| intent.write.as_ref());
     // For a BIOS with a target of its own, the machine is switched off just before the job is sent.
     let is_sent = jobs::may_be_running(node);
+    let was_restarted = current.stage.sent().is_some_and(|sent| sent.was_restarted);
     write.is_some_and(|write| write.command == BmcCommand::Power(PowerAction::Off))
-        || current.stage == Stage::Start
-        || current.bios_target.is_some() && is_sent && !current.was_restarted
+        || matches!(current.stage, Stage::Start(_))
+        || current.bios_target.is_some() && is_sent && !was_restarted
 }
 
 /// Returns the changes that put the node into maintenance if a step may be half done, or if the BMC

@@ -35,6 +35,7 @@ mod updates;
 mod verify;
 
 pub(crate) use agent::WORK_LIMIT;
+use baton_model::node::error_info::ErrorInfo;
 pub(crate) use boot_watch::BootWatch;
 pub(crate) use clean_up::CleanUp;
 pub(crate) use contact::Contact;
@@ -143,6 +144,11 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     /// failed.
     fn failure_message(&self, node: &NodeRecord, error: &str, is_read_error: bool) -> String;
 
+    /// Describes the text of `failure_message`. Not used for provision work.
+    fn failure_info(&self, _: &NodeRecord) -> ErrorInfo {
+        ErrorInfo::default()
+    }
+
     /// Returns the changes to store on failure, besides `last_error`. Not used for provision work
     /// (such as a deployment), whose failure is handled by the module `early_end`.
     fn failure_changes(&self, _: &NodeRecord) -> Vec<NodeChange> {
@@ -247,6 +253,7 @@ pub(super) fn of_request(
         | NodeRequest::Console(_)
         | NodeRequest::Ask(_)
         | NodeRequest::Heartbeat(_)
+        | NodeRequest::Observed(_)
         | NodeRequest::Seen(_) => return None,
     };
     let work = of_intent(&kind, node.provision_state)?;

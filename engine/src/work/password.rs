@@ -17,6 +17,7 @@ use baton_model::hardware::{PowerDriver, bmc_target};
 use baton_model::machine::{BmcCommand, Call, CallResponse, ErrorClass, NewPassword};
 use baton_model::node::boot;
 use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::error_info::{ErrorInfo, ErrorKind};
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::logins::Stage;
 use baton_model::node::record::NodeRecord;
@@ -77,8 +78,7 @@ impl WorkKind for Password {
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         // The error of other work stays, such as the reason why a deployment has failed.
-        let clears = view.node.last_error.as_deref();
-        let clears = clears.is_some_and(PasswordWork::is_failure);
+        let clears = view.node.has_password_error();
         LockEntry::new(
             LIMIT,
             Vec::from_iter(clears.then_some(NodeChange::LastError(None))),
@@ -153,7 +153,7 @@ impl WorkKind for Password {
                 };
                 let reason = format!("{error}. The node keeps {kept}.");
                 let text = self.failure_message(view.node, &reason, false);
-                let mut changes = vec![NodeChange::LastError(Some(text.into()))];
+                let mut changes = vec![view.context.error(ErrorKind::Password, &text)];
                 changes.extend(restore);
                 Remedy::Run(vec![LOG_IN, Action::Then(Next::Done(changes))])
             }
@@ -161,6 +161,10 @@ impl WorkKind for Password {
             _ if failure.is_in_doubt() && !view.taken_over => Remedy::Recheck,
             _ => Remedy::None,
         }
+    }
+
+    fn failure_info(&self, _: &NodeRecord) -> ErrorInfo {
+        ErrorKind::Password.into()
     }
 
     fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {

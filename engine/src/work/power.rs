@@ -17,6 +17,7 @@ use baton_model::machine::{
     BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading, Sensor,
 };
 use baton_model::node::edit::Refused;
+use baton_model::node::error_info::{ErrorInfo, ErrorKind};
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::power::{Caller, FAILED, PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::ProvisionState;
@@ -152,7 +153,7 @@ impl Power {
             fault: Some(fault),
             notify: view.context.settings.notify,
         })];
-        changes.extend(error.map(|error| NodeChange::LastError(Some(error.into()))));
+        changes.extend(error.map(|error| view.context.error(ErrorKind::Power, &error)));
         Next::Done(changes)
     }
 
@@ -370,6 +371,10 @@ impl WorkKind for Power {
         } else {
             Remedy::None
         }
+    }
+
+    fn failure_info(&self, _: &NodeRecord) -> ErrorInfo {
+        ErrorKind::Power.into()
     }
 
     fn failure_message(&self, _: &NodeRecord, error: &str, is_read_error: bool) -> String {

@@ -12,7 +12,6 @@ use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Health, PowerAction, Sensor, SensorKind};
 use baton_model::node::edit::Refused;
 use baton_model::node::emergency;
-use baton_model::node::intent::IntentKind;
 use baton_model::node::power::Caller;
 use baton_model::node::record::NodeRecord;
 use std::fmt::Display;
@@ -32,7 +31,7 @@ pub(super) fn check_command(
     ) {
         check_power_off(node, action)?;
     }
-    let caller = caller_of(node);
+    let caller = node.lock_caller();
     check_not_writing(node, caller)?;
     // While the node's parent or one of its children has a firmware update, refuse the power
     // change. Requests from an operator are exempt. So are requests from the parent or a child,
@@ -43,22 +42,13 @@ pub(super) fn check_command(
     Ok(())
 }
 
-/// Returns for whom the node is locked; `None` for baton's own work.
-fn caller_of(node: &NodeRecord) -> Option<Caller> {
-    match node.intent.as_ref()?.kind {
-        IntentKind::Power { caller, .. } => caller,
-        IntentKind::Command(_) => Some(Caller::Operator),
-        _ => None,
-    }
-}
-
 /// Whether the command may be sent only while the BMC lists no running update.
 pub(super) fn awaits_updates(
     node: &NodeRecord,
     context: Context<'_>,
     command: &BmcCommand,
 ) -> bool {
-    let is_emergency = match caller_of(node) {
+    let is_emergency = match node.lock_caller() {
         Some(Caller::Emergency) => true,
         // This is how operators stop a machine during baton's own job.
         Some(Caller::Operator) => node.unfinished.job,

@@ -47,6 +47,11 @@ impl Updates {
         self.refresh_at = context.now + REFRESH_INTERVAL;
     }
 
+    /// Whether a task prevents power changes.
+    pub(crate) fn is_blocking(&self) -> bool {
+        self.running.iter().any(|one| one.blocks_since.is_some())
+    }
+
     /// Describes the task that prevents power changes, if there is one.
     pub(crate) fn blocking(&self) -> Option<String> {
         let update = self.running.iter().find(|one| one.blocks_since.is_some())?;

@@ -1,3 +1,5 @@
 //! Code that only former versions of baton need. Each module names those versions.
 
 pub(crate) mod broken_lock;
+pub mod forwarding;
+pub mod texts;

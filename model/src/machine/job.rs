@@ -1,6 +1,7 @@
 //! Jobs: operations that a BMC accepts at once and carries out later, such as a firmware update or
 //! a new RAID volume.
 
+use crate::compat::texts;
 use serde::{Deserialize, Serialize};
 
 /// An asynchronous operation of a BMC. A job is never sent twice.
@@ -170,12 +171,12 @@ pub struct Drive {
 
 impl Drive {
     /// The value of `unfit` for a disk that has a RAID configuration written by another controller.
-    pub const FOREIGN: &str = "has a foreign configuration";
+    pub const FOREIGN: &str = texts::FOREIGN_DISK;
 
     /// Whether the disk has a foreign configuration.
     #[must_use]
     pub fn is_foreign(&self) -> bool {
-        self.unfit.as_deref() == Some(Self::FOREIGN)
+        texts::is_foreign_disk(self.unfit.as_deref())
     }
 }
 

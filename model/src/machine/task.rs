@@ -16,6 +16,10 @@ pub struct Task {
     /// outcome, whatever `state` says.
     #[serde(with = "Since::<3>")]
     pub handed_to: Option<Box<str>>,
+    /// The HTTP status, if the BMC has responded to the job with an error instead of a task. Only
+    /// the conductor that has sent the job needs it.
+    #[serde(skip)]
+    pub http_status: Option<u16>,
 }
 
 impl Task {
@@ -26,6 +30,7 @@ impl Task {
             wants_restart: false,
             message: message.into(),
             handed_to: None,
+            http_status: None,
         }
     }
 }

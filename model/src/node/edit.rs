@@ -61,6 +61,17 @@ pub enum NodeEdit {
     Rack(Option<Box<str>>),
 }
 
+/// The refusals that callers treat differently from others with the same status. Sent between
+/// conductors; append variants only.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub enum RefusalKind {
+    /// The status says all that a caller needs.
+    #[default]
+    Other,
+    /// Other work holds the node's lock.
+    Locked,
+}
+
 /// Why an edit or request is refused: an HTTP status and Ironic's text.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error("{text}")]
@@ -69,6 +80,9 @@ pub struct Refused {
     pub status: u16,
     /// The `faultstring`.
     pub text: Box<str>,
+    /// What callers decide by.
+    #[serde(with = "Since::<4>")]
+    pub kind: RefusalKind,
 }
 
 impl Refused {
@@ -78,18 +92,26 @@ impl Refused {
         Self {
             status,
             text: text.into(),
+            kind: RefusalKind::Other,
         }
     }
 
     /// 409, the lock is held by `host`.
     #[must_use]
     pub fn locked(node: NodeId, host: &str) -> Self {
-        Self::new(
-            409,
-            format!(
-                "Node {node} is locked by host {host}, please retry after the current operation is completed."
-            ),
-        )
+        let text = format!(
+            "Node {node} is locked by host {host}, please retry after the current operation is completed."
+        );
+        Self {
+            kind: RefusalKind::Locked,
+            ..Self::new(409, text)
+        }
+    }
+
+    /// Whether other work holds the node's lock, so that a retry can succeed.
+    #[must_use]
+    pub fn is_locked(&self) -> bool {
+        self.kind == RefusalKind::Locked
     }
 
     /// 409, the node is in a state transition.

@@ -3,15 +3,15 @@
 use super::jobs;
 use super::record::NodeRecord;
 use super::steps::{Progress, name};
+use crate::compat::texts;
+pub use crate::compat::texts::FENCED;
 use crate::machine::Flow;
 
-/// The `maintenance_reason` that marks a fenced node. It is stored, so it must not change.
-pub const FENCED: &str = "fenced by fence_baton";
 
 /// Whether a cluster manager such as Pacemaker relies on the machine staying off.
 #[must_use]
 pub fn is_fenced(node: &NodeRecord) -> bool {
-    node.maintenance && node.maintenance_reason.as_deref() == Some(FENCED)
+    node.maintenance && texts::is_fenced(node.maintenance_reason.as_deref())
 }
 
 /// Returns the reason why a power-off could do lasting damage, if any.

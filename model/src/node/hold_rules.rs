@@ -11,13 +11,7 @@ use super::intent::IntentKind;
 use super::power::{Caller, PowerRequest, PowerState, show};
 use super::provision::{ProvisionState, Verb};
 use super::record::NodeRecord;
-
-/// The maintenance reason for a node whose power state differs from the backup that the cluster was
-/// restored from. Maintenance is used because Nova, Metal3 and allocations all skip a node in
-/// maintenance.
-const RESTORE_MAINTENANCE: &str = "The power state of this free machine differs from the backup that \
-    the cluster was restored from, so it may be in use. Check it. If it is free, run \
-    `baton corrections accept NAME`; if not, adopt it first.";
+use crate::compat::texts;
 
 impl Held {
     /// Returns the hold for a node that was `available` or `manageable` in the backup that is being
@@ -66,7 +60,7 @@ impl NodeRecord {
         if self.held.take().is_some() && self.queued.as_ref().is_some_and(|q| q.caller.is_none()) {
             self.cancel_queued();
         }
-        if self.maintenance_reason.as_deref() == Some(RESTORE_MAINTENANCE) {
+        if texts::is_restored(self.maintenance_reason.as_deref()) {
             (self.maintenance, self.maintenance_reason) = (false, None);
         }
     }
@@ -102,7 +96,7 @@ impl NodeRecord {
             self.held = None;
         } else if is_restored {
             self.maintenance = true;
-            self.maintenance_reason = Some(RESTORE_MAINTENANCE.into());
+            self.maintenance_reason = Some(texts::RESTORED.into());
         }
     }
 }

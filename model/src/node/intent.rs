@@ -117,13 +117,6 @@ impl PasswordWork {
             Self::Set(_) => "Failed to change the BMC password: ",
         }
     }
-
-    /// Whether this `last_error` is that of either kind of work.
-    #[must_use]
-    pub fn is_failure(error: &str) -> bool {
-        let mut all = [Self::Check, Self::Set(LogIndex(0))].into_iter();
-        all.any(|work| error.starts_with(work.failure_prefix()))
-    }
 }
 
 /// The reason to change a machine's networks and volumes outside of provision work.

@@ -3,7 +3,10 @@
 //! It is stored as JSON, so the names of fields and variants must not change, and a new field needs
 //! `#[serde(default)]`.
 
+mod stored;
+
 use super::record::NodeRecord;
+use crate::compat::texts;
 use crate::machine::{BmcCommand, FirmwareFile, FirmwareSource, Flow, Job, Receipt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -64,7 +67,8 @@ impl PlannedJob {
 }
 
 /// The stage of the current job, which is the first in `Jobs::left`.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(from = "stored::StoredStage", into = "stored::StoredStage")]
 pub enum Stage {
     /// The firmware file is being fetched.
     #[default]
@@ -75,17 +79,73 @@ pub enum Stage {
     /// this job is already recorded there, it could have been sent before, and is not sent again.
     Send,
     /// The BMC's task for the job is being polled, or its lists if the task is not known.
-    Watch,
+    Watch(SentJob),
     /// The machine was switched off for the job, and is being switched on.
-    Start,
+    Start(SentJob),
     /// The BMC is polled until it shows the result of the job.
-    Verify,
+    Verify(SentJob),
 }
 
-/// The progress of the current job.
+impl Stage {
+    /// Returns what is known about the job, if it is beyond the stage `Send`.
+    #[must_use]
+    pub const fn sent(&self) -> Option<&SentJob> {
+        match self {
+            Self::Fetch | Self::Look | Self::Send => None,
+            Self::Watch(sent) | Self::Start(sent) | Self::Verify(sent) => Some(sent),
+        }
+    }
+}
+
+/// What is known about a job that was sent. The default is a job whose response was lost.
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SentJob {
+    /// The BMC's response to the job. Without it, it is unknown whether the job has arrived.
+    pub receipt: Option<Receipt>,
+    /// Whether the BMC has reported success.
+    pub is_confirmed: bool,
+    /// Whether the machine was switched off for this job.
+    pub was_restarted: bool,
+    /// How often `receipt` was changed to a job to which a task has handed its work.
+    pub handovers: u8,
+    /// Whether the task in `receipt` no longer exists.
+    pub is_task_gone: bool,
+    /// The server error with which the BMC has responded to the job.
+    pub server_error: Option<Box<str>>,
+    /// The HTTP status of `server_error`. Versions up to 0.3.0 do not store it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server_status: Option<u16>,
+    /// Whether there is no `receipt`, and the BMC's lists show no new task either.
+    pub is_unlisted: bool,
+    /// Whether the BMC has reported that the version in the file is already installed.
+    pub is_skipped: bool,
+    /// Whether the BMC has reported that the new firmware becomes active only after a restart.
+    pub awaits_activation: bool,
+}
+
+impl SentJob {
+    /// Whether the BMC will run the job at the machine's next restart, and that restart has not
+    /// happened yet.
+    #[must_use]
+    pub fn awaits_restart(&self) -> bool {
+        !self.was_restarted && self.receipt.as_ref().is_some_and(|one| one.at_restart)
+    }
+
+    /// Whether `server_error` is the BMC's own refusal. Other server errors can come from a proxy,
+    /// or from a BMC that still takes the file.
+    #[must_use]
+    pub fn is_refused(&self) -> bool {
+        let from_text = || texts::http_status(self.server_error.as_deref()?);
+        self.server_status.or_else(from_text) == Some(500)
+    }
+}
+
+/// The current job: its stage, and what was prepared for sending it.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct CurrentJob {
     /// The stage that has to run next, or is running.
+    #[serde(flatten)]
     pub stage: Stage,
     /// Identifies this job when it is recorded as the BMC command in the node's lock; see
     /// `is_announced`.
@@ -97,13 +157,6 @@ pub struct CurrentJob {
     pub file: Option<FirmwareFile>,
     /// The firmware versions before the update.
     pub before: Versions,
-    /// The BMC's response to the job. If it is `None` after the job was sent, it is unknown whether
-    /// the BMC has received the job.
-    pub receipt: Option<Receipt>,
-    /// Whether the BMC has reported success.
-    pub is_confirmed: bool,
-    /// Whether the machine was switched off for this job.
-    pub was_restarted: bool,
     /// The task id of the firmware upload. It is set when only the file's last bytes are left to
     /// send.
     pub upload: Option<Box<str>>,
@@ -111,24 +164,6 @@ pub struct CurrentJob {
     /// may belong to the job.
     #[serde(default)]
     pub earlier_tasks: Option<Vec<u32>>,
-    /// How often `receipt` was changed to a job to which a task has handed its work.
-    #[serde(default)]
-    pub handovers: u8,
-    /// Whether the task in `receipt` no longer exists.
-    #[serde(default)]
-    pub is_task_gone: bool,
-    /// The server error with which the BMC has responded to the job.
-    #[serde(default)]
-    pub server_error: Option<Box<str>>,
-    /// Whether there is no `receipt`, and the BMC's lists show no new task either.
-    #[serde(default)]
-    pub is_unlisted: bool,
-    /// Whether the BMC has reported that the version in the file is already installed.
-    #[serde(default)]
-    pub is_skipped: bool,
-    /// Whether the BMC has reported that the new firmware becomes active only after a restart.
-    #[serde(default)]
-    pub awaits_activation: bool,
     /// See [`FirmwareInventory::bios_target`](crate::machine::FirmwareInventory::bios_target).
     #[serde(default)]
     pub bios_target: Option<Box<str>>,
@@ -181,7 +216,7 @@ pub fn may_be_running(node: &NodeRecord) -> bool {
             && match jobs.current.stage {
                 Stage::Fetch | Stage::Look => false,
                 Stage::Send => is_announced(node, jobs.current.id),
-                Stage::Watch | Stage::Start | Stage::Verify => true,
+                Stage::Watch(_) | Stage::Start(_) | Stage::Verify(_) => true,
             }
     })
 }

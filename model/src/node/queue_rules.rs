@@ -1,7 +1,9 @@
 //! How a [`Queued`] power change enters and leaves the record.
 
+use super::error_info::ErrorKind;
 use super::queued::Queued;
 use super::record::NodeRecord;
+use crate::compat::texts;
 
 impl NodeRecord {
     /// Queues a change. It sets `target_power_state`, so clients see it as in progress.
@@ -19,14 +21,15 @@ impl NodeRecord {
     /// Cancels the queued change when the node enters maintenance, because a technician could be
     /// working on the machine. This function runs when a Raft log entry is applied, so all versions
     /// of baton must get the same result.
-    pub(crate) fn update_queued(&mut self, old: &Self) {
+    pub(crate) fn update_queued(&mut self, old: &Self, level: u32) {
         if let Some(queued) = self
             .queued
             .as_ref()
             .filter(|_| self.maintenance && !old.maintenance)
         {
-            self.last_error =
-                Some(queued.failure("the node was set to maintenance before its turn"));
+            let text = queued.failure("the node was set to maintenance before its turn");
+            let info = texts::has_kinds(level).then(|| ErrorKind::Power.into());
+            self.set_last_error(Some(&text), info);
             self.cancel_queued();
         }
     }

@@ -8,11 +8,12 @@
 //! level `N` has added.
 
 use super::detour::Detour;
+use super::error_info::ErrorInfo;
 use super::held::Held;
 use super::intent::{BmcWrite, Intent, IntentKind};
 use super::kept::Kept;
 use super::logins::{Logins, PreviousPassword, Stage};
-use super::power::{PowerCause, PowerState};
+use super::power::{Caller, PowerCause, PowerState};
 use super::provision::ProvisionState;
 use super::queued::Queued;
 use super::unfinished::Unfinished;
@@ -264,6 +265,9 @@ pub struct NodeRecord {
     pub provision_updated_at: Option<WallMs>,
     /// `last_error`
     pub last_error: Option<Box<str>>,
+    /// Describes `last_error`, if its writer has done so. Read it with [`Self::error_info`].
+    #[serde(with = "Since::<4>")]
+    pub last_error_info: Option<ErrorInfo>,
     /// `maintenance`
     pub maintenance: bool,
     /// `maintenance_reason`
@@ -375,6 +379,16 @@ impl NodeRecord {
     #[must_use]
     pub const fn is_locked(&self) -> bool {
         self.intent.is_some()
+    }
+
+    /// Returns for whom the node is locked; `None` for baton's own work.
+    #[must_use]
+    pub fn lock_caller(&self) -> Option<Caller> {
+        match self.intent.as_ref()?.kind {
+            IntentKind::Power { caller, .. } => caller,
+            IntentKind::Command(_) => Some(Caller::Operator),
+            _ => None,
+        }
     }
 
     /// Whether the lock is held by provision work, and not by a power request or the like.

@@ -15,6 +15,7 @@ use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
 use crate::node::ramdisk::Heartbeat;
 use crate::node::record::RefusedLogin;
+use crate::timeline::Entry;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -47,9 +48,7 @@ pub enum NodeRequest {
     Ask(Call),
     /// A heartbeat of the deploy agent.
     Heartbeat(Heartbeat),
-    /// A progress message while the machine boots or its image is written, such as
-    /// `10.0.0.5 fetched the image: 40 %`. If an earlier message has the same text before the
-    /// colon, the new message replaces it.
+    /// The text of [`Self::Observed`], as it is sent below feature level 4.
     Seen(Box<str>),
     /// Connect a running instance to the networks of its VIFs.
     #[serde(serialize_with = "Since::<2>::variant")]
@@ -74,6 +73,10 @@ pub enum NodeRequest {
     /// Stop waiting for the tasks that the BMC is known to run.
     #[serde(serialize_with = "Since::<4>::unit_variant")]
     IgnoreUpdate,
+    /// An observation of the machine, such as `10.0.0.5 fetched the image: 40 %`. It replaces a
+    /// recent entry of the timeline with the same subject.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Observed(Entry),
 }
 
 /// The owner's response to a request.
@@ -156,12 +159,6 @@ pub struct NodeLive {
 /// with the same problem.
 pub const LAST_ACTIVITY: &str = ". Last activity: ";
 
-/// The prefix of timeline entries with console output.
-pub const PRINTS: &str = "the machine prints";
-
-/// The prefix of timeline entries with the reason for failed work.
-pub const FAILED: &str = "failed";
-
 /// A finished operation on a node, such as a deployment, as the node's owner observed it.
 #[derive(Clone, Debug)]
 pub struct EndedWork {
@@ -176,7 +173,7 @@ pub struct EndedWork {
     /// When it ended.
     pub until: WallMs,
     /// The timeline of the work, the oldest entry first.
-    pub seen: Vec<(WallMs, Box<str>)>,
+    pub seen: Vec<(WallMs, Entry)>,
 }
 
 /// Why a request was not taken.

@@ -13,9 +13,7 @@ use crate::image::ImageRules;
 use crate::serve::{Attempt, Attempts};
 use crate::signing::sign;
 use baton_config::sections::{CollectLogs, DeploySection};
-use baton_model::boot_report::{
-    BootReport, BootReporter, NOT_SERVED, UNKNOWN_MACHINE, is_found_by_bmc, list_macs,
-};
+use baton_model::boot_report::{BootReport, BootReporter, is_found_by_bmc, list_macs};
 use baton_model::hardware::StorageInterface;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
@@ -32,6 +30,7 @@ use baton_model::port::volume::Volumes;
 use baton_model::secret::{Secret, is_same};
 use baton_model::state::StateView;
 use baton_model::text::one_line;
+use baton_model::timeline::EntryKind;
 use data_encoding::HEXLOWER;
 use serde_json::Value;
 use std::sync::Arc;
@@ -267,7 +266,7 @@ impl Attempts for Records {
                 None => "was sent on to its next boot device",
             };
             let report = BootReport {
-                subject: UNKNOWN_MACHINE,
+                kind: EntryKind::UnknownMachine,
                 details: format!("it has {} and {outcome}", list_macs(macs)),
                 advice: "If it is this node's machine, compare the node's ports",
             };
@@ -289,7 +288,7 @@ impl Attempts for Records {
 
     fn report_failure(&self, node: NodeId, error: &str) {
         let report = BootReport {
-            subject: NOT_SERVED,
+            kind: EntryKind::NotServed,
             details: one_line(error, ERROR_CHARS_MAX),
             advice: "`baton doctor NODE` checks the boot files",
         };

@@ -29,12 +29,12 @@ use crate::image::{Image, ImageError, Images};
 use crate::iso::Extents;
 use crate::store::{Coding, Stored};
 use crate::web::Web;
-use baton_model::boot_report;
 use baton_model::ids::NodeId;
 use baton_model::machine::{FirmwareFile, FirmwareSource};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_model::secret::{Secret, is_same};
+pub use baton_model::timeline::Item;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use hyper::header::{self, HeaderMap, HeaderValue};
@@ -97,41 +97,6 @@ pub trait Attempts: Send + Sync {
     /// Returns the firmware that the BMC of a node is allowed to fetch with this access key.
     fn firmware(&self, _: NodeId, _key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
         None
-    }
-}
-
-/// The kinds of files that are served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Item {
-    /// The machine's iPXE script.
-    Script,
-    /// The virtual CD, or a part of it.
-    Medium,
-    /// The kernel, which iPXE fetches.
-    Kernel,
-    /// The ramdisk, which iPXE fetches.
-    Ramdisk,
-    /// The image that is written to the disk.
-    Image,
-    /// The config drive.
-    ConfigDrive,
-    /// Firmware, which the BMC fetches.
-    Firmware,
-}
-
-impl Item {
-    /// Returns the name for messages.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Script => boot_report::SCRIPT,
-            Self::Medium => boot_report::MEDIUM,
-            Self::Kernel => boot_report::KERNEL,
-            Self::Ramdisk => boot_report::RAMDISK,
-            Self::Image => "image",
-            Self::ConfigDrive => "config drive",
-            Self::Firmware => "firmware",
-        }
     }
 }
 

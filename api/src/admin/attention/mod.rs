@@ -7,7 +7,7 @@
 mod conductors;
 
 use super::bulk::lines;
-use super::fleet::{error_cause, name};
+use super::fleet::name;
 use super::staleness::reports;
 use super::trouble::NodeProblem;
 use super::{Admin, AdminState};
@@ -101,7 +101,7 @@ impl Group {
 /// Returns an empty string for a power failure and for a held node (one whose power state waits for
 /// an operator's decision). Such nodes are thus grouped regardless of their errors.
 fn error_pattern(kind: NodeProblem, node: &NodeRecord) -> String {
-    let error = error_cause(node).unwrap_or_default();
+    let error = node.error_cause().unwrap_or_default();
     if kind == NodeProblem::Fault(Fault::Power.as_str()) || matches!(kind, NodeProblem::Held(..)) {
         return String::new();
     }

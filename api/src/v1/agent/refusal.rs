@@ -3,13 +3,12 @@
 
 use crate::cluster::Cluster;
 use crate::http::origin::Origin;
-use baton_model::boot_report::{
-    BootReport, REFUSED, UNKNOWN_AGENT, WRONG_TOKEN, is_found_by_bmc, list_macs,
-};
 use baton_model::inspection::report::is_inspecting;
+use baton_model::boot_report::{BootReport, is_found_by_bmc, list_macs};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::text::one_line;
+use baton_model::timeline::EntryKind;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -85,7 +84,10 @@ impl Reason {
                 format!("{peer} got no token, because an earlier lookup took it"),
                 "Check whether the agent restarts, or another host looks the node up",
             ),
-            Self::WrongToken => (format!("{peer} sent a wrong token"), WRONG_TOKEN),
+            Self::WrongToken => (
+                format!("{peer} sent a wrong token"),
+                "Check whether the machine runs the ramdisk of an earlier boot, or one that baton did not give it",
+            ),
             Self::TooOld => (
                 format!("the agent at {peer} is too old"),
                 "Use a current ramdisk of ironic-python-agent",
@@ -131,7 +133,11 @@ impl Refusal {
         let (details, advice) = self.reason.explain(&origin.peer());
         let is_known = !self.nodes.is_empty();
         let report = BootReport {
-            subject: if is_known { REFUSED } else { UNKNOWN_AGENT },
+            kind: match self.reason {
+                _ if !is_known => EntryKind::UnknownAgent,
+                Reason::WrongToken => EntryKind::WrongToken,
+                _ => EntryKind::AgentRefused,
+            },
             details,
             advice,
         };
@@ -142,7 +148,7 @@ impl Refusal {
                 .filter_map(|node| reporter.send(node, &report))
                 .collect()
         } else {
-            cluster.warn_once(report.to_string());
+            cluster.warn_once(report.entry().text().to_owned());
             let state = cluster.state();
             reporter.broadcast(&state, &report, |node| match self.reason {
                 // The inventory before this lookup has told more.

@@ -200,6 +200,7 @@ async fn a_server_error_is_passed_on_with_its_words() {
         matches!(&result, Ok(CallResponse::Task(task)) if task.state == TaskState::Failed && task.message.contains("No updater")),
         "{result:?}"
     );
+    assert!(matches!(result, Ok(CallResponse::Task(task)) if task.http_status == Some(500)));
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 impl<K: Kind> Kind for Option<K> {
     type Type = Option<K::Type>;
     const SECRET: bool = K::SECRET;
+    const CHOICE: bool = K::CHOICE;
     const ZERO_IS_OFF: bool = K::ZERO_IS_OFF;
     fn describe() -> String {
         K::describe()

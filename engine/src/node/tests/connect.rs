@@ -124,21 +124,26 @@ fn however_work_ends_early_its_machine_leaves_the_network_of_the_ramdisk() {
 
 #[test]
 fn a_clean_up_outlasts_neutron_and_its_conductor_and_holds_no_lock_meanwhile() {
-    let mut world = begun(ProvisionState::Available, Verb::Deploy);
-    world.agent.fails = Some("write_image");
-    world.agent.neutron_down_until = world.now + Duration::from_secs(600);
-    world.send_heartbeat();
-    world.advance(Duration::from_secs(400));
-    let error = world.last_error().to_owned();
-    assert!(
-        error.contains("disk is broken") && error.matches("Neutron").count() == 1,
-        "{error}"
-    );
-    assert!(world.record().intent.is_none());
-    world.rebuild();
-    world.advance(Duration::from_secs(1000));
-    assert_eq!(world.agent.connected, [Network::Ramdisk, Network::Nothing]);
-    assert!(world.last_error().ends_with("the disk is broken."));
+    for (first_level, last_level) in [(1, 1), (3, 4), (4, 4)] {
+        let mut world = begun(ProvisionState::Available, Verb::Deploy);
+        world.store(Stored::Level(first_level));
+        world.agent.fails = Some("write_image");
+        world.agent.neutron_down_until = world.now + Duration::from_secs(600);
+        world.send_heartbeat();
+        world.advance(Duration::from_secs(400));
+        let error = world.last_error().to_owned();
+        assert!(
+            error.contains("disk is broken") && error.matches("Neutron").count() == 1,
+            "{error}"
+        );
+        assert!(world.record().intent.is_none());
+        assert_eq!(world.record().last_error_info.is_some(), first_level == 4);
+        world.store(Stored::Level(last_level));
+        world.rebuild();
+        world.advance(Duration::from_secs(1000));
+        assert_eq!(world.agent.connected, [Network::Ramdisk, Network::Nothing]);
+        assert!(world.last_error().ends_with("the disk is broken."));
+    }
 }
 
 #[test]

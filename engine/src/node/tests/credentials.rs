@@ -224,10 +224,9 @@ fn a_fake_delay_lies_between_its_bounds_and_is_mostly_short() {
 }
 
 #[test]
-fn a_machine_whose_firmware_is_written_is_looked_at_and_left_alone() {
-    let busy = r#"{"redfish_fw_updates":[{"url":"x"}]}"#;
-    let mut world =
-        World::new(|node| node.driver_internal_info = Json::parse(busy).expect("valid"));
+fn the_parent_of_a_firmware_update_is_read_and_left_alone() {
+    let mut world = flash_guard::with_child(World::new(|_| {}));
+    flash_guard::update_child(&mut world);
     let index = world.index;
     for reading in [Ok(PowerReading::Off), dead(), Ok(PowerReading::Unknown)] {
         world.bmc = reading;

@@ -2,13 +2,13 @@
 //! ramdisk to its shutdown.
 
 use super::*;
-use baton_model::boot_report::{REFUSED, UNKNOWN_AGENT, WRONG_TOKEN};
 use baton_model::machine::{
     AgentCall, AgentSteps, BootDevice, Flow, Inventory, Network, ProvisionCall, ProvisionError,
 };
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
 use baton_model::object::ObjectCommand;
 use baton_model::settings::CleaningRunbooks;
+use baton_model::timeline::{Entry, EntryKind};
 use serde_json::json;
 
 /// How long each step of the agent takes.
@@ -361,7 +361,8 @@ fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_
 #[test]
 fn a_boot_without_progress_names_how_far_it_has_come() {
     let fetched = |item: &str| format!("192.0.2.7 fetched the {item}");
-    let unknown = format!("{UNKNOWN_AGENT}: it has MAC 52:54:00:00:00:99. Compare");
+    let unknown =
+        "baton refused the deploy agent of an unknown machine: 52:54:00:00:00:99".to_owned();
     for (seen, cause) in [
         (vec![], "has not requested its boot script"),
         (vec![fetched("iPXE script: 100 %")], "but not the kernel"),
@@ -394,10 +395,14 @@ fn a_wrong_token_does_not_hide_why_the_agent_has_none() {
     let mut world = World::deployable(|_| {});
     world.verb(Verb::Deploy, json!({})).expect("accepted");
     world.advance(Duration::from_secs(60));
-    let cause = format!("{REFUSED}: it is not in a network of agents. Add it");
-    for message in [cause.clone(), format!("{REFUSED}: wrong. {WRONG_TOKEN}")] {
-        world.request(8, NodeRequest::Seen(message.into()));
+    for (kind, details) in [
+        (EntryKind::AgentRefused, "foreign network"),
+        (EntryKind::WrongToken, "wrong token"),
+    ] {
+        let entry = Entry::new(kind, "refused", details);
+        world.request(8, NodeRequest::Observed(entry));
     }
+    let cause = "refused: foreign network";
     assert_eq!(world.core.live(world.now).boot_problem, Some(cause.into()));
     world.send_heartbeat();
     assert_eq!(world.core.problem(), None);

@@ -24,6 +24,21 @@ fn families() -> [World; 2] {
     })
 }
 
+/// Gives the node a child whose firmware can be updated.
+pub(super) fn with_child(mut world: World) -> World {
+    let mut child = NodeRecord::new(OTHER, "redfish".into(), WallMs(0));
+    child.provision_state = ProvisionState::Manageable;
+    child.interfaces.firmware = "redfish".into();
+    child.parent_node = Some(NODE);
+    world.commit(Command::NodeCreate(Box::new(child)));
+    world
+}
+
+/// Begins a firmware update of that child.
+pub(super) fn update_child(world: &mut World) {
+    cleans_other(world, vec![update()]);
+}
+
 /// Tries to lock `OTHER`, the node's parent or child. Returns whether the cluster grants the lock.
 fn locks_other(world: &mut World, kind: IntentKind, mut changes: Vec<NodeChange>) -> bool {
     changes.push(

@@ -299,3 +299,32 @@ fn an_instance_that_was_switched_off_for_a_failed_update_is_started_by_the_abort
 fn an_instance_whose_update_only_waited_is_not_restarted_by_the_abort() {
     assert!(abort_after_a_failed_update(&[(1, TaskState::Running)]).is_empty());
 }
+
+#[test]
+fn only_status_500_proves_that_an_unlisted_job_has_failed() {
+    for (status, is_in_doubt) in [(500, false), (502, true)] {
+        let mut world = machine();
+        world.store(Stored::Level(3));
+        world.lists(&[]);
+        world.job_error = Some(Task {
+            http_status: Some(status),
+            ..Task::new(TaskState::Failed, "its words")
+        });
+        world.cleans_by(&update());
+        assert!(world.last_error().contains("refused the job: its words"));
+        assert_eq!(world.record().unfinished.job, is_in_doubt);
+    }
+}
+
+#[test]
+fn power_sync_leaves_a_machine_alone_during_its_update() {
+    let mut world = machine();
+    world.task_is(TaskState::Running, false);
+    world.begins(&update());
+    let before = world.record().clone();
+    for reading in [Ok(PowerReading::Off), Ok(PowerReading::On), dead()] {
+        world.bmc = reading;
+        world.advance(MINUTE * 15);
+    }
+    assert_eq!((world.record(), world.operations()), (&before, vec![FLASH]));
+}

@@ -2,13 +2,6 @@
 //! from that fault, with one test for each rule.
 
 use super::*;
-use baton_model::command::NodeChange;
-
-const FIRMWARE: &str = r#"{"redfish_fw_updates":[{"url":"x"}]}"#;
-
-fn json(text: &str) -> Json {
-    Json::parse(text).expect("valid")
-}
 
 fn maintenance(on: bool) -> NodeEdit {
     NodeEdit::Maintenance { on, reason: None }
@@ -280,15 +273,14 @@ fn maintenance_that_an_operator_takes_over_is_never_left() {
 
 #[test]
 fn maintenance_that_begins_between_two_reads_prevents_the_correction() {
-    let update = NodeChange::InternalInfo(json(FIRMWARE));
-    type Begin<'a> = &'a dyn Fn(&mut World);
-    let begins: [Begin<'_>; 2] = [&|world| world.edit(maintenance(true)), &|world| {
-        world.act(vec![update.clone()])
-    }];
+    let begins: [fn(&mut World); 2] = [
+        |world| world.edit(maintenance(true)),
+        flash_guard::update_child,
+    ];
     for begin in begins {
         // A correction needs two reads that differ from the record. Here the maintenance or
         // firmware update begins between these two reads.
-        let mut world = World::new(|_| {});
+        let mut world = flash_guard::with_child(World::new(|_| {}));
         world.bmc = Ok(PowerReading::Off);
         world.advance(Duration::from_millis(1100));
         assert_eq!(world.reads, 1);
@@ -304,7 +296,7 @@ fn maintenance_that_begins_between_two_reads_prevents_the_correction() {
             (1, dead()),
             (2, Ok(PowerReading::Off)),
         ] {
-            let mut world = World::new(|_| {});
+            let mut world = flash_guard::with_child(World::new(|_| {}));
             world.bmc = Ok(PowerReading::Off);
             if read_in_flight == 2 {
                 world.advance(Duration::from_millis(1100));

@@ -87,7 +87,8 @@ impl Work {
             // The waiting caller gets the error directly, so `last_error` is not set.
             self.outcome = Err(Refused::new(self.status, text).into());
         } else {
-            changes.push(NodeChange::LastError(Some(text.into())));
+            let info = self.kind.as_ref().map(|kind| kind.failure_info(node));
+            changes.push(ctx.context.error(info.unwrap_or_default(), text));
         }
         if let Some(kind) = &self.kind {
             changes.extend(kind.failure_changes(node));

@@ -21,7 +21,7 @@ use super::step::{Outcome, StepProgress, StepResult, StepRun, perform};
 use crate::work::{Action, Next, plan};
 use baton_model::command::NodeChange;
 use baton_model::machine::{BmcCommand, Call, CallResponse, Controller, Job, TaskState};
-use baton_model::node::jobs::{self, CurrentJob, Jobs, PlannedJob, Stage, Update};
+use baton_model::node::jobs::{self, CurrentJob, Jobs, PlannedJob, SentJob, Stage, Update};
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::ramdisk::Ramdisk;
 use std::time::Duration;
@@ -43,14 +43,14 @@ impl StepProgress for Jobs {
     const KEY: Option<&'static str> = Some(jobs::KEY);
 
     fn retry_timeout(&self) -> Option<Duration> {
-        (self.current.stage == Stage::Watch).then_some(TASK_AGE_MAX)
+        matches!(self.current.stage, Stage::Watch(_)).then_some(TASK_AGE_MAX)
     }
 
     /// During a firmware update, no error releases the node's lock. Errors are expected then: a BMC
     /// that updates its own firmware can refuse logins, or present a different TLS certificate.
     fn keeps_lock(&self) -> bool {
         matches!(self.left.front(), Some(PlannedJob::Update(_)))
-            && matches!(self.current.stage, Stage::Watch | Stage::Verify)
+            && matches!(self.current.stage, Stage::Watch(_) | Stage::Verify(_))
     }
 }
 
@@ -78,18 +78,21 @@ impl JobRun<'_> {
         self.progress.left.front().is_some_and(PlannedJob::writes)
     }
 
-    /// Plans the current stage. `job` is sent in the stage `Send`, and `verify` is performed in the
-    /// stage `Verify`. If either argument is an error, the step fails only in the stage that uses
-    /// that argument.
+    /// Plans the current stage. `job` is sent in the stage `Send`, and `verify` plans the stage
+    /// `Verify`. If `job` is an error, the step fails only in the stage `Send`.
     pub(super) fn begin_stage(
         self,
         job: Result<Job, String>,
-        verify: Result<Vec<Action>, String>,
+        verify: impl FnOnce(&CurrentJob, &SentJob) -> Result<Vec<Action>, String>,
     ) -> StepResult {
         let current = &self.progress.current;
         let is_sent = jobs::is_announced(self.view.node, current.id);
-        perform(match current.stage {
-            Stage::Send if is_sent => return Ok(Outcome::Pending(self.enter(Stage::Watch))),
+        perform(match current.stage.clone() {
+            Stage::Send if is_sent => {
+                return Ok(Outcome::Pending(
+                    self.enter(Stage::Watch(SentJob::default())),
+                ));
+            }
             Stage::Look | Stage::Send if self.needs_earlier_tasks() => vec![await_idle(false)],
             Stage::Fetch | Stage::Look => {
                 vec![Action::poll(Call::ReadFirmwareInventory, READY_LIMIT)]
@@ -105,26 +108,26 @@ impl JobRun<'_> {
                 actions.push(Action::Send(BmcCommand::Job(Box::new((current.id, job?)))));
                 actions
             }
-            Stage::Watch => match self.watch()? {
+            Stage::Watch(sent) => match self.watch(&sent)? {
                 Some(actions) => actions,
-                None => return Ok(Outcome::Pending(self.enter(Stage::Verify))),
+                None => return Ok(Outcome::Pending(self.enter(Stage::Verify(sent)))),
             },
-            Stage::Start => self.power(PowerRequest::On)?,
-            Stage::Verify => verify?,
+            Stage::Start(_) => self.power(PowerRequest::On)?,
+            Stage::Verify(sent) => verify(current, &sent)?,
         })
     }
 
     /// Returns the actions of the stage `Watch`; `None` if there is no task to wait for.
-    fn watch(&self) -> Result<Option<Vec<Action>>, String> {
-        let (current, update) = (&self.progress.current, self.current_update());
-        let task = current.receipt.as_ref().map(|receipt| receipt.task.clone());
+    fn watch(&self, sent: &SentJob) -> Result<Option<Vec<Action>>, String> {
+        let update = self.current_update();
+        let task = sent.receipt.as_ref().map(|receipt| receipt.task.clone());
         let call = match task {
-            _ if current.is_confirmed => {
+            _ if sent.is_confirmed => {
                 let wait_s = update.and_then(|update| update.wait);
                 return self.power_off(wait_s.unwrap_or_default()).map(Some);
             }
-            Some(Some(task)) if !current.is_task_gone => Call::ReadTask(task),
-            Some(None) if self.awaits_restart() => return self.power_off(0).map(Some),
+            Some(Some(task)) if !sent.is_task_gone => Call::ReadTask(task),
+            Some(None) if sent.awaits_restart() => return self.power_off(0).map(Some),
             // A controller that names no task has changed its volumes at once.
             Some(None) if update.is_none() => return Ok(None),
             _ if !self.current_job_writes() => return Ok(None),
@@ -151,7 +154,7 @@ impl JobRun<'_> {
         }
         let verify = vec![Action::poll(Call::ReadStorage, RESULT_LIMIT)];
         match self.current_job() {
-            Some(job) => self.begin_stage(Ok(job), Ok(verify)),
+            Some(job) => self.begin_stage(Ok(job), |_, _| Ok(verify)),
             None => Self::begin_end(),
         }
     }
@@ -163,31 +166,35 @@ impl JobRun<'_> {
         }
         let has_job = self.current_job().is_some();
         let current = &mut self.progress.current;
-        Ok(Outcome::Pending(match (current.stage, last) {
+        Ok(Outcome::Pending(match (current.stage.clone(), last) {
             (Stage::Send, Some(CallResponse::Task(task))) if task.state == TaskState::Skipped => {
-                self.skip()
+                self.skip(SentJob::default())
             }
             (Stage::Send, response) => {
+                let mut sent = SentJob::default();
                 match response {
-                    Some(CallResponse::Receipt(receipt)) => current.receipt = Some(receipt),
-                    Some(CallResponse::Task(task)) => current.server_error = Some(task.message),
+                    Some(CallResponse::Receipt(receipt)) => sent.receipt = Some(receipt),
+                    Some(CallResponse::Task(task)) => {
+                        sent.server_error = Some(task.message);
+                        sent.server_status = task.http_status;
+                    }
                     _ => {}
                 }
-                self.enter(Stage::Watch)
+                self.enter(Stage::Watch(sent))
             }
-            (Stage::Watch, _) => self.after_power_off(),
-            (Stage::Start, _) => {
-                current.stage = if current.is_confirmed {
-                    Stage::Verify
+            (Stage::Watch(sent), _) => self.after_power_off(sent),
+            (Stage::Start(sent), _) => {
+                current.stage = if sent.is_confirmed {
+                    Stage::Verify(sent)
                 } else {
-                    Stage::Watch
+                    Stage::Watch(sent)
                 };
                 let on = self.power_change(PowerState::On);
                 self.save(vec![on])
             }
-            (Stage::Verify, _) if has_job => self.complete_job(Vec::new()),
+            (Stage::Verify(_), _) if has_job => self.complete_job(Vec::new()),
             // The BMC was restarted to activate its firmware, so read its version again.
-            (Stage::Verify, _) => self.enter(Stage::Verify),
+            (Stage::Verify(_), _) => self.save(Vec::new()),
             (Stage::Fetch | Stage::Look, _) => {
                 Next::Fail("Internal error: unexpected response".to_owned())
             }
@@ -195,33 +202,24 @@ impl JobRun<'_> {
     }
 
     /// Continues after the BMC has reported that the firmware is already installed.
-    fn skip(mut self) -> Next {
-        let current = &mut self.progress.current;
-        (current.is_skipped, current.is_confirmed) = (true, true);
-        if current.bios_target.is_none() {
-            return self.enter(Stage::Verify);
+    fn skip(self, mut sent: SentJob) -> Next {
+        (sent.is_skipped, sent.is_confirmed) = (true, true);
+        if self.progress.current.bios_target.is_none() {
+            return self.enter(Stage::Verify(sent));
         }
         // The machine was switched off before the job was sent.
-        self.after_power_off()
+        self.after_power_off(sent)
     }
 
     /// Records that the machine is off, and continues by switching it on.
-    fn after_power_off(mut self) -> Next {
-        let current = &mut self.progress.current;
-        (current.stage, current.was_restarted) = (Stage::Start, true);
+    fn after_power_off(mut self, mut sent: SentJob) -> Next {
+        sent.was_restarted = true;
+        self.progress.current.stage = Stage::Start(sent);
         if Ramdisk::of(self.view.node).is_some() {
             self.step["reboot_requested"] = true.into();
         }
         let off = self.power_change(PowerState::Off);
         self.save(vec![off])
-    }
-
-    /// Whether the BMC will run the job at the machine's next restart, and that restart has not
-    /// happened yet.
-    fn awaits_restart(&self) -> bool {
-        let current = &self.progress.current;
-        let receipt = current.receipt.as_ref();
-        !current.was_restarted && receipt.is_some_and(|receipt| receipt.at_restart)
     }
 
     /// Returns the actions that power the machine off for the job, after `delay_s` seconds. The
@@ -245,13 +243,14 @@ impl JobRun<'_> {
     /// means that it has to be read again.
     pub(super) fn not_verified(&self, reason: String) -> Result<Next, String> {
         const LOST: &str = "the response to the command was lost, and baton does not send it twice";
-        let current = &self.progress.current;
-        match (&current.receipt, &current.server_error, current.is_unlisted) {
+        let Some(sent) = self.progress.current.stage.sent() else {
+            return Err(reason);
+        };
+        match (&sent.receipt, &sent.server_error, sent.is_unlisted) {
             (Some(_), ..) => Err(reason),
             (None, Some(error), true) => {
                 let text = format!("the BMC has refused the job: {error}");
-                // Other errors can come from a proxy, or from a BMC that still takes the file.
-                Ok(if error.starts_with("HTTP 500") {
+                Ok(if sent.is_refused() {
                     Next::Fail(text)
                 } else {
                     Next::FailInDoubt(text)

@@ -12,6 +12,7 @@ mod invariants;
 mod levels;
 mod licences;
 mod menu;
+mod messages;
 mod names;
 mod pages;
 mod paths;
@@ -70,6 +71,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
         width::check,
         names::check,
         menu::check,
+        messages::check,
         pages::check,
         paths::check,
         formats::check,

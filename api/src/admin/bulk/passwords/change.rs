@@ -123,9 +123,7 @@ impl Change {
         let after = until(admin, node, WORK_LIMIT, |now| !now.has_password_lock()).await?;
         match after.last_error.as_deref() {
             // A lock that an operator has broken leaves another message.
-            Some(error)
-                if PasswordWork::is_failure(error) || after.last_error != before.last_error =>
-            {
+            Some(error) if after.has_password_error() || after.last_error != before.last_error => {
                 Err(error.to_owned())
             }
             _ => Ok(after),

@@ -56,11 +56,10 @@ impl Step for UpdateFirmware {
         if run.progress.current.stage == Stage::Fetch {
             return perform(vec![fetch(&update)]);
         }
-        let (job, verify) = (
-            job(&run, &update),
-            verify::actions(&update, &run.progress.current),
-        );
-        run.begin_stage(job, Ok(verify))
+        let job = job(&run, &update);
+        run.begin_stage(job, |current, sent| {
+            Ok(verify::actions(&update, &current.before, sent))
+        })
     }
 
     fn on_response(&self, mut run: JobRun<'_>, read: ActionResponse<'_>) -> Result<Next, String> {

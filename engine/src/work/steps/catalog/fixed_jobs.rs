@@ -7,7 +7,7 @@ use crate::work::steps::job::{JobRun, READY_LIMIT};
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult};
 use crate::work::{Action, ActionResponse, Next};
 use baton_model::machine::{Call, CallResponse, Job};
-use baton_model::node::jobs::{CurrentJob, Jobs};
+use baton_model::node::jobs::{Jobs, SentJob};
 use std::time::Duration;
 
 /// How long to wait after a command that restarts the BMC. A BMC keeps responding for up to 30 s
@@ -30,8 +30,7 @@ impl Step for FixedJobs {
         let Some(job) = run.current_job() else {
             return run.done(Vec::new());
         };
-        let verify = verify(&job, &run.progress.current);
-        run.begin_stage(Ok(job), verify)
+        run.begin_stage(Ok(job.clone()), |_, sent| verify(&job, sent))
     }
 
     fn on_response(&self, run: JobRun<'_>, read: ActionResponse<'_>) -> Result<Next, String> {
@@ -51,10 +50,10 @@ impl Step for FixedJobs {
 
 /// Returns the actions that verify a job. The effect of these jobs cannot be read back, so the only
 /// confirmation is the BMC's response to the command, or the state of its Redfish task.
-fn verify(job: &Job, current: &CurrentJob) -> Result<Vec<Action>, String> {
-    match &current.receipt {
+fn verify(job: &Job, sent: &SentJob) -> Result<Vec<Action>, String> {
+    match &sent.receipt {
         Some(_) if *job == Job::RestartBmc => Ok(await_bmc_restart()),
-        Some(receipt) if current.is_confirmed || receipt.task.is_none() => Ok(Vec::new()),
+        Some(receipt) if sent.is_confirmed || receipt.task.is_none() => Ok(Vec::new()),
         _ => Err(format!(
             "it is not known whether the BMC has carried out `{}`; baton does not send it twice",
             job.operation()

@@ -8,7 +8,7 @@
 use super::{JOB_LIMIT, JobRun, READY_LIMIT, RESULT_LIMIT};
 use crate::work::{Action, ActionResponse, Next};
 use baton_model::machine::{Call, CallResponse, ListedTask, Receipt, Task, TaskState};
-use baton_model::node::jobs::Stage;
+use baton_model::node::jobs::{SentJob, Stage};
 use std::time::Duration;
 
 /// The maximum number of attempts to transfer one file to a BMC. The conductor that manages the
@@ -60,21 +60,25 @@ impl JobRun<'_> {
     /// Handles a response about tasks, and ignores all others. `Err` means that the call has to be
     /// repeated, and says why.
     pub(in crate::work::steps) fn on_tasks(self, read: ActionResponse<'_>) -> Result<Next, String> {
-        let is_search = self.progress.current.stage == Stage::Watch && read.is_last;
-        match read.response {
-            CallResponse::Task(task) => self.on_task(task, read.waited),
-            CallResponse::Tasks(Some(listed)) if is_search => self.search(listed, read.waited),
-            CallResponse::Tasks(None) if is_search => Ok(self.enter(Stage::Verify)),
-            CallResponse::Tasks(listed) => self.check_idle(listed.as_deref().unwrap_or_default()),
+        match (read.response, self.progress.current.stage.clone()) {
+            (CallResponse::Task(task), Stage::Watch(sent)) => self.on_task(sent, task, read.waited),
+            (CallResponse::Tasks(listed), Stage::Watch(sent)) if read.is_last => match listed {
+                Some(listed) => self.search(sent, listed, read.waited),
+                None => Ok(self.enter(Stage::Verify(sent))),
+            },
+            (CallResponse::Tasks(listed), _) => {
+                self.check_idle(listed.as_deref().unwrap_or_default())
+            }
             _ => Ok(Next::Continue),
         }
     }
 
     /// Whether the task writes, or can begin to write at any moment.
     fn is_active(&self, task: &Task) -> bool {
+        let sent = self.progress.current.stage.sent();
         match task.state {
             TaskState::Running => true,
-            TaskState::Waiting => !task.wants_restart && !self.awaits_restart(),
+            TaskState::Waiting => !task.wants_restart && !sent.is_some_and(SentJob::awaits_restart),
             _ => false,
         }
     }
@@ -96,7 +100,12 @@ impl JobRun<'_> {
     }
 
     /// Finds the state of the current job in the BMC's lists.
-    fn search(mut self, listed: &[ListedTask], waited: Duration) -> Result<Next, String> {
+    fn search(
+        mut self,
+        mut sent: SentJob,
+        listed: &[ListedTask],
+        waited: Duration,
+    ) -> Result<Next, String> {
         let current = &mut self.progress.current;
         // An earlier task that runs again is new: HPE shows each update in the same place.
         let mut running = listed
@@ -109,7 +118,7 @@ impl JobRun<'_> {
             return Ok(self.save(Vec::new()));
         }
         // After this time, a BMC that has accepted the job no longer shows the previous outcome.
-        let is_current = current.receipt.is_some() && waited >= NO_TASK_WAIT;
+        let is_current = sent.receipt.is_some() && waited >= NO_TASK_WAIT;
         let is_new = |one: &&ListedTask| match &current.earlier_tasks {
             _ if one.is_reused && is_current => true,
             Some(earlier) => !earlier.contains(&one.fingerprint),
@@ -118,23 +127,28 @@ impl JobRun<'_> {
         };
         let new = listed.iter().filter(is_new).map(|one| &one.task);
         match new.min_by_key(|task| rank(task)) {
-            Some(_) if current.is_unlisted => {
-                current.is_unlisted = false;
-                Ok(self.save(Vec::new()))
+            Some(_) if sent.is_unlisted => {
+                sent.is_unlisted = false;
+                Ok(self.enter(Stage::Watch(sent)))
             }
-            Some(task) => self.on_task(task, waited),
-            None => self.on_no_task(listed, waited),
+            Some(task) => self.on_task(sent, task, waited),
+            None => self.on_no_task(sent, listed, waited),
         }
     }
 
     /// Handles lists that have no task for the current job. The machine is not restarted then,
     /// because the BMC may be writing without a task.
-    fn on_no_task(mut self, listed: &[ListedTask], waited: Duration) -> Result<Next, String> {
-        let current = &mut self.progress.current;
-        let wait = match &current.receipt {
-            _ if current.is_unlisted || current.is_task_gone => SECOND_READ_WAIT,
+    fn on_no_task(
+        self,
+        mut sent: SentJob,
+        listed: &[ListedTask],
+        waited: Duration,
+    ) -> Result<Next, String> {
+        let current = &self.progress.current;
+        let wait = match &sent.receipt {
+            _ if sent.is_unlisted || sent.is_task_gone => SECOND_READ_WAIT,
             Some(_) => NO_TASK_WAIT,
-            None if current.server_error.is_some() => Duration::ZERO,
+            None if sent.server_error.is_some() => Duration::ZERO,
             None => LOST_RESPONSE_WAIT,
         };
         if waited < wait {
@@ -144,28 +158,28 @@ impl JobRun<'_> {
         let is_complete = current.earlier_tasks.as_ref().is_some_and(|earlier| {
             earlier.is_empty() || listed.iter().any(|one| earlier.contains(&one.fingerprint))
         });
-        if current.receipt.is_none() && is_complete && !current.is_unlisted {
-            current.is_unlisted = true;
-            return Ok(self.save(Vec::new()));
+        if sent.receipt.is_none() && is_complete && !sent.is_unlisted {
+            sent.is_unlisted = true;
+            return Ok(self.enter(Stage::Watch(sent)));
         }
-        current.is_unlisted &= is_complete;
-        Ok(self.enter(Stage::Verify))
+        sent.is_unlisted &= is_complete;
+        Ok(self.enter(Stage::Verify(sent)))
     }
 
-    fn on_task(mut self, task: &Task, waited: Duration) -> Result<Next, String> {
-        let (update, awaits_restart) = (self.current_update(), self.awaits_restart());
+    fn on_task(mut self, mut sent: SentJob, task: &Task, waited: Duration) -> Result<Next, String> {
+        let (update, awaits_restart) = (self.current_update(), sent.awaits_restart());
         let may_restart = self.current_job_writes()
-            && !self.progress.current.was_restarted
+            && !sent.was_restarted
             && !update.as_ref().is_some_and(|update| update.is_for_bmc());
         let (current, message) = (&mut self.progress.current, &task.message);
         if let Some(job) = &task.handed_to {
-            if current.handovers >= HANDOVERS_MAX {
-                return Ok(self.enter(Stage::Verify));
+            if sent.handovers >= HANDOVERS_MAX {
+                return Ok(self.enter(Stage::Verify(sent)));
             }
-            current.handovers += 1;
-            current.receipt.get_or_insert_with(Receipt::default).task = Some(job.clone());
-            current.is_task_gone = false;
-            return Ok(self.save(Vec::new()));
+            sent.handovers += 1;
+            sent.receipt.get_or_insert_with(Receipt::default).task = Some(job.clone());
+            sent.is_task_gone = false;
+            return Ok(self.enter(Stage::Watch(sent)));
         }
         match task.state {
             TaskState::Waiting if awaits_restart || may_restart && task.wants_restart => {
@@ -174,38 +188,38 @@ impl JobRun<'_> {
             // OpenBMC can leave its task paused for hours after the restart. And staged firmware of
             // the BMC needs a restart of the BMC, which is part of the verification.
             TaskState::Waiting if task.wants_restart && waited >= READY_LIMIT => {
-                current.is_confirmed = !current.was_restarted;
-                Ok(self.enter(Stage::Verify))
+                sent.is_confirmed = !sent.was_restarted;
+                Ok(self.enter(Stage::Verify(sent)))
             }
             TaskState::Waiting | TaskState::Running => {
                 Err(format!("the task of the BMC is not finished: {message}"))
             }
             TaskState::Done => {
-                (current.is_confirmed, current.awaits_activation) = (true, task.wants_restart);
+                (sent.is_confirmed, sent.awaits_activation) = (true, task.wants_restart);
                 // Firmware other than the BMC's own becomes active when the machine starts.
                 let restarts = awaits_restart || may_restart && update.is_some();
                 Ok(self.enter(if restarts {
-                    Stage::Watch
+                    Stage::Watch(sent)
                 } else {
-                    Stage::Verify
+                    Stage::Verify(sent)
                 }))
             }
             TaskState::Gone => {
-                current.is_task_gone = true;
-                Ok(self.save(Vec::new()))
+                sent.is_task_gone = true;
+                Ok(self.enter(Stage::Watch(sent)))
             }
-            TaskState::Skipped => Ok(self.skip()),
+            TaskState::Skipped => Ok(self.skip(sent)),
             TaskState::Uploaded => {
-                current.upload = current.receipt.take().and_then(|receipt| receipt.task);
+                current.upload = sent.receipt.and_then(|receipt| receipt.task);
                 // The upload may have waited for hours.
                 (current.id, current.earlier_tasks) = (self.view.node.revision.0, None);
                 Ok(self.enter(Stage::Send))
             }
-            TaskState::NotReceived if update.is_some() && !current.was_restarted => {
+            TaskState::NotReceived if update.is_some() && !sent.was_restarted => {
                 Ok(self.transfer_again(message))
             }
             TaskState::Failed
-                if update.is_some() && !current.was_restarted && self.view.taken_over =>
+                if update.is_some() && !sent.was_restarted && self.view.taken_over =>
             {
                 Ok(Next::Fail(format!(
                     "the task of the BMC failed after the conductor that served its file was replaced, \

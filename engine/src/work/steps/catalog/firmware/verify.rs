@@ -10,7 +10,7 @@ use crate::work::{Action, Next};
 use baton_model::json::Json;
 use baton_model::machine::{BmcCommand, Call, Findings, Job};
 use baton_model::node::bios::findings;
-use baton_model::node::jobs::{self, CurrentJob, Update, Versions};
+use baton_model::node::jobs::{self, SentJob, Update, Versions};
 use baton_model::object::{Kind, Object};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const BMC_RESTARTS_MAX: u64 = 2;
 /// Versions as short as `1.0` are too common to link a file to one of a machine's many parts.
 const COMMON_VERSION_LEN: usize = 3;
 
-/// Distinguishes the parts of `FirmwareInventory` from the components in [`CurrentJob::before`].
+/// Distinguishes the parts of `FirmwareInventory` from the components in `CurrentJob::before`.
 const PART: &str = "part:";
 
 /// Extracts the versions from a table of firmware components.
@@ -43,7 +43,7 @@ fn with_parts(mut versions: Versions, parts: &Versions) -> Versions {
     versions
 }
 
-/// Returns the value for [`CurrentJob::before`], given the components that the BMC shows.
+/// Returns the value for `CurrentJob::before`, given the components that the BMC shows.
 pub(super) fn before(
     update: &Update,
     mut shown: Versions,
@@ -76,12 +76,12 @@ fn has_parts(versions: &Versions) -> bool {
 }
 
 /// Returns the actions that wait for the new version.
-pub(super) fn actions(update: &Update, current: &CurrentJob) -> Vec<Action> {
-    let has_parts = has_parts(&current.before);
+pub(super) fn actions(update: &Update, before: &Versions, sent: &SentJob) -> Vec<Action> {
+    let has_parts = has_parts(before);
     let wait = match update.wait {
-        _ if current.is_skipped || current.is_unlisted => Duration::ZERO,
+        _ if sent.is_skipped || sent.is_unlisted => Duration::ZERO,
         Some(seconds) => Duration::from_secs(seconds),
-        None if has_parts || component(update, &current.before).is_some() => Duration::ZERO,
+        None if has_parts || component(update, before).is_some() => Duration::ZERO,
         None if update.component.is_some() => UNVERIFIED_WAIT,
         // If the step names no component, the file may be a BIOS, which is written while the
         // machine starts. So wait long enough for that.
@@ -89,7 +89,7 @@ pub(super) fn actions(update: &Update, current: &CurrentJob) -> Vec<Action> {
     };
     // If the BMC's task has not confirmed success, the BMC may still be writing firmware. So poll
     // for longer, which keeps the node locked.
-    let limit = if current.is_confirmed {
+    let limit = if sent.is_confirmed {
         RESULT_LIMIT
     } else {
         JOB_LIMIT
@@ -111,11 +111,12 @@ pub(super) fn on_versions(
     waited: Duration,
 ) -> Result<Next, String> {
     let (node, current) = (run.view.node, &run.progress.current);
+    let sent = current.stage.sent().ok_or("the job was not sent")?;
     let now = with_parts(versions(found.firmware.as_ref()), parts);
-    let Err(reason) = check_installed(update, current, &now, waited) else {
+    let Err(reason) = check_installed(update, &current.before, sent, &now, waited) else {
         return Ok(run.complete_job(findings(node, found.clone()).collect()));
     };
-    if current.is_skipped {
+    if sent.is_skipped {
         return Ok(Next::Fail(format!(
             "the BMC has skipped the file as installed, but {reason}"
         )));
@@ -127,10 +128,10 @@ pub(super) fn on_versions(
     // Most BMCs restart by themselves, and must not be disturbed then. So unless the BMC asks for
     // the restart, wait until it is clear that none comes.
     let is_due =
-        update.is_for_bmc() && current.awaits_activation && restarts == 0 || waited >= READY_LIMIT;
+        update.is_for_bmc() && sent.awaits_activation && restarts == 0 || waited >= READY_LIMIT;
     let may_be_for_bmc =
-        update.is_for_bmc() || update.component.is_none() && current.awaits_activation;
-    if may_be_for_bmc && current.is_confirmed && is_due && restarts < BMC_RESTARTS_MAX {
+        update.is_for_bmc() || update.component.is_none() && sent.awaits_activation;
+    if may_be_for_bmc && sent.is_confirmed && is_due && restarts < BMC_RESTARTS_MAX {
         let restart = BmcCommand::Job(Box::new((current.id + restarts + 1, Job::RestartBmc)));
         return Ok(Next::Run(vec![await_idle(true), Action::Send(restart)]));
     }
@@ -139,11 +140,11 @@ pub(super) fn on_versions(
 
 fn check_installed(
     update: &Update,
-    current: &CurrentJob,
+    before: &Versions,
+    sent: &SentJob,
     now: &Versions,
     waited: Duration,
 ) -> Result<(), String> {
-    let before = &current.before;
     // A part that appears or disappears beside others of its name is no change of version.
     let count = |name: &str, versions: &str| {
         name.starts_with(PART)
@@ -156,9 +157,9 @@ fn check_installed(
     // Dell and others install the same version again without saying so. Only the file's name then
     // tells this from an update that has had no effect.
     let was_installed = |(_, old): (&String, &String)| {
-        current.is_confirmed && waited >= UNVERIFIED_WAIT && names_version(&file_name(update), old)
+        sent.is_confirmed && waited >= UNVERIFIED_WAIT && names_version(&file_name(update), old)
     };
-    if super::is_installed(update, now) && current.is_confirmed {
+    if super::is_installed(update, now) && sent.is_confirmed {
         return Ok(());
     }
     match component(update, before) {
@@ -166,7 +167,7 @@ fn check_installed(
         Some((name, old)) if update.version.is_some() => {
             Err(format!("{name} still has version {old}"))
         }
-        _ if current.is_skipped => Ok(()),
+        _ if sent.is_skipped => Ok(()),
         Some(previous) if was_installed(previous) => Ok(()),
         Some((name, old)) => Err(format!("{name} still has version {old}")),
         None if has_parts(before) => {
@@ -176,7 +177,7 @@ fn check_installed(
             let reason = || "no version in the BMC's firmware inventory has changed".to_owned();
             is_installed.then_some(()).ok_or_else(reason)
         }
-        None if current.is_confirmed
+        None if sent.is_confirmed
             || update.component.is_none() && before.iter().any(has_changed) =>
         {
             Ok(())
