@@ -4,14 +4,13 @@
 //! A baseline is a runbook that is marked with `baseline=true` in its `extra`. Its steps give the
 //! wanted BIOS settings and firmware versions.
 
-mod legacy;
-
 use super::nodes::Node;
 use super::power::question;
 use super::screen::confirm;
-use super::status::{columns, display_text};
-use super::{AdminClient, ClientError, list, render};
 use baton_model::level::Feature;
+use super::status::{cells, columns, display_text};
+use super::{AdminClient, ClientError, parse, render, with_query};
+use baton_admin_types as wire;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,13 +50,13 @@ pub struct BaselineArgs {
     yes: bool,
     /// Maximum number of machines that are changed concurrently.
     #[arg(long, value_name = "N", default_value_t = 5)]
-    at_once: usize,
+    pub(super) at_once: usize,
     /// Maximum number of machines in one rack that are changed concurrently. Default: 5.
     #[arg(long, value_name = "N")]
-    per_rack: Option<usize>,
+    pub(super) per_rack: Option<usize>,
     /// Number of failures to tolerate. After one more, no further machine is changed.
     #[arg(long, value_name = "N", default_value_t = 0)]
-    failures: usize,
+    pub(super) failures: usize,
 }
 
 impl BaselineArgs {
@@ -75,60 +74,67 @@ impl BaselineArgs {
     }
 }
 
-fn joined(texts: &Value) -> String {
-    Vec::from_iter(list(texts).iter().map(display_text)).join(", ")
-}
-
-fn members(group: &Value) -> impl Iterator<Item = String> {
-    list(&group["names"]).iter().map(display_text)
+fn joined(texts: &[String]) -> String {
+    display_text(&texts.join(", "))
 }
 
 /// Formats one baseline, with a table row for each difference.
-fn describe(one: &Value) -> String {
-    let runbook = display_text(&one["runbook"]);
-    if let Some(problem) = one["problem"].as_str() {
+fn describe(one: &wire::Baseline) -> String {
+    let runbook = display_text(&one.runbook);
+    if let Some(problem) = &one.problem {
         return format!("{runbook}: {problem}");
     }
-    let names =
-        |group: &Value| render::names(list(&group["names"]), group["count"].as_u64().unwrap_or(0));
-    let counts =
-        ["matching", "differing", "unknown"].map(|key| format!("{} {key}", one[key]["count"]));
-    let mut lines = vec![format!("{runbook}: {}", counts.join(", "))];
+    let names = |group: &wire::NodeGroup| render::names(&group.names, group.count);
+    let mut lines = vec![format!(
+        "{runbook}: {} matching, {} differing, {} unknown",
+        one.matching.count, one.differing.count, one.unknown.count
+    )];
     let mut rows = vec![["NODES", "WHAT", "FOUND", "WANTED", "NAMES"].map(str::to_owned)];
-    rows.extend(list(&one["differences"]).iter().map(|row| {
-        let text = |key: &str| {
-            let text = row[key].as_str().unwrap_or("(missing)");
-            text.replace(char::is_control, " ")
-        };
-        let what = format!("{} {}", text("kind"), text("name"));
-        let (count, names) = (row["nodes"]["count"].to_string(), names(&row["nodes"]));
-        [count, what, text("found"), text("wanted"), names]
+    rows.extend(one.differences.iter().map(|row| {
+        let what = format!("{} {}", row.kind, row.name);
+        let found = row.found.as_deref().unwrap_or("(missing)");
+        let cells = cells![row.nodes.count, what, found, row.wanted, names(&row.nodes)];
+        cells.map(|text| text.replace(char::is_control, " "))
     }));
     if rows.len() > 1 {
         lines.push(columns(&rows).trim_end().to_owned());
     }
-    if one["truncated"] == true {
+    if one.truncated {
         lines.push("there are more differences; select fewer nodes to see them".to_owned());
     }
     for (what, which) in [
-        ("no values are recorded", names(&one["unknown"])),
-        ("passwords are not compared", joined(&one["not_compared"])),
+        ("no values are recorded", names(&one.unknown)),
+        ("passwords are not compared", joined(&one.not_compared)),
     ] {
         lines.extend((!which.is_empty()).then(|| format!("{what}: {which}")));
     }
     lines.join("\n")
 }
 
+fn only(mut report: wire::Baselines) -> Result<wire::Baseline, ClientError> {
+    let missing = || ClientError::new("the conductor has sent no baseline");
+    report.baselines.pop().ok_or_else(missing)
+}
+
 impl AdminClient {
     async fn compare(&self, runbook: Option<&str>, select: &str) -> Result<Value, ClientError> {
-        let query = form_urlencoded::Serializer::new(String::new())
-            .append_pair("select", select)
-            .extend_pairs(runbook.map(|name| ("runbook", name)))
-            .finish();
-        self.get(&format!("/admin/v1/baselines?{query}")).await
+        let query = wire::BaselineQuery {
+            runbook: runbook.map(str::to_owned),
+            select: select.to_owned(),
+        };
+        self.get(&with_query("/admin/v1/baselines", &query)).await
     }
 
-    async fn read_firmware(&self, node: &Node) -> Result<(), ClientError> {
+    /// Returns one baseline, with the names of all its nodes.
+    pub(super) async fn compare_one(
+        &self,
+        runbook: &str,
+        select: &str,
+    ) -> Result<wire::Baseline, ClientError> {
+        only(parse(&self.compare(Some(runbook), select).await?)?)
+    }
+
+    pub(super) async fn read_firmware(&self, node: &Node) -> Result<(), ClientError> {
         let path = format!("/admin/v1/nodes/{}/firmware/read", node.name);
         let (status, body) = self
             .client
@@ -153,17 +159,18 @@ impl AdminClient {
         }
         let runbook = args.apply.as_deref().or(args.runbook.as_deref());
         let mut nodes = self.selected(&select, warn).await?;
-        let mut report = self.compare(runbook, &select).await?;
+        let mut raw = self.compare(runbook, &select).await?;
+        let mut report: wire::Baselines = parse(&raw)?;
         let mut unread = BTreeSet::new();
         if args.read || args.apply.is_some() {
             let mut all = BTreeSet::new();
-            for one in list(&report["baselines"]) {
-                let whole = self.compare(one["runbook"].as_str(), &select).await?;
-                for key in ["matching", "differing", "unknown"] {
-                    all.extend(members(&whole["baselines"][0][key]));
+            for one in &report.baselines {
+                let whole = self.compare_one(&one.runbook, &select).await?;
+                for group in [whole.matching, whole.differing, whole.unknown] {
+                    all.extend(group.names);
                 }
             }
-            nodes.retain(|node| all.contains(&node.name));
+            nodes.retain(|node| all.contains(&*node.name));
             let mut reads = stream::iter(&nodes)
                 .map(|node| async move { (node, self.read_firmware(node).await) })
                 .buffer_unordered(READS_AT_ONCE);
@@ -173,25 +180,26 @@ impl AdminClient {
                     unread.insert(node.name.clone());
                 }
             }
-            report = self.compare(runbook, &select).await?;
-        } else if !json && report["total"] != 0 {
+            raw = self.compare(runbook, &select).await?;
+            report = parse(&raw)?;
+        } else if !json && report.total != 0 {
             warn("these are recorded values; --read gets the current ones from the BMCs");
         }
-        let all = list(&report["baselines"]);
-        if report["total"] != all.len() {
+        let all = report.baselines.as_slice();
+        if report.total != all.len() {
             warn(&format!(
                 "{} of {} baselines; name another one with --runbook",
                 all.len(),
-                report["total"]
+                report.total
             ));
         }
         print(&match all {
-            _ if json => format!("{report:#}"),
+            _ if json => format!("{raw:#}"),
             [] => "no runbook is a baseline; mark one with `baremetal runbook set RUNBOOK --extra baseline=true`".to_owned(),
             _ => all.iter().map(describe).collect::<Vec<_>>().join("\n\n"),
         });
         if args.apply.is_some() {
-            self.apply_baseline(args, &report["baselines"][0], nodes, &unread, print)
+            self.apply_baseline(args, &only(report)?, nodes, &unread, print)
                 .await?;
         }
         match unread.len() {
@@ -205,20 +213,21 @@ impl AdminClient {
     async fn apply_baseline(
         &self,
         args: &BaselineArgs,
-        baseline: &Value,
+        baseline: &wire::Baseline,
         mut nodes: Vec<Node>,
         unread: &BTreeSet<String>,
         print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let runbook = display_text(&baseline["runbook"]);
+        let runbook = display_text(&baseline.runbook);
         if nodes.is_empty() {
             return Err(ClientError::new(format!(
                 "no selected node is compared with {runbook}"
             )));
         }
-        let differing: BTreeSet<String> = members(&baseline["differing"]).collect();
-        nodes.retain(|node| differing.contains(&node.name));
-        let mut skipped: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
+        let differing: BTreeSet<&str> =
+            baseline.differing.names.iter().map(AsRef::as_ref).collect();
+        nodes.retain(|node| differing.contains(&*node.name));
+        let mut skipped: BTreeMap<&str, Vec<Box<str>>> = BTreeMap::new();
         nodes.retain(|node| {
             let why = args
                 .skip_reason(node)
@@ -237,8 +246,8 @@ impl AdminClient {
             print("no machine needs a change");
             return Ok(());
         }
-        let names: Value = nodes.iter().map(|node| node.name.as_str()).collect();
-        let (steps, names) = (joined(&baseline["steps"]), joined(&names));
+        let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
+        let (steps, names) = (joined(&baseline.steps), joined(&names));
         print(&format!("steps: {steps}\nmachines: {names}"));
         if nodes.iter().any(|node| node.state == "available") {
             print(
@@ -249,10 +258,9 @@ impl AdminClient {
             print("nothing was changed");
             return Ok(());
         }
-        let level = self.get("/admin/v1/members").await?["feature_level"].as_u64();
+        let members: wire::Members = self.fetch("/admin/v1/members").await?;
         let mut legacy_steps = None;
-        if !level.is_some_and(|level| Feature::Rollouts.is_in(level.try_into().unwrap_or(u32::MAX)))
-        {
+        if !members.feature_level.is_some_and(|level| Feature::Rollouts.is_in(level)) {
             print(
                 "until all conductors are upgraded, this command changes the machines itself, regardless of their models: keep it running",
             );
@@ -266,13 +274,20 @@ impl AdminClient {
             return self.apply_by_node(args, &nodes, confirmed, print).await;
         }
         let nodes = nodes.into_iter().map(|node| {
-            let seen = json!({"provision_state": node.state, "protected": node.is_protected});
+            let seen = wire::ConfirmedNode {
+                provision_state: node.state,
+                protected: node.is_protected,
+            };
             (node.name, seen)
         });
-        let request = json!({
-            "runbook": runbook, "runbook_revision": baseline["revision"], "nodes": Value::from_iter(nodes),
-            "at_once": args.at_once, "per_rack": args.per_rack, "failures": args.failures,
-        });
-        self.roll_out(request, print).await
+        let request = wire::RolloutRequest {
+            runbook,
+            runbook_revision: baseline.revision,
+            nodes: nodes.collect(),
+            at_once: Some(args.at_once),
+            per_rack: args.per_rack,
+            failures: args.failures,
+        };
+        self.roll_out(&request, print).await
     }
 }

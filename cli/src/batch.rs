@@ -1,12 +1,9 @@
-//! Operations on many machines: follows a bulk action, which a conductor runs, or runs the
-//! operation here, with limited concurrency and until too many fail.
+//! Follows a bulk action, which a conductor runs, and reports its outcome.
 
-use super::nodes::Node;
 use super::status::display_text;
-use super::{AdminClient, ClientError, list};
-use futures_util::{StreamExt as _, stream};
-use serde_json::Value;
-use std::cell::Cell;
+use super::{AdminClient, ClientError};
+use baton_admin_types as wire;
+use serde::Serialize;
 
 /// Number of machines that the summary names for each cause: what fits on a line.
 const NAMES_MAX: usize = 8;
@@ -16,7 +13,7 @@ impl AdminClient {
     pub(super) async fn run_bulk(
         &self,
         path: &str,
-        body: &Value,
+        body: &impl Serialize,
         print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let summary = self.follow_bulk(path, body, print).await?;
@@ -28,25 +25,20 @@ impl AdminClient {
     pub(super) async fn follow_bulk(
         &self,
         path: &str,
-        body: &Value,
+        body: &impl Serialize,
         print: &dyn Fn(&str),
-    ) -> Result<Value, ClientError> {
+    ) -> Result<wire::BulkSummary, ClientError> {
         let (mut reported, mut summary) = (0, None);
-        let on_line = |line: Value| {
-            let Some(node) = line["node"].as_str() else {
-                summary = Some(line);
-                return;
-            };
-            reported += usize::from(line.get("error").is_some());
-            let text = line["error"].as_str().or(line["progress"].as_str());
-            match (text, line["place"].as_str()) {
-                (Some(text), Some(place)) if node.is_empty() || node == place => {
-                    print(&format!("{place}: {text}"))
+        let on_line = |line| match line {
+            wire::BulkLine::Progress(line) => print(&format!("{}: {}", line.node, line.progress)),
+            wire::BulkLine::Result(result) => {
+                reported += 1;
+                if let Some(error) = &result.error {
+                    print(&format!("{}: {error}", label(&result)));
                 }
-                (Some(text), Some(place)) => print(&format!("{place}: {node}: {text}")),
-                (Some(text), None) => print(&format!("{node}: {text}")),
-                (None, _) => {}
             }
+            wire::BulkLine::Summary(last) => summary = Some(last),
+            wire::BulkLine::Other(_) => {}
         };
         let response = self.client.post_for_lines(path, body, on_line).await;
         let lost = format!(
@@ -58,83 +50,47 @@ impl AdminClient {
     }
 }
 
+/// Names a machine by its place in a file, by its node, or by both.
+fn label(wire::MachineResult { node, place, .. }: &wire::MachineResult) -> String {
+    match place {
+        Some(place) if node.is_empty() || **node == **place => place.clone(),
+        Some(place) => format!("{place}: {node}"),
+        None => node.to_string(),
+    }
+}
+
 /// Prints the failures in the last line of a bulk action, grouped by cause.
-pub(super) fn print_causes(summary: &Value, print: &dyn Fn(&str)) {
-    let causes = list(&summary["causes"]);
+fn print_causes(summary: &wire::BulkSummary, print: &dyn Fn(&str)) {
+    let causes = &summary.causes;
     if !causes.is_empty() {
         print("\nFailures by cause:");
     }
     for cause in causes {
-        let nodes = list(&cause["nodes"]);
+        let nodes = &cause.nodes;
         let mut names: Vec<String> = nodes.iter().take(NAMES_MAX).map(display_text).collect();
         if nodes.len() > NAMES_MAX {
             names.push(format!("and {} more", nodes.len() - NAMES_MAX));
         }
-        let (text, names) = (display_text(&cause["cause"]), names.join(" "));
+        let (text, names) = (display_text(&cause.cause), names.join(" "));
         print(&format!("{:>5}  {text}\n       {names}", nodes.len()));
-    }
-}
-
-/// The concurrency limit and the number of tolerated failures of a batch.
-#[derive(Clone, Copy)]
-pub(super) struct BatchLimits {
-    pub(super) at_once: usize,
-    pub(super) failures_max: usize,
-}
-
-impl BatchLimits {
-    /// Runs `work` for each node and prints each failure and a summary. An operation that has
-    /// started is never cancelled, because it may consist of several requests.
-    pub(super) async fn run(
-        self,
-        nodes: &[Node],
-        work: impl AsyncFn(&Node) -> Result<(), ClientError>,
-        print: &dyn Fn(&str),
-    ) -> Result<(), ClientError> {
-        let (done, failed) = (Cell::new(0), Cell::new(0));
-        let one = async |node: &Node| {
-            if failed.get() > self.failures_max {
-                return;
-            }
-            match work(node).await {
-                Ok(()) => done.set(done.get() + 1),
-                Err(error) => {
-                    failed.set(failed.get() + 1);
-                    print(&format!("{}: {error}", node.name));
-                }
-            }
-        };
-        stream::iter(nodes)
-            .for_each_concurrent(self.at_once.max(1), &one)
-            .await;
-        let outcome = Outcome {
-            all: nodes.len() as u64,
-            done: done.get(),
-            failed: failed.get() as u64,
-            is_stopped: failed.get() > self.failures_max,
-        };
-        outcome.report(print)
     }
 }
 
 /// How many machines have succeeded and failed.
 pub(super) struct Outcome {
-    all: u64,
-    done: u64,
-    failed: u64,
-    is_stopped: bool,
+    pub(super) all: usize,
+    pub(super) done: usize,
+    pub(super) failed: usize,
+    pub(super) is_stopped: bool,
 }
 
 impl Outcome {
-    /// Parses the last line of a conductor's response to a bulk action (one request for many
-    /// machines).
-    pub(super) fn of(line: &Value) -> Self {
-        let count = |key: &str| line[key].as_u64().unwrap_or(0);
+    pub(super) const fn of(summary: &wire::BulkSummary) -> Self {
         Self {
-            all: count("total"),
-            done: count("done"),
-            failed: count("failed"),
-            is_stopped: line["stopped"] == true,
+            all: summary.total,
+            done: summary.done,
+            failed: summary.failed,
+            is_stopped: summary.stopped,
         }
     }
 
@@ -152,6 +108,27 @@ impl Outcome {
                 "{failed} of {all} machines failed"
             )));
         }
+        if done < all {
+            let text = format!("{} of {all} machines have no result", all - done);
+            return Err(ClientError::new(text));
+        }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_without_a_result_is_no_success() {
+        let outcome = Outcome {
+            all: 3,
+            done: 2,
+            failed: 0,
+            is_stopped: false,
+        };
+        let error = outcome.report(&|_| {}).unwrap_err();
+        assert_eq!(error.to_string(), "1 of 3 machines have no result");
     }
 }

@@ -4,13 +4,15 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_config::tls::{system_authorities, trusting};
-use baton_http::{HttpRequest, NoResponse, Transport, json_request};
+use baton_http::{HttpRequest, NoResponse, Transport, error_text, json_request};
 use http_body_util::{BodyExt as _, LengthLimitError};
 use hyper::body::Body as _;
 use hyper::{Method, Request};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
-use serde_json::Value;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use std::error::Error;
 use std::path::Path;
 use std::time::Duration;
@@ -180,13 +182,13 @@ impl Client {
     ///
     /// # Errors
     /// The response pauses for too long, breaks off, or is not JSON.
-    pub(crate) async fn post_for_lines(
+    pub(crate) async fn post_for_lines<T: DeserializeOwned>(
         &self,
         path: &str,
-        body: &Value,
-        mut on_line: impl FnMut(Value),
+        body: &impl Serialize,
+        mut on_line: impl FnMut(T),
     ) -> Result<(u16, Value), ClientError> {
-        let request = self.request(&Method::POST, path, body);
+        let request = self.request(&Method::POST, path, &json!(body));
         // A list of machines must be sent and read first, so each MiB gets the time of a request.
         let mebibytes = request.body().size_hint().lower() >> 20;
         let limit = LIMIT * (1 + u32::try_from(mebibytes).unwrap_or_default());
@@ -233,8 +235,10 @@ impl Client {
         if !status.is_success() {
             let response = self.http.read(response).await.ok();
             let value = response.and_then(|response| response.json().ok());
-            let value = value.unwrap_or_default();
-            let what = value["error"].as_str().unwrap_or(status.as_str());
+            let what = value
+                .as_ref()
+                .and_then(error_text)
+                .unwrap_or_else(|| status.as_str().to_owned());
             return Err(ClientError::new(what));
         }
         let mut body = response.into_body();

@@ -3,6 +3,7 @@
 use super::status::{display_text, fields};
 use super::{AdminClient, ClientError, list};
 use baton_terminal::Filter;
+use baton_admin_types as wire;
 use clap::Args;
 
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
@@ -109,8 +110,8 @@ impl AdminClient {
         args: ConsoleArgs,
         print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let found = self.get(&format!("/admin/v1/nodes/{node}")).await?;
-        let path = format!("/v1/nodes/{}/states/console", display_text(&found["uuid"]));
+        let found: wire::Node = self.fetch(&format!("/admin/v1/nodes/{node}")).await?;
+        let path = format!("/v1/nodes/{}/states/console", found.uuid);
         if args.enable {
             self.put(&path, json!({"enabled": true})).await?;
         }

@@ -7,10 +7,10 @@
 
 use super::args::{AdminArgs, ReportArgs};
 use super::screen::confirm;
-use super::status::{columns, display_text};
-use super::{AdminClient, ClientError, list};
+use super::status::{cells, columns, display_text};
+use super::{AdminClient, ClientError};
+use baton_admin_types as wire;
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
 
 /// `baton corrections`
 #[derive(Debug, Subcommand)]
@@ -81,12 +81,8 @@ impl CorrectionsCommand {
     pub(super) async fn run(self, warn: &dyn Fn(&str)) -> Result<String, ClientError> {
         match self {
             Self::List(ReportArgs { admin, form }) => {
-                let report = admin.operator()?.get("/admin/v1/corrections").await?;
-                Ok(if form.is_json() {
-                    format!("{report:#}")
-                } else {
-                    table(&report)
-                })
+                let path = "/admin/v1/corrections";
+                admin.operator()?.report(path, form.is_json(), table).await
             }
             Self::Hold {
                 admin,
@@ -95,10 +91,16 @@ impl CorrectionsCommand {
             } => {
                 let duration = duration.as_deref().map(baton_model::duration::parse);
                 let duration = duration.transpose().map_err(ClientError::new)?;
-                let body = json!({"reason": reason, "duration_s": duration.map(|d| d.as_secs())});
-                let operator = admin.operator()?;
-                let response = operator.post("/admin/v1/corrections/hold", body).await?;
-                Ok(held(&response["hold"]).unwrap_or_else(|| "the hold has ended".to_owned()))
+                let duration_s = duration
+                    .map(|duration| duration.as_secs().try_into())
+                    .transpose();
+                let duration_s = duration_s.map_err(|_| ClientError::new("--for is too long"))?;
+                let request = wire::HoldRequest { reason, duration_s };
+                let path = "/admin/v1/corrections/hold";
+                let wire::HoldResult { hold } = admin.operator()?.call(path, &request).await?;
+                Ok(hold
+                    .as_ref()
+                    .map_or_else(|| "the hold has ended".to_owned(), held))
             }
             Self::Resume(args) => args.admin.operator()?.decide(&RESUME, &args, warn).await,
             Self::Accept(args) => args.admin.operator()?.decide(&ACCEPT, &args, warn).await,
@@ -115,82 +117,86 @@ impl AdminClient {
     ) -> Result<String, ClientError> {
         let path = format!("/admin/v1/corrections/{}", decision.verb);
         let select = (!args.select.is_empty()).then(|| args.select.join(" "));
-        let body = |dry_run: bool| json!({"select": select, "dry_run": dry_run});
-        let mut response = self.post(&path, body(true)).await?;
+        let body = |dry_run: bool| wire::DecisionRequest {
+            select: select.clone(),
+            dry_run,
+        };
+        let mut response: wire::DecisionResult = self.call(&path, &body(true)).await?;
         if !args.dry_run {
-            let count = list(&response["names"]).len();
+            let count = response.names.len();
             let question = format!("{}: {count} machines?", decision.question);
             if count > 1 && !args.yes && !confirm(&question) {
                 return Err(ClientError::new("nothing was changed"));
             }
-            response = self.post(&path, body(false)).await?;
+            response = self.call(&path, &body(false)).await?;
         }
-        for node in list(&response["skipped"]) {
-            let (name, why) = (display_text(&node["name"]), display_text(&node["why"]));
+        for node in &response.skipped {
+            let (name, why) = (display_text(&node.name), display_text(&node.why));
             warn(&format!("skipped {name}: {why}"));
         }
-        let names = list(&response["names"]);
+        let names = &response.names;
         let mut lines = Vec::new();
         if args.dry_run {
             lines.extend(names.iter().map(display_text));
             lines.push(format!("{} machines; nothing was changed", names.len()));
         } else {
-            lines.extend((response["ends_hold"] == true).then(|| "the hold has ended".to_owned()));
+            lines.extend(response.ends_hold.then(|| "the hold has ended".to_owned()));
             lines.push(match names.len() {
                 0 => format!("there is no machine to {}", decision.verb),
                 count => format!("{count} machines {}", decision.result),
             });
-            lines.extend(held(&response["hold"]));
+            lines.extend(response.hold.as_ref().map(held));
         }
         Ok(lines.join("\n"))
     }
 }
 
-/// Describes the operator's hold, if there is one.
-fn held(hold: &Value) -> Option<String> {
-    let (reason, since) = (hold["reason"].as_str()?, display_text(&hold["since"]));
-    let until = hold["until"].as_str();
+fn held(hold: &wire::Hold) -> String {
+    let (reason, since) = (&hold.reason, display_text(&hold.since));
+    let until = hold.until.as_deref();
     let until = until.unwrap_or("`baton corrections resume`");
-    Some(format!(
-        "corrections are held since {since}, until {until}: {reason}"
-    ))
+    format!("corrections are held since {since}, until {until}: {reason}")
 }
 
-fn table(report: &Value) -> String {
-    let mut lines = Vec::from_iter(held(&report["hold"]));
-    if report["braked"] == true {
+fn table(report: &wire::Corrections) -> String {
+    let mut lines = Vec::from_iter(report.hold.as_ref().map(held));
+    if report.braked {
         lines.push("the brake has stopped corrections: many machines differed at once".to_owned());
     }
     if lines.is_empty() {
         lines.push("corrections are neither held nor stopped by the brake".to_owned());
     }
-    for (key, what) in [
-        ("queued", "wait for their turn to be switched"),
+    for (count, what) in [
+        (report.queued, "wait for their turn to be switched"),
         (
-            "unreachable",
+            report.unreachable,
             "will be listed when their BMCs respond again",
         ),
-        ("total", "wait for `baton corrections resume` or `accept`"),
+        (
+            report.total,
+            "wait for `baton corrections resume` or `accept`",
+        ),
     ] {
-        if report[key].as_u64() > Some(0) {
-            lines.push(format!("{} machines {what}", report[key]));
+        if count > 0 {
+            lines.push(format!("{count} machines {what}"));
         }
     }
-    let nodes = list(&report["nodes"]);
+    let nodes = &report.nodes;
     if !nodes.is_empty() {
-        let power = |state: &Value| display_text(state).replace("power ", "");
+        let power = |state: Option<&String>| state.map(|state| state.replace("power ", ""));
         let mut rows =
             vec![["NAME", "RACK", "POWER", "EXPECTED", "HELD", "SINCE", ""].map(str::to_owned)];
         rows.extend(nodes.iter().map(|node| {
-            let held = &node["held"];
-            [
-                display_text(&node["name"]),
-                display_text(&node["rack"]),
-                power(&node["power_state"]),
-                power(&held["expected"]),
-                display_text(&held["reason"]),
-                display_text(&held["since"]),
-                held["fault"].as_str().unwrap_or_default().to_owned(),
+            let held = node.held.as_ref();
+            cells![
+                node.name,
+                node.rack,
+                power(node.power_state.as_ref()),
+                power(held.map(|held| &held.expected)),
+                held.map(|held| &held.reason),
+                held.map(|held| &held.since),
+                held.and_then(|held| held.fault.as_deref())
+                    .unwrap_or_default()
             ]
         }));
         lines.push(format!("\n{}", columns(&rows).trim_end()));

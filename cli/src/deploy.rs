@@ -2,12 +2,11 @@
 //! to `active`.
 
 use super::args::names;
-use super::nodes::{matching, select_query};
 use super::screen::confirm;
-use super::{AdminClient, ClientError};
+use super::{AdminClient, ClientError, with_query};
+use baton_admin_types as wire;
 use baton_model::text::without_byte_order_mark;
 use clap_complete::engine::ArgValueCompleter;
-use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -77,14 +76,13 @@ fn read_keys(path: &Path) -> Result<String, ClientError> {
 }
 
 /// Returns the confirmation prompt for the machines of a preview.
-fn question(preview: &Value, overwrite: bool) -> String {
-    let count = |key: &str| preview[key].as_u64().unwrap_or(0);
-    let selected = matching(preview);
+fn question(preview: &wire::BulkPreview, overwrite: bool) -> String {
+    let selected = preview.matching;
     let mut text = format!("Selected machines: {selected}.");
-    if count("powered_on") > 0 {
-        text += &format!(" Running: {}.", count("powered_on"));
+    if preview.powered_on > 0 {
+        text += &format!(" Running: {}.", preview.powered_on);
     }
-    match (count("active"), overwrite) {
+    match (preview.active, overwrite) {
         (0, _) => text + " Erase all their disks and deploy?",
         (active, true) => format!("{text} Erase all their disks, DESTROYING {active} instances?"),
         (active, false) if active == selected => {
@@ -116,24 +114,37 @@ impl AdminClient {
             let text = "the selector is empty; `*` selects all nodes";
             return Err(ClientError::new(text));
         }
-        let preview = format!("{PATH}?{}&limit=0", select_query(&select));
-        let preview = self.get(&preview).await?;
-        if let Some(warning) = preview["warning"].as_str() {
+        let query = wire::SelectQuery {
+            select: select.clone(),
+            limit: Some(0),
+        };
+        let preview: wire::BulkPreview = self.fetch(&with_query(PATH, &query)).await?;
+        if let Some(warning) = &preview.warning {
             warn(warning);
         }
-        if matching(&preview) == 0 {
+        if preview.matching == 0 {
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
         if !args.yes && !args.dry_run && !confirm(&question(&preview, args.overwrite)) {
             return Err(ClientError::new("nothing was changed"));
         }
-        let body = json!({
-            "select": select, "digest": preview["digest"], "at_once": args.at_once, "failures": args.failures,
-            "deploy": {
-                "image": args.image, "checksum": args.checksum, "ssh_keys": keys,
-                "first_boot": args.first_boot, "overwrite": args.overwrite, "dry_run": args.dry_run,
-            },
-        });
+        let body = wire::BulkRequest {
+            digest: Some(preview.digest),
+            at_once: args.at_once,
+            failures: args.failures,
+            deploy: Some(wire::DeployRequest {
+                image: args.image,
+                checksum: args.checksum,
+                ssh_keys: keys,
+                first_boot: args.first_boot.map(|name| match name.as_str() {
+                    "ignition" => wire::FirstBoot::Ignition,
+                    _ => wire::FirstBoot::CloudInit,
+                }),
+                overwrite: args.overwrite,
+                dry_run: args.dry_run,
+            }),
+            ..wire::BulkRequest::new(select)
+        };
         print("downloading and verifying the image");
         let result = self.run_bulk(PATH, &body, print).await;
         if args.dry_run {
@@ -151,8 +162,13 @@ mod tests {
 
     #[test]
     fn the_question_says_what_is_lost() {
-        let preview = json!({"names": ["a", "b", "c"], "active": 2, "powered_on": 2});
-        let all = json!({"names": ["a"], "active": 1});
+        let of = |matching, active| wire::BulkPreview {
+            matching,
+            active,
+            powered_on: active,
+            ..Default::default()
+        };
+        let (preview, all) = (of(3, 2), of(1, 1));
         assert!(!question(&all, false).contains("Erase"));
         assert!(question(&preview, true).ends_with("DESTROYING 2 instances?"));
         assert!(

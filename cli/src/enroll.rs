@@ -2,19 +2,18 @@
 //! confirmation, and follows the enrollment.
 
 use super::screen::{ask_hidden, confirm};
-use super::status::{columns, display_text, fields};
-use super::{AdminClient, ClientError, list};
+use super::status::{cells, columns, display_text};
+use super::{AdminClient, ClientError};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use baton_admin_types as wire;
+use baton_admin_types::EnrollAction::{Create, Error, Unchanged, Update};
 use baton_inventory::FILE_BYTES_MAX;
 use baton_model::driver::redfish::parse_fingerprint;
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
-
-const COLUMNS: [&str; 6] = ["place", "node", "bmc", "protocol", "rack", "action"];
 
 /// The arguments of `baton enroll`.
 #[derive(Debug, clap::Args)]
@@ -68,10 +67,13 @@ impl EnrollArgs {
     }
 
     /// Asks for confirmation. Returns the certificates that new BMCs may have; `None` to cancel.
-    fn review(&self, changing: &[&Value]) -> Result<Option<BTreeSet<String>>, ClientError> {
+    fn review(
+        &self,
+        changing: &[&wire::EnrollMachine],
+    ) -> Result<Option<BTreeSet<String>>, ClientError> {
         let mut trusted: BTreeSet<String> = self.trust.iter().cloned().collect();
         let shown = changing.iter().filter_map(|machine| untrusted(machine));
-        let shown = shown.map(|certificate| display_text(&certificate["sha256"]));
+        let shown = shown.map(|certificate| display_text(&certificate.sha256));
         let mut new: BTreeSet<String> = shown.filter(|one| !trusted.contains(one)).collect();
         if !self.yes && !io::stdin().is_terminal() {
             if trusted.is_empty() && !new.is_empty() {
@@ -108,24 +110,33 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, ClientError> {
     Ok(bytes)
 }
 
-fn untrusted(machine: &Value) -> Option<&Value> {
-    Some(&machine["certificate"]).filter(|certificate| certificate["trusted"] == false)
+fn untrusted(machine: &wire::EnrollMachine) -> Option<&wire::Certificate> {
+    machine.certificate.as_ref().filter(|one| !one.trusted)
 }
 
 /// Formats the preview: the rows, the certificates to decide on, the errors and a summary.
-fn preview_text(format: &Value, machines: &[Value]) -> String {
-    let mut rows = vec![COLUMNS.map(str::to_uppercase)];
-    rows.extend(machines.iter().map(|machine| fields(machine, COLUMNS)));
+fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
+    let mut rows = vec![cells!["PLACE", "NODE", "BMC", "PROTOCOL", "RACK", "ACTION"]];
+    rows.extend(machines.iter().map(|one| {
+        cells![
+            one.place,
+            one.node,
+            one.bmc,
+            one.protocol,
+            one.rack,
+            one.action
+        ]
+    }));
     let mut text = columns(&rows);
     let mut certificates = vec![["BMC", "SHA-256", "SUBJECT"].map(String::from)];
     let mut errors = String::new();
     for machine in machines {
-        let [place, node, bmc] = fields(machine, ["place", "node", "bmc"]);
+        let [place, node, bmc] = cells![machine.place, machine.node, machine.bmc];
         if let Some(certificate) = untrusted(machine) {
-            let [sha256, subject] = fields(certificate, ["sha256", "subject"]);
+            let [sha256, subject] = cells![certificate.sha256, certificate.subject];
             certificates.push([bmc, sha256, subject]);
         }
-        match machine["error"].as_str() {
+        match machine.error.as_deref() {
             Some(error) if node == place => errors.push_str(&format!("{place}: {error}\n")),
             Some(error) => errors.push_str(&format!("{place}: {node}: {error}\n")),
             None => {}
@@ -138,14 +149,8 @@ fn preview_text(format: &Value, machines: &[Value]) -> String {
     if !errors.is_empty() {
         text.push_str(&format!("\n{errors}"));
     }
-    let [create, update, unchanged, error] =
-        ["create", "update", "unchanged", "error"].map(|action| {
-            machines
-                .iter()
-                .filter(|one| one["action"] == action)
-                .count()
-        });
-    let format = display_text(format);
+    let [create, update, unchanged, error] = [Create, Update, Unchanged, Error]
+        .map(|action| machines.iter().filter(|one| one.action == action).count());
     format!(
         "{text}\n{format}: {create} to create, {update} to update, {unchanged} unchanged, {error} with errors"
     )
@@ -158,31 +163,39 @@ impl AdminClient {
         print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let mut body = json!({
-            "file": STANDARD.encode(read(&args.file)?),
-            "username": args.username, "password": args.password()?, "rack": args.rack,
-            "trust_changed": args.trust, "retry_logins": args.retry_logins, "lines": true,
-        });
-        let mut lines = Vec::new();
-        let on_line = |line| lines.push(line);
+        let mut body = wire::EnrollRequest {
+            file: STANDARD.encode(read(&args.file)?),
+            username: args.username.clone(),
+            password: args.password()?,
+            rack: args.rack.clone(),
+            trust: Vec::new(),
+            trust_changed: args.trust.clone(),
+            retry_logins: args.retry_logins,
+            lines: true,
+        };
+        let (mut head, mut machines) = (None, Vec::new());
+        let on_line = |line| match line {
+            wire::EnrollLine::Head(first) => head = Some(first),
+            wire::EnrollLine::Machine(machine) => machines.push(machine),
+            wire::EnrollLine::Other(_) => {}
+        };
         let path = "/admin/v1/enroll/preview";
         let response = self.client.post_for_lines(path, &body, on_line).await;
         let (status, refusal) =
             response.map_err(ClientError::because(&self.unreachable_message))?;
         self.checked(status, refusal)?;
-        let (head, machines) = lines
-            .split_first()
-            .filter(|(head, machines)| head["total"] == machines.len())
+        let head = head
+            .filter(|head| head.total == machines.len())
             .ok_or_else(|| ClientError::new("the conductor has sent an incomplete preview"))?;
-        for warning in list(&head["warnings"]) {
+        for warning in &head.warnings {
             warn(&display_text(warning));
         }
-        print(&preview_text(&head["format"], machines));
+        print(&preview_text(&head.format, &machines));
 
-        let is_changing = |one: &&Value| one["action"] == "create" || one["action"] == "update";
-        let changing: Vec<&Value> = machines.iter().filter(is_changing).collect();
+        let is_changing = |one: &&wire::EnrollMachine| !matches!(one.action, Unchanged | Error);
+        let changing: Vec<_> = machines.iter().filter(is_changing).collect();
         if args.dry_run || changing.is_empty() {
-            let failed = machines.iter().filter(|one| one["action"] == "error");
+            let failed = machines.iter().filter(|one| one.action == Error);
             return match (failed.count(), machines.len()) {
                 (0, _) => Ok(()),
                 (failed, all) => Err(ClientError::new(format!(
@@ -192,7 +205,7 @@ impl AdminClient {
         }
         let trusted = args.review(&changing)?;
         let trusted = trusted.ok_or_else(|| ClientError::new("cancelled; nothing was changed"))?;
-        body["trust"] = json!(trusted);
+        body.trust = Vec::from_iter(trusted);
         self.run_bulk("/admin/v1/enroll", &body, print).await
     }
 }

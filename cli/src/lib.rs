@@ -6,6 +6,7 @@ mod baseline;
 mod batch;
 mod client;
 mod command;
+mod compat;
 mod console;
 mod corrections;
 mod deploy;
@@ -37,6 +38,7 @@ pub use import::IronicArgs;
 pub use password::{PasswordCommand, RunArgs};
 pub use power::{PowerAction, PowerArgs};
 
+use baton_admin_types as wire;
 use baton_config::Config;
 use baton_config::tls::authorities;
 use baton_http::{NoResponse, error_text};
@@ -46,6 +48,8 @@ use hyper::Method;
 use rustix::fs::{Mode, OFlags};
 use rustls::RootCertStore;
 use rustls::pki_types::ServerName;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Read as _;
@@ -190,7 +194,7 @@ impl AdminClient {
         }
         let unknown = || format!("{} responded with {status}: {body}", self.client.base);
         let error = error_text(&body).unwrap_or_else(unknown);
-        if is_unknown_path(status, &body) {
+        if compat::is_unknown_path(status, &body) {
             let text = format!("{error} The conductor may run an older version than this program.");
             return Err(ClientError::new(text));
         }
@@ -208,7 +212,7 @@ impl AdminClient {
         loop {
             let (status, response) = self.send(method.clone(), path, body.clone()).await?;
             // Retry only if the node is locked. Other conflicts, such as a duplicate name, are
-            // permanent.
+            // permanent. Ironic's API tells them apart only by this text.
             let is_locked = status == 409 && response.to_string().contains("is locked by");
             if !is_locked || Instant::now() >= deadline {
                 return self.checked(status, response);
@@ -225,10 +229,45 @@ impl AdminClient {
         self.request(Method::POST, path, Some(body)).await
     }
 
+    async fn get(&self, path: &str) -> Result<Value, ClientError> {
+        self.request(Method::GET, path, None).await
+    }
+
+    /// Sends a `GET` to the admin API.
+    async fn fetch<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+        parse(&self.get(path).await?)
+    }
+
+    /// Sends a `POST` to the admin API.
+    async fn call<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        request: &impl Serialize,
+    ) -> Result<T, ClientError> {
+        parse(&self.post(path, json!(request)).await?)
+    }
+
+    /// Formats a report with `render`, or as JSON, which keeps the fields of later versions.
+    async fn report<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        json: bool,
+        render: fn(&T) -> String,
+    ) -> Result<String, ClientError> {
+        let report = self.get(path).await?;
+        if json {
+            return Ok(format!("{report:#}"));
+        }
+        Ok(render(&parse(&report)?))
+    }
+
     /// Formats the status of the cluster and its members.
     async fn status(&self, json: bool) -> Result<String, ClientError> {
         let mut cluster = self.get("/admin/v1/cluster").await?;
         let members = self.get("/admin/v1/members").await?;
+        if !json {
+            return Ok(status::table(&parse(&cluster)?, &parse(&members)?));
+        }
         for name in [
             "members",
             "nodes_without_conductor",
@@ -237,31 +276,23 @@ impl AdminClient {
         ] {
             cluster[name] = members[name].clone();
         }
-        Ok(if json {
-            format!("{cluster:#}")
-        } else {
-            status::table(&cluster)
-        })
-    }
-
-    async fn get(&self, path: &str) -> Result<Value, ClientError> {
-        self.request(Method::GET, path, None).await
+        Ok(format!("{cluster:#}"))
     }
 
     /// Polls `path` until `is_done` accepts the response, for at most `limit`.
-    async fn poll_until(
+    async fn poll_until<T: DeserializeOwned>(
         &self,
         path: &str,
         limit: Duration,
-        is_done: impl Fn(&Value) -> bool,
-    ) -> Result<Value, ClientError> {
+        is_done: impl Fn(&T) -> bool,
+    ) -> Result<T, ClientError> {
         let deadline = Instant::now() + limit;
         let mut last_success = Instant::now();
         while Instant::now() < deadline {
             // The first poll needs no delay. The node's record shows a requested action as soon as
             // the API has accepted the request, so a poll cannot see the state from before the
             // request.
-            match self.get(path).await {
+            match self.fetch(path).await {
                 Ok(shown) if is_done(&shown) => return Ok(shown),
                 Ok(_) => last_success = Instant::now(),
                 Err(error) if last_success.elapsed() > OUTAGE_MAX => return Err(error),
@@ -283,7 +314,8 @@ impl AdminClient {
             self.get("/admin/v1/attention")
         )?;
         if !json {
-            return Ok(render::fleet(&summary, &members, &attention));
+            let (summary, problems): (_, Vec<_>) = (parse(&summary)?, parse(&attention)?);
+            return Ok(render::fleet(&summary, &parse(&members)?, &problems));
         }
         let members = &members["members"];
         let fleet = json!({"summary": summary, "members": members, "attention": attention});
@@ -302,22 +334,18 @@ impl AdminClient {
         if json {
             return Ok(format!("{found:#}"));
         }
-        let readings = self.sensors(node).await;
-        let hardware = [
-            ("sensors", sensors::lines(&readings)),
-            ("events", sensors::events(&readings)),
-        ];
-        Ok(render::node(&found, &hardware))
+        let hardware = self.sensors(node).await.map(|readings| {
+            vec![
+                ("sensors", sensors::lines(&readings)),
+                ("events", sensors::events(&readings.log)),
+            ]
+        });
+        Ok(render::node(&parse(&found)?, &hardware.unwrap_or_default()))
     }
 
     /// Formats the list of node locks.
     async fn locks(&self, json: bool) -> Result<String, ClientError> {
-        let locks = self.get("/admin/v1/locks").await?;
-        Ok(if json {
-            format!("{locks:#}")
-        } else {
-            render::locks(&locks)
-        })
+        self.report("/admin/v1/locks", json, render::locks).await
     }
 
     /// Breaks the lock of a node, which makes its running operation fail. Warns if the node's BMC
@@ -329,8 +357,12 @@ impl AdminClient {
         warn: &dyn Fn(&str),
     ) -> Result<String, ClientError> {
         let path = format!("/admin/v1/nodes/{node}/lock/break");
-        let response = self.post(&path, json!({"reason": reason})).await?;
-        if let Some(warning) = response["warning"].as_str() {
+        let request = wire::BreakRequest {
+            intent: None,
+            reason: reason.to_owned(),
+        };
+        let broken: wire::LockBroken = self.call(&path, &request).await?;
+        if let Some(warning) = &broken.warning {
             warn(warning);
         }
         Ok(format!("{node} is no longer locked"))
@@ -338,41 +370,27 @@ impl AdminClient {
 
     /// Makes the conductor leave the cluster, and waits until it has left.
     async fn leave(&self) -> Result<String, ClientError> {
-        let (path, body) = ("/admin/v1/cluster/leave?wait=true", json!({}));
+        let path = with_query("/admin/v1/cluster/leave", &wire::LeaveQuery { wait: true });
+        let body = json!({});
         let sent = self
             .client
-            .send_within(LEAVE_LIMIT, Method::POST, path, &body);
+            .send_within(LEAVE_LIMIT, Method::POST, &path, &body);
         let unknown = "the conductor has not confirmed that it has left; run `baton cluster status` on another one";
         let (status, response) = sent.await.map_err(ClientError::because(unknown))?;
-        let response = self.checked(status, response)?;
-        let leaving = &response["leaving"];
-        if response["left"] == true {
+        let wire::Leaving { leaving, left } = parse(&self.checked(status, response)?)?;
+        if left {
             return Ok(format!(
                 "conductor {leaving} has left the cluster, and stays out until `baton cluster join`; its log shows where its data directory was moved"
             ));
         }
-        // A conductor before version 0.4.0 responds at once, and does not report the outcome.
-        let deadline = Instant::now() + LEAVE_LIMIT;
-        while Instant::now() < deadline {
-            let path = "/admin/v1/cluster";
-            if self.client.send(Method::GET, path, None).await.is_err() {
-                return Ok(format!(
-                    "conductor {leaving} is leaving the cluster and will exit; its log shows where its data directory was moved"
-                ));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-        Err(ClientError::new(format!(
-            "conductor {leaving} still responds after {} s; see its log",
-            LEAVE_LIMIT.as_secs()
-        )))
+        self.wait_for_exit(leaving).await
     }
 
     /// Removes a member permanently.
     async fn remove(&self, conductor: &str, force: bool) -> Result<String, ClientError> {
-        let body = json!({"conductor": conductor, "force": force});
-        let response = self.post("/admin/v1/cluster/remove", body).await?;
-        let removed = &response["removed"];
+        let conductor = conductor.to_owned();
+        let request = wire::RemoveRequest { conductor, force };
+        let wire::Removed { removed } = self.call("/admin/v1/cluster/remove", &request).await?;
         Ok(format!("removed conductor {removed} from the cluster"))
     }
 
@@ -385,27 +403,31 @@ impl AdminClient {
 
     /// Transfers leadership to `conductor`, or else to the most suitable member.
     async fn transfer_leader(&self, conductor: Option<&str>) -> Result<String, ClientError> {
-        let body = match conductor {
-            Some(conductor) => json!({"conductor": conductor}),
-            None => json!({}),
-        };
-        let response = self.post("/admin/v1/cluster/transfer-leader", body).await?;
-        let leader = &response["leader"];
+        let path = "/admin/v1/cluster/transfer-leader";
+        let conductor = conductor.map(str::to_owned);
+        let request = wire::TransferRequest { conductor };
+        let wire::Transferred { leader } = self.call(path, &request).await?;
         Ok(format!("conductor {leader} is the leader now"))
     }
 
     /// Writes a backup of the cluster's records to a new file. With `stale`, uses the conductor's
     /// local copy of the records, which can be out of date.
     async fn backup(&self, file: &Path, stale: bool) -> Result<String, ClientError> {
-        let path = format!("/admin/v1/cluster/backup?stale={stale}");
+        let path = with_query("/admin/v1/cluster/backup", &wire::BackupQuery { stale });
         let bytes = self.client.download(&path, file).await?;
         Ok(format!("wrote {bytes} bytes to {}", file.display()))
     }
 }
 
-/// Whether the response says that the admin endpoint does not know the requested URL path.
-fn is_unknown_path(status: u16, body: &Value) -> bool {
-    status == 404 && body["error"] == "Unknown path."
+/// Reads a response of the admin API.
+fn parse<T: DeserializeOwned>(response: &Value) -> Result<T, ClientError> {
+    let what = "could not read the response of the conductor";
+    T::deserialize(response).map_err(ClientError::because(what))
+}
+
+fn with_query(path: &str, query: &impl Serialize) -> String {
+    let query = serde_urlencoded::to_string(query).expect("a query has no nested values");
+    format!("{path}?{query}")
 }
 
 fn list(value: &Value) -> &[Value] {
@@ -430,6 +452,15 @@ fn trusted_in(file: &Path) -> Result<RootCertStore, ClientError> {
 mod tests {
     use super::*;
     use std::io::{BufRead as _, BufReader, Write as _};
+
+    /// Returns a `T` with these fields, and the defaults of the others.
+    pub(crate) fn with_defaults<T: Default + Serialize + DeserializeOwned>(fields: &Value) -> T {
+        let mut all = json!(T::default());
+        for (name, value) in fields.as_object().unwrap() {
+            all[name] = value.clone();
+        }
+        parse(&all).unwrap()
+    }
 
     #[test]
     fn the_token_is_not_read_through_a_link() {
@@ -472,7 +503,7 @@ mod tests {
         let operator = client_with_responses(&[(0, ""), (503, "later"), (200, "done")]);
         assert_eq!(
             operator
-                .poll_until("/", OUTAGE_MAX, |_| true)
+                .poll_until("/", OUTAGE_MAX, |_: &Value| true)
                 .await
                 .unwrap(),
             "done"

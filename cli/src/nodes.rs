@@ -2,7 +2,8 @@
 //! selector (names, patterns and filters).
 
 use super::status::columns;
-use super::{AdminClient, ClientError, list};
+use super::{AdminClient, ClientError, with_query};
+use baton_admin_types as wire;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -17,37 +18,31 @@ pub(super) struct Node {
     pub(super) is_protected: bool,
 }
 
-/// Parses the response of `/admin/v1/fleet` and sorts the nodes by name. The response has one array
-/// per field, with one element per node. For a text field, the element is an index into an array of
-/// strings.
-pub(super) fn read(fleet: &Value) -> Vec<Node> {
-    let cell = |key: &str, row: usize| fleet[key].get(row).and_then(Value::as_u64).unwrap_or(0);
-    let word = |strings: &str, key: &str, row: usize| {
-        let index = usize::try_from(cell(key, row)).unwrap_or(usize::MAX);
-        let word = fleet[strings].get(index).and_then(Value::as_str);
-        String::from(word.filter(|word| !word.is_empty()).unwrap_or("-"))
+/// Turns the columns into nodes, sorted by name.
+fn read(fleet: &wire::Fleet) -> Vec<Node> {
+    let word = |words: &[Box<str>], column: &[u32], row: usize| {
+        let word = column.get(row).and_then(|&index| words.get(index as usize));
+        String::from(
+            word.filter(|word| !word.is_empty())
+                .map_or("-", |word| word),
+        )
     };
-    let row_set = |key: &str| -> BTreeSet<usize> {
-        let places = list(&fleet[key]).iter().filter_map(Value::as_u64);
-        places
-            .filter_map(|place| usize::try_from(place).ok())
-            .collect()
-    };
-    let (in_maintenance, protected) = (row_set("in_maintenance"), row_set("protected"));
-    let names = list(&fleet["name"]).iter().filter_map(Value::as_str);
+    let [in_maintenance, protected] =
+        [&fleet.in_maintenance, &fleet.protected].map(BTreeSet::from_iter);
     let node = |(row, name): (usize, &str)| Node {
         name: name.to_owned(),
-        state: word("states", "state", row),
-        power: match cell("power", row) {
-            2 => "on",
-            1 => "off",
+        state: word(&fleet.states, &fleet.state, row),
+        power: match fleet.power.get(row) {
+            Some(2) => "on",
+            Some(1) => "off",
             _ => "unknown",
         },
-        conductor: word("conductors", "conductor", row),
-        rack: word("racks", "rack", row),
+        conductor: word(&fleet.conductors, &fleet.conductor, row),
+        rack: word(&fleet.racks, &fleet.rack, row),
         is_in_maintenance: in_maintenance.contains(&row),
         is_protected: protected.contains(&row),
     };
+    let names = fleet.name.iter().map(AsRef::as_ref);
     let mut nodes: Vec<Node> = names.enumerate().map(node).collect();
     nodes.sort_unstable_by(|one, other| one.name.cmp(&other.name));
     nodes
@@ -73,19 +68,6 @@ fn table(nodes: Vec<Node>) -> String {
     columns(&rows)
 }
 
-/// Encodes a selector as the query of a URL.
-pub(super) fn select_query(select: &str) -> String {
-    form_urlencoded::Serializer::new(String::new())
-        .append_pair("select", select)
-        .finish()
-}
-
-/// Returns the number of machines in the preview of a bulk action. An older conductor lists all.
-pub(super) fn matching(preview: &Value) -> u64 {
-    let listed = list(&preview["names"]).len() as u64;
-    preview["matching"].as_u64().unwrap_or(listed)
-}
-
 impl AdminClient {
     /// Returns the nodes that match the selector, or all nodes if it is empty.
     pub(super) async fn selected(
@@ -93,9 +75,12 @@ impl AdminClient {
         select: &str,
         warn: &dyn Fn(&str),
     ) -> Result<Vec<Node>, ClientError> {
-        let query = select_query(select);
-        let fleet = self.get(&format!("/admin/v1/fleet?{query}")).await?;
-        if let Some(warning) = fleet["warning"].as_str() {
+        let query = wire::SelectQuery {
+            select: select.to_owned(),
+            limit: None,
+        };
+        let fleet: wire::Fleet = self.fetch(&with_query("/admin/v1/fleet", &query)).await?;
+        if let Some(warning) = &fleet.warning {
             warn(warning);
         }
         Ok(read(&fleet))
@@ -138,6 +123,6 @@ NAME  STATE      POWER    CONDUCTOR  RACK
 a     active     unknown  -          r1
 b     available  on       c1         r1    maintenance
 ";
-        assert_eq!(table(read(&fleet)), wanted);
+        assert_eq!(table(read(&crate::tests::with_defaults(&fleet))), wanted);
     }
 }

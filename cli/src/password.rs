@@ -4,15 +4,16 @@
 
 use super::args::{AdminArgs, names};
 use super::screen::confirm;
-use super::status::display_text;
-use super::{ClientError, enroll, list};
+use super::status::{cells, display_text};
+use super::{ClientError, enroll};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use baton_admin_types as wire;
 use baton_inventory::write_csv;
 use clap_complete::engine::ArgValueCompleter;
 use futures_util::{StreamExt as _, stream};
 use hyper::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -131,16 +132,20 @@ fn allowed_length(service: &Value) -> u8 {
 }
 
 /// Returns CSV with a row for each node, and a new password for each account of a preview.
-fn generate_file(accounts: &[Value], lengths: Vec<u8>) -> Result<String, ClientError> {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+fn generate_file(accounts: &[wire::BmcAccount], lengths: Vec<u8>) -> Result<String, ClientError> {
     let (mut rows, mut listed) = (Vec::new(), HashSet::new());
     for (account, length) in accounts.iter().zip(lengths) {
-        let (username, password) = (text(&account["username"]), generate(length.into())?);
-        for node in list(&account["nodes"]) {
+        let (username, password) = (&account.username, generate(length.into())?);
+        for node in &account.nodes {
             // A list of machines names each BMC only once.
-            let bmc = Some(text(&account["bmc"])).filter(|bmc| listed.insert(bmc.clone()));
+            let bmc = Some(account.bmc.clone()).filter(|bmc| listed.insert(bmc.clone()));
             let bmc = bmc.unwrap_or_default();
-            rows.push(vec![text(node), bmc, username.clone(), password.clone()]);
+            rows.push(vec![
+                node.to_string(),
+                bmc,
+                username.clone(),
+                password.clone(),
+            ]);
         }
     }
     rows.sort();
@@ -167,12 +172,11 @@ fn read(path: &Path) -> Result<String, ClientError> {
 }
 
 /// Prints the accounts of a preview.
-fn print_accounts(preview: &Value, print: &dyn Fn(&str)) {
-    let accounts = list(&preview["accounts"]);
+fn print_accounts(preview: &wire::PasswordPreview, print: &dyn Fn(&str)) {
+    let accounts = &preview.accounts;
     for account in accounts {
-        let nodes: Vec<String> = list(&account["nodes"]).iter().map(display_text).collect();
-        let (user, bmc) = (&account["username"], &account["bmc"]);
-        let (user, bmc) = (display_text(user), display_text(bmc));
+        let nodes: Vec<String> = account.nodes.iter().map(display_text).collect();
+        let [user, bmc] = cells![account.username, account.bmc];
         print(&format!("{user}@{bmc}: {}", nodes.join(" ")));
     }
     print_rejected(preview, print);
@@ -181,19 +185,27 @@ fn print_accounts(preview: &Value, print: &dyn Fn(&str)) {
 }
 
 /// Prints the nodes and rows of a preview that would be left alone.
-fn print_rejected(preview: &Value, print: &dyn Fn(&str)) {
-    for rejected in list(&preview["rejected"]) {
-        let parts = ["place", "node", "error"].map(|key| rejected[key].as_str());
-        let parts = parts.into_iter().flatten().filter(|part| !part.is_empty());
+fn print_rejected(preview: &wire::PasswordPreview, print: &dyn Fn(&str)) {
+    for rejected in &preview.rejected {
+        let parts = [
+            rejected.place.as_deref().unwrap_or_default(),
+            &rejected.node,
+            &rejected.error,
+        ];
+        let parts = parts.into_iter().filter(|part| !part.is_empty());
         print(&parts.collect::<Vec<_>>().join(": "));
     }
 }
 
 /// Asks for confirmation of a rotation of more than one machine.
-fn review(preview: &Value, yes: bool, print: &dyn Fn(&str)) -> Result<(), ClientError> {
-    let accounts = list(&preview["accounts"]);
-    let machines: usize = accounts.iter().map(|one| list(&one["nodes"]).len()).sum();
-    let left = match list(&preview["rejected"]).len() {
+fn review(
+    preview: &wire::PasswordPreview,
+    yes: bool,
+    print: &dyn Fn(&str),
+) -> Result<(), ClientError> {
+    let accounts = &preview.accounts;
+    let machines: usize = accounts.iter().map(|one| one.nodes.len()).sum();
+    let left = match preview.rejected.len() {
         0 if machines == 0 => return Err(ClientError::new("no node matches the selector")),
         0 => String::new(),
         count => format!("; {count} more cannot be changed, see --dry-run"),
@@ -224,21 +236,31 @@ impl PasswordCommand {
                 ..
             } => {
                 let (select, file) = (select.join(" "), from.as_deref().map(read).transpose()?);
-                let body = json!({"action": "rotate", "select": select, "file": file, "failures": failures});
+                let body = wire::PasswordRequest {
+                    action: wire::PasswordAction::Rotate,
+                    select: Some(select),
+                    file,
+                    at_once: run.at_once,
+                    failures: *failures,
+                };
                 (admin, run, body)
             }
             Self::Set { admin, file, run } => {
                 // Each BMC that refuses its password is a result, and no reason to stop.
-                let body = json!({"action": "set", "file": read(file)?, "failures": u32::MAX});
+                let body = wire::PasswordRequest {
+                    action: wire::PasswordAction::Set,
+                    select: None,
+                    file: Some(read(file)?),
+                    at_once: run.at_once,
+                    failures: u32::MAX as usize,
+                };
                 (admin, run, body)
             }
         };
-        body["at_once"] = run.at_once.into();
         let operator = admin.operator()?;
-        let preview = operator
-            .post(&format!("{PATH}/preview"), body.clone())
-            .await?;
-        for warning in list(&preview["warnings"]) {
+        let preview: wire::PasswordPreview =
+            operator.call(&format!("{PATH}/preview"), &body).await?;
+        for warning in &preview.warnings {
             warn(&display_text(warning));
         }
         if run.dry_run {
@@ -259,12 +281,12 @@ impl PasswordCommand {
         let Some(path) = save else {
             return operator.run_bulk(PATH, &body, print).await;
         };
-        let (name, accounts) = (path.display(), list(&preview["accounts"]));
+        let (name, accounts) = (path.display(), &preview.accounts);
         let lengths = stream::iter(accounts).map(async |account| {
             if let Some(length) = length {
                 return length;
             }
-            let node = display_text(&account["nodes"][0]);
+            let node = display_text(&account.nodes.first());
             let path = format!("/admin/v1/nodes/{node}/redfish?path=/redfish/v1/AccountService");
             // IPMI has no such resource, and the rotation reports any other error.
             let service = operator.ask_bmc(Method::GET, &path, Value::Null).await;
@@ -277,7 +299,7 @@ impl PasswordCommand {
         print(&format!(
             "{name} has the new passwords; after an interruption, continue with `--from {name}`"
         ));
-        body["file"] = BASE64_STANDARD.encode(file).into();
+        body.file = BASE64_STANDARD.encode(file).into();
         operator.run_bulk(PATH, &body, print).await
     }
 }
@@ -285,6 +307,7 @@ impl PasswordCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
     use std::os::unix::fs::PermissionsExt as _;
 
     #[test]
@@ -315,7 +338,11 @@ mod tests {
             json!({"bmc": "192.0.2.1", "username": "root", "nodes": ["a", "b"]}),
             json!({"bmc": "[2001:db8::1]:8443", "username": "=root", "nodes": ["c"]}),
         ];
-        let file = generate_file(&accounts, vec![16, 12]).expect("random numbers");
+        let file = generate_file(
+            &accounts.map(|one| crate::parse(&one).unwrap()),
+            vec![16, 12],
+        )
+        .expect("random numbers");
         let rows = baton_inventory::read(file.as_bytes()).expect("CSV").rows;
         let machines = rows.into_iter().map(|row| row.machine.expect("a machine"));
         let [a, b, c] = &machines.collect::<Vec<_>>()[..] else {

@@ -5,19 +5,18 @@
 //! first fetches a preview from the conductor, which lists the machines that the action would
 //! affect.
 
-mod legacy;
-
 use super::args::names;
 use super::batch::Outcome;
-use super::nodes::{Node, matching, select_query};
+use super::compat::is_unknown_path;
+use super::nodes::Node;
 use super::screen::confirm;
 use super::status::display_text;
-use super::{AdminClient, ClientError, is_unknown_path, list};
+use super::{AdminClient, ClientError, parse, with_query};
+use baton_admin_types as wire;
 use baton_model::node::power::PowerRequest;
 use clap::ValueEnum as _;
 use clap_complete::engine::ArgValueCompleter;
 use hyper::Method;
-use serde_json::{Value, json};
 use std::io::IsTerminal as _;
 
 /// The power actions of `baton power`.
@@ -36,7 +35,7 @@ pub enum PowerAction {
 }
 
 impl PowerAction {
-    const fn request(self) -> PowerRequest {
+    pub(super) const fn request(self) -> PowerRequest {
         match self {
             Self::On => PowerRequest::On,
             Self::Off => PowerRequest::Off,
@@ -52,7 +51,7 @@ impl PowerAction {
 #[group(skip)]
 pub struct PowerArgs {
     /// The power action.
-    action: PowerAction,
+    pub(super) action: PowerAction,
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`
     /// or `power=off`. Nodes in maintenance are skipped unless you give their exact names.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
@@ -63,7 +62,7 @@ pub struct PowerArgs {
     /// With `off`: include machines in maintenance, end running operations, and do not stop
     /// after failures.
     #[arg(long, conflicts_with_all = ["at_once", "failures"])]
-    emergency: bool,
+    pub(super) emergency: bool,
     /// With `--emergency`: if the conductor cannot reach a majority, switch the machines off from
     /// its local records.
     #[arg(long, requires = "emergency")]
@@ -74,14 +73,14 @@ pub struct PowerArgs {
     yes: bool,
     /// Maximum number of concurrent power actions.
     #[arg(long, value_name = "N", default_value_t = 50)]
-    at_once: usize,
+    pub(super) at_once: usize,
     /// Number of failures to tolerate. After one more, no further action is started.
     #[arg(long, value_name = "N", default_value_t = 5)]
-    failures: usize,
+    pub(super) failures: usize,
 }
 
 impl PowerArgs {
-    fn selector(&self) -> String {
+    pub(super) fn selector(&self) -> String {
         self.select.join(" ")
     }
 
@@ -94,28 +93,28 @@ impl PowerArgs {
 
     /// Shows the preview and, for more than one machine, asks for confirmation. Returns whether to
     /// proceed.
-    fn review(
+    pub(super) fn review(
         &self,
-        preview: &Value,
+        preview: &wire::BulkPreview,
         print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<bool, ClientError> {
-        if let Some(warning) = preview["warning"].as_str() {
+        if let Some(warning) = preview.warning.as_deref() {
             warn(warning);
         }
-        if preview["skipped"].as_u64() > Some(0) {
+        if preview.skipped > 0 {
             warn(&format!(
                 "skipped machines in maintenance: {}; name a machine to include it",
-                preview["skipped"]
+                preview.skipped
             ));
         }
-        let count = matching(preview);
+        let count = preview.matching;
         if count == 0 {
             let select = self.selector();
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
         if self.dry_run {
-            let names: Vec<String> = list(&preview["names"]).iter().map(display_text).collect();
+            let names: Vec<String> = preview.names.iter().map(display_text).collect();
             print(&names.join("\n"));
             print(&format!("{count} machines; nothing was changed"));
             return Ok(false);
@@ -130,14 +129,16 @@ impl PowerArgs {
 }
 
 /// Describes these nodes in the format of a conductor's preview.
-fn preview_of(nodes: &[Node]) -> Value {
+pub(super) fn preview_of(nodes: &[Node]) -> wire::BulkPreview {
     let count = |is: fn(&Node) -> bool| nodes.iter().filter(|node| is(node)).count();
-    json!({
-        "names": nodes.iter().map(|node| node.name.as_str()).collect::<Value>(),
-        "active": count(|node| node.state == "active"),
-        "protected": count(|node| node.is_protected),
-        "in_maintenance": count(|node| node.is_in_maintenance),
-    })
+    wire::BulkPreview {
+        names: nodes.iter().map(|node| node.name.as_str().into()).collect(),
+        matching: nodes.len(),
+        active: count(|node| node.state == "active"),
+        protected: count(|node| node.is_protected),
+        in_maintenance: count(|node| node.is_in_maintenance),
+        ..Default::default()
+    }
 }
 
 /// Returns the confirmation prompt for applying the action `what` to these machines.
@@ -145,18 +146,21 @@ pub(super) fn question(what: &str, nodes: &[Node]) -> String {
     question_of(what, &preview_of(nodes))
 }
 
-fn question_of(what: &str, preview: &Value) -> String {
-    let special = ["active", "protected", "in_maintenance", "locked"].map(|key| {
-        let count = preview[key].as_u64().filter(|count| *count > 0)?;
-        Some(format!("{count} {}", key.replace('_', " ")))
-    });
+fn question_of(what: &str, preview: &wire::BulkPreview) -> String {
+    let special = [
+        (preview.active, "active"),
+        (preview.protected, "protected"),
+        (preview.in_maintenance, "in maintenance"),
+        (preview.locked, "locked"),
+    ];
+    let special = special.map(|(count, what)| (count > 0).then(|| format!("{count} {what}")));
     let special: Vec<String> = special.into_iter().flatten().collect();
     let special = if special.is_empty() {
         String::new()
     } else {
         format!(" ({})", special.join(", "))
     };
-    let count = matching(preview);
+    let count = preview.matching;
     format!("{what}: {count} machines{special}?")
 }
 
@@ -178,13 +182,13 @@ impl AdminClient {
         }
         let path = args.path();
         // Only a dry run prints the names, which can be too many for one response.
-        let limit = if args.dry_run { "" } else { "&limit=0" };
-        let query = format!("{path}?{}{limit}", select_query(&args.selector()));
+        let (select, limit) = (args.selector(), (!args.dry_run).then_some(0));
+        let query = with_query(&path, &wire::SelectQuery { select, limit });
         let (status, preview) = self.send(Method::GET, &query, None).await?;
         if is_unknown_path(status, &preview) {
             return self.power_by_node(&args, print, warn).await;
         }
-        let preview = self.checked(status, preview)?;
+        let preview = parse(&self.checked(status, preview)?)?;
         if !args.review(&preview, print, warn)? {
             return Ok(());
         }
@@ -193,16 +197,13 @@ impl AdminClient {
         // matters only if a person has confirmed the list, so the digest is sent only then. An
         // emergency power-off never sends it, because a changed list must not prevent that action.
         let is_confirmed = !args.yes && !args.emergency && std::io::stdin().is_terminal();
-        let mut body = json!({
-            "select": args.selector(),
-            "digest": is_confirmed.then_some(&preview["digest"]),
-            "at_once": args.at_once,
-            "failures": args.failures,
-        });
-        // Earlier versions refuse a request that has this field.
-        if args.without_majority {
-            body["without_majority"] = true.into();
-        }
+        let body = wire::BulkRequest {
+            digest: is_confirmed.then_some(preview.digest),
+            without_majority: args.without_majority,
+            at_once: args.at_once,
+            failures: args.failures,
+            ..wire::BulkRequest::new(args.selector())
+        };
         Outcome::of(&self.follow_bulk(&path, &body, print).await?).report(print)
     }
 }
@@ -213,8 +214,12 @@ mod tests {
 
     #[test]
     fn the_question_names_what_is_special() {
-        let preview =
-            json!({"names": ["a", "b"], "active": 1, "protected": 0, "in_maintenance": 2});
+        let preview = wire::BulkPreview {
+            matching: 2,
+            active: 1,
+            in_maintenance: 2,
+            ..Default::default()
+        };
         assert_eq!(
             question_of("power off", &preview),
             "power off: 2 machines (1 active, 2 in maintenance)?"

@@ -1,12 +1,10 @@
 //! `baton rack`: lists the racks, and assigns nodes to them.
 
+use super::ClientError;
 use super::args::{AdminArgs, ReportArgs};
-use super::status::{columns, fields};
-use super::{ClientError, list};
+use super::status::{cells, columns};
+use baton_admin_types as wire;
 use clap::Subcommand;
-use serde_json::json;
-
-const COLUMNS: [&str; 6] = ["name", "nodes", "on", "off", "queued", "attention"];
 
 /// `baton rack`
 #[derive(Debug, Subcommand)]
@@ -36,18 +34,29 @@ pub enum RackCommand {
     },
 }
 
+fn table(wire::Racks { racks }: &wire::Racks) -> String {
+    let mut rows = vec![cells!["NAME", "NODES", "ON", "OFF", "QUEUED", "ATTENTION"]];
+    for one in racks {
+        rows.push(cells![
+            one.name,
+            one.nodes,
+            one.on,
+            one.off,
+            one.queued,
+            one.attention
+        ]);
+    }
+    columns(&rows)
+}
+
 impl RackCommand {
     pub(super) async fn run(self) -> Result<String, ClientError> {
         let (admin, rack, select) = match self {
             Self::List(ReportArgs { admin, form }) => {
-                let racks = admin.operator()?.get("/admin/v1/racks").await?;
-                if form.is_json() {
-                    return Ok(format!("{racks:#}"));
-                }
-                let mut rows = vec![COLUMNS.map(str::to_uppercase)];
-                let racks = list(&racks["racks"]).iter();
-                rows.extend(racks.map(|rack| fields(rack, COLUMNS)));
-                return Ok(columns(&rows));
+                let operator = admin.operator()?;
+                return operator
+                    .report("/admin/v1/racks", form.is_json(), table)
+                    .await;
             }
             Self::Set {
                 admin,
@@ -56,11 +65,14 @@ impl RackCommand {
             } => (admin, Some(rack), select.join(" ")),
             Self::Unset { admin, select } => (admin, None, select.join(" ")),
         };
-        let body = json!({"select": select, "rack": rack});
+        let body = wire::RackRequest {
+            select: select.clone(),
+            rack,
+        };
         let operator = admin.operator()?;
-        let response = operator.post("/admin/v1/racks/assign", body).await?;
-        let nodes = &response["nodes"];
-        match response["rack"].as_str() {
+        let wire::RackAssigned { rack, nodes } =
+            operator.call("/admin/v1/racks/assign", &body).await?;
+        match rack {
             _ if nodes == 0 => Err(ClientError::new(format!("no node matches `{select}`"))),
             Some(rack) => Ok(format!("{nodes} nodes are in rack {rack}")),
             None => Ok(format!(

@@ -1,17 +1,16 @@
 //! Renders the responses of a conductor as text for the terminal.
 
-use super::list;
-use super::status::{display_text, fields};
-use serde_json::Value;
+use super::status::{cells, display_text};
+use baton_admin_types as wire;
+use baton_admin_types::ConductorStatus::{Unknown, Up};
+use std::collections::BTreeMap;
 
 /// Maximum number of names in one line. The rest are only counted.
 const NAMES_MAX: usize = 5;
 
 /// Formats a duration for people: `3 min 12 s`.
-fn span(ms: &Value) -> String {
-    let Some(seconds) = ms.as_u64().map(|ms| ms / 1000) else {
-        return "an unknown time".to_owned();
-    };
+fn span(ms: u64) -> String {
+    let seconds = ms / 1000;
     let (days, hours) = (seconds / 86_400, seconds / 3600 % 24);
     match (days, hours, seconds / 60 % 60, seconds % 60) {
         (0, 0, 0, s) => format!("{s} s"),
@@ -23,7 +22,7 @@ fn span(ms: &Value) -> String {
 
 /// Formats the first few of `names`, followed by the number of omitted names. `all` is the total
 /// number of names.
-pub(super) fn names(names: &[Value], all: u64) -> String {
+pub(super) fn names(names: &[Box<str>], all: u64) -> String {
     let mut shown: Vec<String> = names.iter().take(NAMES_MAX).map(display_text).collect();
     let others = all.saturating_sub(u64::try_from(shown.len()).unwrap_or(u64::MAX));
     if others > 0 && !shown.is_empty() {
@@ -32,131 +31,132 @@ pub(super) fn names(names: &[Value], all: u64) -> String {
     shown.join(", ")
 }
 
-/// Formats a JSON object of counts, such as `3 on, 2 off`.
-fn counts(map: &Value) -> String {
-    let counts = map.as_object().into_iter().flatten();
-    let counts: Vec<String> = counts.map(|(name, n)| format!("{n} {name}")).collect();
+/// Formats counts, such as `3 on, 2 off`.
+fn counts(map: &BTreeMap<String, u64>) -> String {
+    let counts: Vec<String> = map.iter().map(|(name, n)| format!("{n} {name}")).collect();
     counts.join(", ")
 }
 
 /// Formats the fleet summary, followed by each problem that needs attention and its remedy.
-pub(super) fn fleet(summary: &Value, members: &Value, attention: &Value) -> String {
-    let conductors = list(&members["members"]);
-    let up = conductors.iter().filter(|one| one["status"] == "up");
-    let mut lines = vec![format!("nodes       {}", summary["nodes"])];
-    let kinds = ["power_state", "provision_state"].map(|kind| counts(&summary[kind]));
+pub(super) fn fleet(
+    summary: &wire::Summary,
+    members: &wire::Members,
+    problems: &[wire::Problem],
+) -> String {
+    let conductors = &members.members;
+    let up = conductors.iter().filter(|one| one.status == Some(Up));
+    let mut lines = vec![format!("nodes       {}", summary.nodes)];
+    let kinds = [&summary.power_state, &summary.provision_state].map(counts);
     let kinds = kinds.iter().filter(|kinds| !kinds.is_empty());
     lines.extend(kinds.map(|kinds| format!("            {kinds}")));
     let (up, all) = (up.count(), conductors.len());
-    lines.push(if conductors.iter().any(|one| one["status"] == "unknown") {
-        format!("conductors  {all}; their status is unknown without a leader")
-    } else {
-        format!("conductors  {up} of {all} up")
-    });
-    let problems = list(attention);
+    lines.push(
+        if conductors.iter().any(|one| one.status == Some(Unknown)) {
+            format!("conductors  {all}; their status is unknown without a leader")
+        } else {
+            format!("conductors  {up} of {all} up")
+        },
+    );
     lines.push(if problems.is_empty() {
         "nothing needs attention".to_owned()
     } else {
         "\nneeds attention".to_owned()
     });
     for problem in problems {
-        let count = problem["count"].as_u64().unwrap_or(0);
-        let mut line = format!("{count:>6} {}", display_text(&problem["what"]));
-        if let Some(since) = problem["since"].as_str() {
+        let count = problem.count;
+        let mut line = format!("{count:>6} {}", display_text(&problem.what));
+        if let Some(since) = problem.since.as_deref() {
             line.push_str(&format!(", since {since}"));
         }
         lines.push(line);
-        let names = names(list(&problem["names"]), count);
+        let names = names(&problem.names, count);
         lines.extend((!names.is_empty()).then(|| format!("       {names}")));
-        let select = problem["select"].as_str();
+        let select = problem.select.as_deref();
         lines.extend(select.map(|select| format!("       selector: '{select}'")));
-        lines.push(format!("       {}", display_text(&problem["help"])));
+        lines.push(format!("       {}", display_text(&problem.help)));
     }
     lines.join("\n")
 }
 
 /// The operation that holds a lock: `node deployment (active, step deploy.write_image)`.
-fn operation(lock: &Value) -> String {
-    let [purpose, action] = fields(lock, ["purpose", "action"]);
-    match lock["step"].as_str() {
+fn operation(lock: &wire::Lock) -> String {
+    let [purpose, action] = cells![lock.purpose, lock.action];
+    match lock.step.as_deref() {
         Some(step) => format!("{purpose} ({action}, step {step})"),
         None => format!("{purpose} ({action})"),
     }
 }
 
 /// Formats the state, running operation and recent events of a node.
-pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
-    let live = &node["live"];
-    let [name, uuid] = fields(node, ["name", "uuid"]);
+pub(super) fn node(node: &wire::Node, hardware: &[(&str, Vec<String>)]) -> String {
+    let unknown = wire::Live::default();
+    let live = node.live.as_ref().unwrap_or(&unknown);
+    let [name, uuid] = cells![node.name, node.uuid];
     let mut lines = vec![format!("{name} ({uuid})")];
     // Indent continuation lines, so that a line feed in a value cannot fake another field.
     let mut line = |name: &str, text: String| {
         let text = text.replace('\n', &format!("\n{:14}", ""));
         lines.push(format!("  {name:<12}{text}"));
     };
-    let from = &node["power_state_from"];
-    let mut power = display_text(&node["power_state"]);
-    if let Some(cause) = from["cause"].as_str() {
-        power = format!("{power}, since {} by {cause}", display_text(&from["at"]));
+    let mut power = display_text(&node.power_state);
+    if let Some(wire::PowerSource { cause, at, .. }) = &node.power_state_from {
+        power = format!("{power}, since {} by {cause}", display_text(at));
     }
-    line("state", display_text(&node["provision_state"]));
+    line("state", display_text(&node.provision_state));
     line("power", power);
-    let held = &node["held"];
-    if let (Some(expected), Some(why)) = (held["expected"].as_str(), held["explanation"].as_str()) {
-        let fault = held["fault"].as_str();
+    if let Some(held) = &node.held {
+        let (expected, why) = (&held.expected, &held.explanation);
+        let fault = held.fault.as_deref();
         let fault = fault.map_or_else(String::new, |fault| format!(": {fault}"));
         let text = format!("{expected}; not corrected because {why}{fault}");
         line("expected", text);
     }
-    if let Some(request) = node["queued"].as_str() {
+    if let Some(request) = node.queued.as_deref() {
         line("queued", format!("{request}, until its turn in the rack"));
     }
-    line("rack", display_text(&node["rack"]));
-    if let Some(health) = node["health"].as_str() {
+    line("rack", display_text(&node.rack));
+    if let Some(health) = node.health.as_deref() {
         line("health", health.to_owned());
     }
-    if node["maintenance"] == true {
-        let fault = display_text(&node["fault"]);
+    if node.maintenance {
+        let fault = display_text(&node.fault);
         line("maintenance", format!("yes, fault: {fault}"));
     }
-    line("conductor", display_text(&node["conductor"]));
-    let lock = &node["lock"];
-    if lock.is_object() {
-        let (age, request) = (span(&lock["age_ms"]), display_text(&lock["request_id"]));
+    line("conductor", display_text(&node.conductor));
+    if let Some(lock) = &node.lock {
+        let (age, request) = (span(lock.age_ms), display_text(&lock.request_id));
         let text = format!("{} for {age}, request {request}", operation(lock));
         line("operation", text);
     }
-    if let Some(what) = live["waiting_for"].as_str() {
+    if let Some(what) = live.waiting_for.as_deref() {
         line("waiting for", what.to_owned());
     }
-    let confirmed = &live["confirmed_age_ms"];
-    match confirmed.as_u64() {
-        Some(_) => line("last read", format!("{} ago", span(confirmed))),
+    match live.confirmed_age_ms {
+        Some(confirmed) => line("last read", format!("{} ago", span(confirmed))),
         None => line("last read", "not yet by this conductor".to_owned()),
     }
-    match (live["events"].as_str(), live["no_events_because"].as_str()) {
+    match (live.events.as_deref(), live.no_events_because.as_deref()) {
         (Some(how), _) => line("events", format!("by {how}")),
         (None, Some(why)) => line("events", format!("none: {why}")),
         (None, None) => {}
     }
     for (name, value) in [
-        ("last error", &node["last_error"]),
-        ("BMC", &live["bmc_error"]),
-        ("unknown", &node["live_unknown_because"]),
+        ("last error", node.last_error.as_deref()),
+        ("BMC", live.bmc_error.as_deref()),
+        ("unknown", node.live_unknown_because.as_deref()),
     ] {
-        if let Some(text) = value.as_str() {
+        if let Some(text) = value {
             line(name, text.to_owned());
         }
     }
-    if node["previous_password"]["in_use"] == true {
+    if matches!(&node.previous_password, Some(previous) if previous.in_use) {
         let text = "with the previous password; the BMC refuses the one in driver_info";
         line("login", text.to_owned());
     }
-    for host in list(&node["unreachable_from"]) {
-        let host = host.as_str().unwrap_or_default();
+    for host in &node.unreachable_from {
         line("route", format!("conductor {host} cannot reach the BMC"));
     }
-    if let Some(user) = node["login_refused"]["username"].as_str() {
+    if let Some(wire::RefusedLogin { username: user, .. }) = &node.login_refused {
         line(
             "login",
             format!(
@@ -169,33 +169,33 @@ pub(super) fn node(node: &Value, hardware: &[(&str, Vec<String>)]) -> String {
             line(if row == 0 { name } else { "" }, text.clone());
         }
     }
-    for event in list(&live["timeline"]) {
-        let [at, what] = fields(event, ["at", "what"]);
+    for event in &live.timeline {
+        let [at, what] = cells![event.at, event.what];
         lines.push(format!("  {at}  {what}"));
     }
     lines.join("\n")
 }
 
 /// Formats the node locks, the oldest first.
-pub(super) fn locks(locks: &Value) -> String {
-    let held = list(&locks["locks"]);
+pub(super) fn locks(locks: &wire::Locks) -> String {
+    let held = &locks.locks;
     if held.is_empty() {
         return "no node is locked".to_owned();
     }
-    let row = |lock: &Value| {
-        let late = if lock["overdue"] == true {
+    let row = |lock: &wire::Lock| {
+        let late = if lock.overdue {
             ", past its deadline"
         } else {
             ""
         };
-        let job = if lock["break_warning"].is_string() {
+        let job = if lock.break_warning.is_some() {
             "; the BMC may be writing"
         } else {
             ""
         };
-        let [name, uuid, holder] = fields(lock, ["name", "node", "holder"]);
-        let node = if lock["name"].is_null() { uuid } else { name };
-        let (operation, age) = (operation(lock), span(&lock["age_ms"]));
+        let [name, uuid, holder] = cells![lock.name, lock.node, lock.holder];
+        let node = if lock.name.is_none() { uuid } else { name };
+        let (operation, age) = (operation(lock), span(lock.age_ms));
         format!("{node}  {operation} by {holder} for {age}{late}{job}")
     };
     held.iter().map(row).collect::<Vec<_>>().join("\n")
@@ -204,18 +204,22 @@ pub(super) fn locks(locks: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::with_defaults;
     use serde_json::json;
 
     #[test]
     fn what_is_wrong_is_listed_and_nothing_else() {
         let summary =
             json!({"nodes": 9, "power_state": {"power on": 9}, "provision_state": {"active": 9}});
-        let members = json!({"members": [{"status": "up"}, {"status": "down"}]});
-        let calm = fleet(&summary, &members, &json!([]));
+        let summary = with_defaults(&summary);
+        let members =
+            ["up", "down"].map(|status| with_defaults::<wire::Member>(&json!({"status": status})));
+        let members = with_defaults(&json!({"members": members}));
+        let calm = fleet(&summary, &members, &[]);
         assert!(calm.ends_with("nothing needs attention"), "{calm}");
         let names: Vec<String> = (0..7).map(|n| format!("r{n}")).collect();
         let problem = json!({"count": 5000, "what": "BMCs refuse the login", "names": names, "help": "Correct them."});
-        let text = fleet(&summary, &members, &json!([problem]));
+        let text = fleet(&summary, &members, &[with_defaults(&problem)]);
         for part in [
             "1 of 2 up",
             "  5000 BMCs refuse the login\n",
@@ -228,8 +232,8 @@ mod tests {
 
     #[test]
     fn a_node_tells_what_it_waits_for() {
-        let known = json!({
-            "name": "rack1-07", "uuid": "7f", "provision_state": "wait call-back", "power_state": "power on",
+        let mut known = json!({
+            "name": "rack1-07", "provision_state": "wait call-back", "power_state": "power on",
             "conductor": "c1", "last_error": null,
             "lock": {"purpose": "node deployment", "action": "deploy", "age_ms": 192_000, "request_id": "req-1"},
             "live": {
@@ -237,7 +241,9 @@ mod tests {
                 "timeline": [{"at": "12:00", "what": "sent to the BMC: power on"}],
             },
         });
-        let text = node(&known, &[]);
+        known["lock"] = json!(with_defaults::<wire::Lock>(&known["lock"]));
+        known["live"] = json!(with_defaults::<wire::Live>(&known["live"]));
+        let text = node(&with_defaults(&known), &[]);
         for part in [
             "deploy) for 3 min 12 s",
             "waiting for the machine",

@@ -3,26 +3,16 @@
 
 use super::args::{AdminArgs, ReportArgs};
 use super::batch::Outcome;
-use super::status::{columns, display_text, fields};
-use super::{AdminClient, ClientError, list};
+use super::status::{cells, columns};
+use super::{AdminClient, ClientError, with_query};
+use baton_admin_types as wire;
+use baton_admin_types::RolloutStatus::{Cancelled, Paused, Running, Stopped};
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 const PATH: &str = "/admin/v1/rollouts";
-
-const COLUMNS: [&str; 9] = [
-    "id",
-    "runbook",
-    "status",
-    "total",
-    "waiting",
-    "running",
-    "done",
-    "failed",
-    "created_at",
-];
 
 /// How long `follow_rollout` waits for news. The cluster limits the time of each machine, so this
 /// matters only for a rollout that has been paused and forgotten.
@@ -64,49 +54,89 @@ pub struct RolloutArgs {
     id: u32,
 }
 
-fn table<const N: usize>(keys: [&str; N], rows: &[Value]) -> String {
-    let header = keys.map(|key| key.replace('_', " ").to_uppercase());
-    let rows = rows.iter().map(|row| fields(row, keys));
-    columns(&Vec::from_iter([header].into_iter().chain(rows)))
+fn table(rollouts: &[wire::Rollout]) -> String {
+    let mut rows = vec![cells![
+        "ID",
+        "RUNBOOK",
+        "STATUS",
+        "TOTAL",
+        "WAITING",
+        "RUNNING",
+        "DONE",
+        "FAILED",
+        "CREATED AT"
+    ]];
+    for one in rollouts {
+        rows.push(cells![
+            one.id,
+            one.runbook,
+            one.status,
+            one.total,
+            one.waiting,
+            one.running,
+            one.done,
+            one.failed,
+            one.created_at
+        ]);
+    }
+    columns(&rows)
 }
 
-fn progress(rollout: &Value) -> String {
-    let [id, status] = fields(rollout, ["id", "status"]);
-    let counts = ["waiting", "running", "done", "failed"];
-    let counts = counts.map(|key| format!("{} {key}", rollout[key]));
-    format!("rollout {id} is {status}: {}", counts.join(", "))
+fn overview(report: &wire::Rollouts) -> String {
+    match report.rollouts.as_slice() {
+        [] => "there is no rollout; `baton baseline --apply` starts one".to_owned(),
+        all => table(all),
+    }
+}
+
+fn detail(wire::RolloutDetail { rollout, machines }: &wire::RolloutDetail) -> String {
+    let head = table(std::slice::from_ref(rollout));
+    if machines.is_empty() {
+        return head;
+    }
+    let mut rows = vec![cells!["NAME", "STAGE", "SINCE", "ERROR"]];
+    for one in machines {
+        rows.push(cells![one.name, one.stage, one.since, one.error]);
+    }
+    head + "\n" + &columns(&rows)
+}
+
+fn progress(rollout: &wire::Rollout) -> String {
+    let [id, status] = cells![rollout.id, rollout.status];
+    format!(
+        "rollout {id} is {status}: {} waiting, {} running, {} done, {} failed",
+        rollout.waiting, rollout.running, rollout.done, rollout.failed
+    )
+}
+
+fn path_of(id: u32, machines: Option<wire::ListedMachines>) -> String {
+    with_query(&format!("{PATH}/{id}"), &wire::RolloutQuery { machines })
 }
 
 impl RolloutCommand {
     pub(super) async fn run(self, print: &dyn Fn(&str)) -> Result<(), ClientError> {
         let order = async |RolloutArgs { admin, id }, verb: &str| {
             let path = format!("{PATH}/{id}/{verb}");
-            let rollout = admin.operator()?.post(&path, json!({})).await?;
+            let rollout = admin.operator()?.call(&path, &json!({})).await?;
             Ok::<_, ClientError>(progress(&rollout))
         };
         let text = match self {
             Self::List(ReportArgs { admin, form }) => {
-                let report = admin.operator()?.get(PATH).await?;
-                match list(&report["rollouts"]) {
-                    _ if form.is_json() => format!("{report:#}"),
-                    [] => "there is no rollout; `baton baseline --apply` starts one".to_owned(),
-                    all => table(COLUMNS, all),
-                }
+                admin
+                    .operator()?
+                    .report(PATH, form.is_json(), overview)
+                    .await?
             }
             Self::Show { report, id, all } => {
-                let query = if all { "?machines=all" } else { "" };
-                let path = format!("{PATH}/{id}{query}");
-                let rollout = report.admin.operator()?.get(&path).await?;
-                let head = table(COLUMNS, std::slice::from_ref(&rollout));
-                match list(&rollout["machines"]) {
-                    _ if report.form.is_json() => format!("{rollout:#}"),
-                    [] => head,
-                    rows => head + "\n" + &table(["name", "stage", "since", "error"], rows),
-                }
+                let path = path_of(id, all.then_some(wire::ListedMachines::All));
+                let operator = report.admin.operator()?;
+                operator
+                    .report(&path, report.form.is_json(), detail)
+                    .await?
             }
             Self::Follow(RolloutArgs { admin, id }) => {
                 let operator = admin.operator()?;
-                let rollout = operator.get(&format!("{PATH}/{id}")).await?;
+                let rollout = operator.fetch(&path_of(id, None)).await?;
                 return operator.follow_rollout(&rollout, print).await;
             }
             Self::Pause(args) => order(args, "pause").await?,
@@ -122,11 +152,11 @@ impl AdminClient {
     /// Creates a rollout, and follows it to its end.
     pub(super) async fn roll_out(
         &self,
-        request: Value,
+        request: &wire::RolloutRequest,
         print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let rollout = self.post(PATH, request).await?;
-        let id = &rollout["id"];
+        let rollout: wire::Rollout = self.call(PATH, request).await?;
+        let id = rollout.id;
         print(&format!(
             "rollout {id} has started, and goes on if this command ends; `baton rollout pause {id}` pauses it"
         ));
@@ -137,15 +167,14 @@ impl AdminClient {
     /// will be started.
     async fn follow_rollout(
         &self,
-        rollout: &Value,
+        rollout: &wire::Rollout,
         print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let id = display_text(&rollout["id"]);
-        let path = format!("{PATH}/{id}");
-        let brief = format!("{path}?machines=none");
-        let has_ended = |now: &Value| {
-            now["running"] == 0 && now["status"] != "running" && now["status"] != "paused"
-        };
+        let id = rollout.id;
+        let path = path_of(id, None);
+        let brief = path_of(id, Some(wire::ListedMachines::None));
+        let has_ended =
+            |now: &wire::Rollout| now.running == 0 && now.status != Running && now.status != Paused;
         let (mut printed, mut is_paused) = (BTreeSet::new(), false);
         let lost = || {
             ClientError::because(format!(
@@ -153,31 +182,36 @@ impl AdminClient {
             ))
         };
         loop {
-            let has_news = |now: &Value| {
-                has_ended(now)
-                    || now["failed"].as_u64() > Some(printed.len() as u64)
-                    || (now["status"] == "paused") != is_paused
+            let has_news = |now: &wire::Rollout| {
+                has_ended(now) || now.failed > printed.len() || (now.status == Paused) != is_paused
             };
             let news = self.poll_until(&brief, NEWS_LIMIT, has_news).await;
             news.map_err(lost())?;
             let now = self.poll_until(&path, NEWS_LIMIT, |_| true).await;
-            let now = now.map_err(lost())?;
-            for machine in list(&now["machines"]) {
-                let [name, error] = fields(machine, ["name", "error"]);
-                if machine["error"].is_string() && printed.insert(name.clone()) {
+            let wire::RolloutDetail {
+                rollout: now,
+                machines,
+            } = now.map_err(lost())?;
+            for machine in machines {
+                let [name, error] = cells![machine.name, machine.error];
+                if machine.error.is_some() && printed.insert(name.clone()) {
                     print(&format!("{name}: {error}"));
                 }
             }
-            if now["status"] == "cancelled" && has_ended(&now) {
+            if now.status == Cancelled && has_ended(&now) {
                 return Err(ClientError::new(progress(&now)));
             } else if has_ended(&now) {
-                if now["status"] == "stopped" && now["waiting"] != 0 {
+                if now.status == Stopped && now.waiting != 0 {
                     print(&format!("`baton rollout resume {id}` continues it"));
                 }
-                let mut result = now.clone();
-                result["stopped"] = (now["failed"].as_u64() > now["failures"].as_u64()).into();
-                return Outcome::of(&result).report(print);
-            } else if (now["status"] == "paused") != is_paused {
+                let outcome = Outcome {
+                    all: now.total,
+                    done: now.done,
+                    failed: now.failed,
+                    is_stopped: now.failed > now.failures,
+                };
+                return outcome.report(print);
+            } else if (now.status == Paused) != is_paused {
                 is_paused = !is_paused;
                 print(&progress(&now));
             }

@@ -1,8 +1,8 @@
 //! Formats the sensors and the event log of a machine for `baton node`.
 
-use super::status::{display_text, fields};
-use super::{AdminClient, POLL_INTERVAL, list};
-use serde_json::Value;
+use super::status::cells;
+use super::{AdminClient, POLL_INTERVAL};
+use baton_admin_types as wire;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -15,15 +15,15 @@ const READING_TIMEOUT: Duration = Duration::from_secs(2);
 const NEWEST_MAX: usize = 5;
 
 impl AdminClient {
-    /// Fetches the sensor readings of a node. Returns JSON null on failure, for example if the
+    /// Fetches the sensor readings of a node. Returns `None` on failure, for example if the
     /// conductor runs an older version that cannot read sensors.
-    pub(super) async fn sensors(&self, node: &str) -> Value {
+    pub(super) async fn sensors(&self, node: &str) -> Option<wire::Sensors> {
         let path = format!("/admin/v1/nodes/{node}/sensors");
         let deadline = Instant::now() + READING_TIMEOUT;
         loop {
-            let response = self.get(&path).await.unwrap_or_default();
-            if response["reading"] != true || Instant::now() >= deadline {
-                return response;
+            let response: wire::Sensors = self.fetch(&path).await.ok()?;
+            if !response.reading || Instant::now() >= deadline {
+                return Some(response);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -32,44 +32,40 @@ impl AdminClient {
 
 /// Formats the highest current sensor value per unit of measurement, each sensor that is not OK,
 /// and the reason why readings are missing, if any.
-pub(super) fn lines(response: &Value) -> Vec<String> {
-    let amount = |of: &Value, unit: &Value| {
-        Some(format!("{} {}", of["value"].as_f64()?, display_text(unit)))
-    };
-    let (all, mut lines) = (list(&response["sensors"]), Vec::new());
-    if let Some(at) = response["read_at"].as_str() {
+pub(super) fn lines(response: &wire::Sensors) -> Vec<String> {
+    let (all, mut lines) = (&response.sensors, Vec::new());
+    if let Some(at) = response.read_at.as_deref() {
         lines.push(format!("{}, read at {at}", all.len()));
     }
-    let highest = list(&response["highest"]).iter();
+    let highest = response.highest.iter();
     let highest: Vec<String> = highest
-        .filter_map(|one| amount(list(&one["points"]).last()?, &one["unit"]))
+        .filter_map(|one| Some(format!("{} {}", one.points.last()?.value, one.unit)))
         .collect();
     lines.extend((!highest.is_empty()).then(|| format!("highest: {}", highest.join(", "))));
     for sensor in all {
-        if let Some(health) = sensor["health"].as_str().filter(|health| *health != "OK") {
-            let value = amount(sensor, &sensor["unit"]).map(|text| format!(", {text}"));
-            let name = display_text(&sensor["name"]);
+        if let Some(health) = sensor.health.as_deref().filter(|health| *health != "OK") {
+            let [name, unit] = cells![sensor.name, sensor.unit];
+            let value = sensor.value.map(|value| format!(", {value} {unit}"));
             lines.push(format!("{health}: {name}{}", value.unwrap_or_default()));
         }
     }
-    lines.extend(response["problem"].as_str().map(str::to_owned));
-    if response["reading"] == true {
+    lines.extend(response.problem.as_deref().map(str::to_owned));
+    if response.reading {
         lines.push("reading; try again in a moment".to_owned());
     }
     lines
 }
 
 /// Formats the newest entries of the event log, and older ones that are critical.
-pub(super) fn events(response: &Value) -> Vec<String> {
-    let log = &response["log"];
-    let total = log["total"].as_u64();
+pub(super) fn events(log: &wire::EventLog) -> Vec<String> {
+    let total = log.total;
     let mut lines = Vec::from_iter(total.map(|n| format!("{n} in the event log of the BMC")));
-    for (row, entry) in list(&log["entries"]).iter().enumerate() {
-        if row < NEWEST_MAX || entry["severity"] == "Critical" {
-            let [at, severity, message] = fields(entry, ["at", "severity", "message"]);
+    for (row, entry) in log.entries.iter().enumerate() {
+        if row < NEWEST_MAX || entry.severity == "Critical" {
+            let [at, severity, message] = cells![entry.at, entry.severity, entry.message];
             lines.push(format!("{at}  {severity}: {message}"));
         }
     }
-    lines.extend(log["problem"].as_str().map(str::to_owned));
+    lines.extend(log.problem.as_deref().map(str::to_owned));
     lines
 }

@@ -1,7 +1,8 @@
 //! `baton support-bundle`: writes diagnostic data about a conductor, its cluster and the nodes with
 //! problems to one file.
 
-use super::{AdminClient, ClientError, doctor, list};
+use super::{AdminClient, ClientError, doctor, parse};
+use baton_admin_types as wire;
 use baton_config::Config;
 use baton_model::causes::with_causes;
 use serde_json::{Value, json};
@@ -53,11 +54,12 @@ pub(super) async fn write(
     for report in REPORTS {
         all[*report] = fetch_report(operator, report).await;
     }
-    let problems = list(&all["/admin/v1/attention"]).iter();
-    let problems = problems.filter(|problem| problem["select"].is_string());
+    let problems: Vec<wire::Problem> = parse(&all["/admin/v1/attention"]).unwrap_or_default();
     let nodes: BTreeSet<String> = problems
-        .flat_map(|problem| list(&problem["names"]).iter().take(NODES_EACH))
-        .filter_map(|name| Some(name.as_str()?.to_owned()))
+        .into_iter()
+        .filter(|problem| problem.select.is_some())
+        .flat_map(|problem| problem.names.into_iter().take(NODES_EACH))
+        .map(String::from)
         .take(NODES_MAX)
         .collect();
     for node in nodes {

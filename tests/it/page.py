@@ -63,12 +63,15 @@ ask("/admin/v1/rollouts", "POST", {"runbook": "CUSTOM_WEB", "nodes": {"sim-00007
 ask("/admin/v1/nodes/sim-00009/pin", "PUT", {"conductor": "conductor-2"})
 described = json.loads(ask("/admin/v1/openapi.json"))
 openapi_spec_validator.validate(described)
+components = described["components"]
+for schema in components["schemas"].values():
+    schema["unevaluatedProperties"] = False
 for path, methods in described["paths"].items():
     answer = methods.get("get", {}).get("responses", {}).get("200", {}).get("content", {}).get("application/json")
     if answer:
         asked = path.replace("{node}", "sim-00009").replace("{action}", "on?select=*").replace("{rollout}", "1")
         asked = asked.replace("/details", "/details?nodes=sim-00009")
-        jsonschema.validate(json.loads(ask(asked)), answer["schema"])
+        jsonschema.validate(json.loads(ask(asked)), answer["schema"] | {"components": components})
 
 ask("/v1/nodes/sim-00003/maintenance", "PUT", {"reason": MARKUP})
 with sync_playwright() as playwright:

@@ -2,11 +2,12 @@
 //! conductor's sync pool (its scheduler of BMC calls). Also tests the login at BMCs that are not
 //! yet enrolled as a node.
 
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
+use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
-use crate::http::reply::Reply;
 use axum::extract::State;
 use axum::http::StatusCode;
+use baton_admin_types as wire;
 use baton_model::endpoint::{BlockPrefix, BmcKey, Endpoint};
 use baton_model::hardware::{HardwareType, Slot, bmc_target};
 use baton_model::ids::{ConductorId, NodeId, WallMs};
@@ -17,9 +18,6 @@ use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::power::{PoolReport, RefusedBmc, SlowNode};
 use baton_model::settings::NodeSettings;
-use bytes::Bytes;
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
@@ -34,8 +32,26 @@ pub(super) const TRIES_MAX: usize = 16;
 /// Timeout of a login test. Some BMCs need ten seconds for a login.
 const TRY_LIMIT: Duration = Duration::from_secs(30);
 
+const fn counts(pool: &PoolReport) -> wire::PoolCounts {
+    let [user, recovery, sync] = pool.waiting;
+    wire::PoolCounts {
+        limit: pool.limit,
+        in_flight: pool.in_flight[0],
+        suspects_in_flight: pool.in_flight[1],
+        waiting: wire::WaitingCalls {
+            user,
+            recovery,
+            sync,
+        },
+        bmcs: pool.bmcs,
+        silent: pool.silent,
+        breakers_open: pool.breakers_open,
+        refusing_login: pool.auth_broken_total,
+    }
+}
+
 /// `GET /admin/v1/bmcs`.
-pub(super) async fn report(State(admin): AdminState) -> Reply {
+pub(super) async fn report(State(admin): AdminState) -> JsonReply<wire::Bmcs> {
     let reports = super::staleness::reports(&admin).await;
     let pool_reports: Vec<(ConductorId, &PoolReport)> = reports
         .iter()
@@ -56,48 +72,40 @@ pub(super) async fn report(State(admin): AdminState) -> Reply {
 
     let state = admin.ports.state.read();
     let name = |node: NodeId| state.node(node).and_then(|node| node.name.clone());
-    let pools: Vec<Value> = reports
+    let pools = reports
         .iter()
-        .map(|(id, result)| match result {
-            Ok(report) => {
-                let pool = &report.pool;
-                json!({
-                    "id": id, "host": state.host_of(*id), "error": null,
-                    "limit": pool.limit, "in_flight": pool.in_flight[0], "suspects_in_flight": pool.in_flight[1],
-                    "waiting": {"user": pool.waiting[0], "recovery": pool.waiting[1], "sync": pool.waiting[2]},
-                    "bmcs": pool.bmcs, "silent": pool.silent, "breakers_open": pool.breakers_open,
-                    "refusing_login": pool.auth_broken_total,
-                })
-            }
-            Err(error) => json!({"id": id, "host": state.host_of(*id), "error": error}),
+        .map(|(id, result)| wire::Pool {
+            id: id.0,
+            host: state.host_of(*id),
+            error: result.as_ref().err().cloned(),
+            counts: result.as_ref().ok().map(|report| counts(&report.pool)),
         })
         .collect();
-    let slowest: Vec<Value> = slowest
+    let slowest = slowest
         .into_iter()
-        .map(|(id, slow)| {
-            json!({
-                "node": slow.node, "name": name(slow.node), "conductor": state.host_of(id), "rtt_us": slow.rtt_us,
-            })
+        .map(|(id, slow)| wire::SlowBmc {
+            node: slow.node.0,
+            name: name(slow.node),
+            conductor: state.host_of(id),
+            rtt_us: slow.rtt_us,
         })
         .collect();
-    let refusing: Vec<Value> = refused
+    let refusing = refused
         .into_iter()
-        .map(|(id, broken)| {
-            json!({
-                "node": broken.node, "name": name(broken.node), "conductor": state.host_of(id), "error": broken.error,
-                "since_ms": broken.since_ms, "retry_in_ms": broken.retry_in_ms,
-            })
+        .map(|(id, broken)| wire::RefusingBmc {
+            node: broken.node.0,
+            name: name(broken.node),
+            conductor: state.host_of(id),
+            error: broken.error.clone(),
+            since_ms: broken.since_ms,
+            retry_in_ms: broken.retry_in_ms,
         })
         .collect();
-    Reply::of(&json!({"pools": pools, "slowest": slowest, "refusing_login": refusing}))
-}
-
-/// The body of a login test: the driver and the BMC's address and credentials.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct LoginTestRequest {
-    driver: Box<str>,
-    driver_info: Map<String, Value>,
+    JsonReply::of(&wire::Bmcs {
+        pools,
+        slowest,
+        refusing_login: refusing,
+    })
 }
 
 /// The login tests that BMCs have refused within the window of the budget. They have no node whose
@@ -136,8 +144,11 @@ fn check_budget(admin: &Admin, bmc: BmcKey) -> Result<(), AdminError> {
 
 /// `POST /admin/v1/bmcs/try`: logs in to a BMC that is not enrolled as a node, and reads the power
 /// state.
-pub(super) async fn try_login(State(admin): AdminState, body: Bytes) -> AdminResult {
-    let wanted: LoginTestRequest = AdminError::parse(&body, r#""driver" and "driver_info""#)?;
+pub(super) async fn try_login(
+    State(admin): AdminState,
+    body: JsonBody<wire::LoginTestRequest>,
+) -> JsonResult<wire::PowerRead> {
+    let wanted = body.parse(r#""driver" and "driver_info""#)?;
     let mut node = NodeRecord::new(NodeId(Uuid::nil()), wanted.driver, WallMs(0));
     let kind = HardwareType::find(&node.driver);
     let power = kind.and_then(|kind| kind.supported(Slot::Power).first());
@@ -165,9 +176,11 @@ pub(super) async fn try_login(State(admin): AdminState, body: Bytes) -> AdminRes
     match response {
         Ok(CallResponse::Power(read)) => {
             let state = PowerState::from_reading(read.power);
-            Ok(Reply::of(&json!({"power_state": state})))
+            Ok(JsonReply::of(&wire::PowerRead {
+                power_state: state.map(|state| state.to_string()),
+            }))
         }
-        Ok(_) => Ok(Reply::of(&json!({"power_state": null}))),
+        Ok(_) => Ok(JsonReply::of(&wire::PowerRead { power_state: None })),
         Err(error) => Err(AdminError::new(StatusCode::BAD_GATEWAY, error.to_string())),
     }
 }

@@ -2,32 +2,77 @@
 
 use super::compute::oldest_age_ms;
 use super::trouble::{bad_health, held_for};
+use super::typed::JsonReply;
 use super::{Admin, AdminState};
-use crate::http::reply::Reply;
 use axum::extract::State;
+use baton_admin_types as wire;
 use baton_model::ids::ConductorId;
+use baton_model::port::cluster::MemberHealth;
 use baton_model::state::{ClusterState, ConductorStatus};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// `GET /admin/v1/cluster`.
-pub(super) async fn report(State(admin): AdminState) -> Reply {
-    Reply::of(&admin.ports.cluster.report())
+pub(super) async fn report(State(admin): AdminState) -> JsonReply<wire::Cluster> {
+    let report = admin.ports.cluster.report();
+    let members = report.members.into_iter().map(|member| wire::RaftMember {
+        id: member.id.0,
+        host: member.host,
+        address: member.address,
+        role: variant_name(member.role),
+        matched: member.matched.map(|index| index.0),
+        heard_ms: member.heard_ms,
+        health: member.health.as_ref().map(health),
+        connection_error: member.connection_error,
+    });
+    JsonReply::of(&wire::Cluster {
+        cluster: report.cluster,
+        me: report.me.0,
+        leader: report.leader.map(|id| id.0),
+        term: report.term,
+        last_log: report.last_log.0,
+        applied: report.applied.0,
+        snapshot: report.snapshot.map(|index| index.0),
+        members: members.collect(),
+        disk_bytes: report.disk_bytes,
+        intruder: report.intruder.map(|intruder| wire::Intruder {
+            cluster: intruder.cluster,
+            host: intruder.host,
+            heard_ms: intruder.heard_ms,
+        }),
+        sessions_lost: Some(report.sessions_lost),
+        heartbeat_ms: Some(report.heartbeat_ms),
+    })
 }
 
-/// Returns the name of a conductor status in the API.
-pub(super) const fn status(status: ConductorStatus) -> &'static str {
+fn variant_name(variant: impl Serialize) -> String {
+    json!(variant).as_str().unwrap_or_default().to_owned()
+}
+
+fn health(health: &MemberHealth) -> wire::MemberHealth {
+    wire::MemberHealth {
+        applied: health.applied.0,
+        sync_ms: health.sync_ms,
+        round_trip_ms: health.round_trip_ms,
+        clock_offset_ms: health.clock_offset_ms,
+        impairment: health.impairment.map(variant_name),
+        request_error: health.request_error.clone(),
+    }
+}
+
+pub(super) const fn status(status: ConductorStatus) -> wire::ConductorStatus {
     match status {
-        ConductorStatus::Up => "up",
-        ConductorStatus::Draining => "draining",
-        ConductorStatus::Down => "down",
+        ConductorStatus::Up => wire::ConductorStatus::Up,
+        ConductorStatus::Draining => wire::ConductorStatus::Draining,
+        ConductorStatus::Down => wire::ConductorStatus::Down,
     }
 }
 
 /// `GET /admin/v1/members`: one row per conductor, which combines its Raft membership with its
 /// conductor record.
-pub(super) async fn members(State(admin): AdminState) -> Reply {
+pub(super) async fn members(State(admin): AdminState) -> JsonReply<wire::Members> {
     let owned = &Counts::get(&admin).await.owned;
     let report = admin.ports.cluster.report();
     let state = admin.ports.state.read();
@@ -35,7 +80,7 @@ pub(super) async fn members(State(admin): AdminState) -> Reply {
     ids.extend(state.conductors().keys().copied());
     ids.sort_unstable();
     ids.dedup();
-    let members: Vec<Value> = ids
+    let members = ids
         .into_iter()
         .map(|id| {
             let member = report.members.iter().find(|member| member.id == id);
@@ -43,46 +88,46 @@ pub(super) async fn members(State(admin): AdminState) -> Reply {
             let behind = member
                 .and_then(|member| member.matched)
                 .map(|matched| report.last_log.0.saturating_sub(matched.0));
-            json!({
-                "id": id,
-                "host": conductor
-                    .map(|conductor| &conductor.host)
-                    .or_else(|| member.map(|member| &member.host)),
-                "address": member.map(|member| &member.address),
-                "role": member.map(|member| member.role),
-                "leader": report.leader == Some(id),
+            wire::Member {
+                id: id.0,
+                host: conductor
+                    .map(|conductor| conductor.host.clone())
+                    .or_else(|| member.map(|member| member.host.clone())),
+                address: member.map(|member| member.address.clone()),
+                role: member.map(|member| variant_name(member.role)),
+                leader: report.leader == Some(id),
                 // Without a Raft leader, nobody marks a dead conductor as down, so the recorded
                 // status is unreliable.
-                "status": conductor.map(|one| match report.leader {
+                status: conductor.map(|one| match report.leader {
                     Some(_) => status(one.status),
-                    None => "unknown",
+                    None => wire::ConductorStatus::Unknown,
                 }),
-                "drained": conductor.map(|conductor| state.is_drained(&conductor.host)),
-                "incarnation": conductor.map(|conductor| conductor.incarnation),
-                "conductor_group": conductor.map(|conductor| &conductor.group),
-                "rack": conductor.map(|conductor| &conductor.rack),
-                "drivers": conductor.map(|conductor| &conductor.drivers),
-                "version": conductor.map(|conductor| &conductor.version),
-                "feature_level": member.and_then(|member| member.feature_level),
-                "page": conductor.map(|conductor| &conductor.page),
-                "matched": member.and_then(|member| member.matched),
-                "behind": behind,
-                "heard_ms": member.and_then(|member| member.heard_ms),
-                "health": member.and_then(|member| member.health.as_ref()),
-                "nodes": owned.get(&Some(id)).copied().unwrap_or(0),
-            })
+                drained: conductor.map(|conductor| state.is_drained(&conductor.host)),
+                incarnation: conductor.map(|conductor| conductor.incarnation.0),
+                conductor_group: conductor.map(|conductor| conductor.group.clone()),
+                rack: conductor.map(|conductor| conductor.rack.clone()),
+                drivers: conductor.map_or_else(Vec::new, |one| one.drivers.clone()),
+                version: conductor.map(|conductor| conductor.version.clone()),
+                feature_level: member.and_then(|member| member.feature_level),
+                page: conductor.map(|conductor| conductor.page.clone()),
+                matched: member.and_then(|member| Some(member.matched?.0)),
+                behind,
+                heard_ms: member.and_then(|member| member.heard_ms),
+                health: member.and_then(|member| member.health.as_ref()).map(health),
+                nodes: owned.get(&Some(id)).copied().unwrap_or(0),
+            }
         })
         .collect();
     let without_conductor = owned.get(&None).copied().unwrap_or(0);
-    Reply::of(&json!({
-        "me": report.me,
-        "leader": report.leader,
-        "term": report.term,
-        "feature_level": state.level(),
-        "members": members,
-        "nodes_without_conductor": without_conductor,
-        "unowned_nodes": without_conductor,
-    }))
+    JsonReply::of(&wire::Members {
+        me: report.me.0,
+        leader: report.leader.map(|id| id.0),
+        term: report.term,
+        feature_level: Some(state.level()),
+        members,
+        nodes_without_conductor: Some(without_conductor),
+        unowned_nodes: without_conductor,
+    })
 }
 
 /// Node counts of the whole cluster.
@@ -134,23 +179,28 @@ impl Counts {
 }
 
 /// `GET /admin/v1/summary`.
-pub(super) async fn summary(State(admin): AdminState) -> Reply {
+pub(super) async fn summary(State(admin): AdminState) -> JsonReply<wire::Summary> {
     let counts = Counts::get(&admin).await;
     let now = admin.ports.env.clock.wall();
     let state = admin.ports.state.copy();
     let without_conductor = counts.owned.get(&None).copied().unwrap_or(0);
-    Reply::of(&json!({
-        "nodes": counts.nodes,
-        "power_state": counts.power,
-        "provision_state": counts.provision,
-        "fault": counts.faults,
-        "maintenance": counts.maintenance,
-        "locked": counts.locked,
-        "changing_power": counts.busy_power,
-        "without_conductor": without_conductor,
-        "unowned": without_conductor,
-        "outbox": {"depth": state.outbox_len(), "oldest_age_ms": oldest_age_ms(&state, now)},
-    }))
+    let owned =
+        |counts: &BTreeMap<&str, u64>| counts.iter().map(|(&name, &n)| (name.into(), n)).collect();
+    JsonReply::of(&wire::Summary {
+        nodes: counts.nodes,
+        power_state: owned(&counts.power),
+        provision_state: owned(&counts.provision),
+        fault: owned(&counts.faults),
+        maintenance: counts.maintenance,
+        locked: counts.locked,
+        changing_power: counts.busy_power,
+        without_conductor: Some(without_conductor),
+        unowned: without_conductor,
+        outbox: wire::Outbox {
+            depth: state.outbox_len(),
+            oldest_age_ms: oldest_age_ms(&state, now),
+        },
+    })
 }
 
 #[cfg(test)]

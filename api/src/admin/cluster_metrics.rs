@@ -1,11 +1,12 @@
 //! Metrics of the cluster and its nodes, computed at each scrape; see `cache` for large fleets. All
 //! conductors that are up to date report the same values, except for those of their own member.
 
-use super::cluster::{Counts, status};
+use super::cluster::Counts;
 use super::scrape::{Scrape, on_scrape};
 use super::{Admin, ApiPorts};
 use baton_model::node::held::HoldReason;
 use baton_model::port::cluster::ClusterReport;
+use baton_model::state::ConductorStatus::{Down, Draining, Up};
 use prometheus_client::registry::Registry;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,10 +21,11 @@ pub(super) async fn register(registry: &mut Registry, admin: &Arc<Admin>) {
 
 fn write(out: &mut Scrape<'_>, ports: &ApiPorts, counts: &Counts) -> fmt::Result {
     let (state, now) = (&ports.state, ports.env.clock.wall());
-    let mut conductors = BTreeMap::from([("up", 0), ("draining", 0), ("down", 0)]);
-    for conductor in state.read().conductors().values() {
-        *conductors.entry(status(conductor.status)).or_default() += 1;
-    }
+    let conductors = [("down", Down), ("draining", Draining), ("up", Up)].map(|(label, status)| {
+        let state = state.read();
+        let all = state.conductors().values();
+        (label, all.filter(|one| one.status == status).count() as u64)
+    });
     let mut unhealthy = BTreeMap::from([("Warning", 0), ("Critical", 0)]);
     unhealthy.extend(&counts.unhealthy);
     let mut held = BTreeMap::from(HoldReason::ALL.map(|reason| (reason.as_str(), 0)));

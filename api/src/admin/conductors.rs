@@ -2,17 +2,17 @@
 //! drains a conductor, that is, takes it out of service without stopping it.
 
 use super::cluster::status;
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
+use super::typed::{JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan;
 use crate::http::out::time;
-use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use baton_admin_types as wire;
 use baton_model::command::{Command, DrainOrder, Refusal, Reply as Applied, Session};
 use baton_model::ids::ConductorId;
 use baton_model::state::{Attribute, ClusterState};
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Counts the node locks of each session.
@@ -30,12 +30,12 @@ fn count_locks(state: &ClusterState) -> BTreeMap<Session, u64> {
 /// renewing its lease) and the number of node locks that it holds. Only the holder of a lease and
 /// the Raft leader know how long the lease remains valid, so `remaining_ms` is given only for the
 /// responding conductor.
-pub(super) async fn leases(State(admin): AdminState) -> Reply {
+pub(super) async fn leases(State(admin): AdminState) -> JsonReply<wire::Leases> {
     let me = admin.ports.cluster.report().me;
     let remaining = admin.ports.lease.remaining();
     let state = admin.ports.state.copy();
     let locks = count_locks(&state);
-    let leases: Vec<Value> = state
+    let leases = state
         .conductors()
         .iter()
         .map(|(id, conductor)| {
@@ -43,19 +43,20 @@ pub(super) async fn leases(State(admin): AdminState) -> Reply {
                 conductor: *id,
                 incarnation: conductor.incarnation,
             };
-            json!({
-                "id": id,
-                "host": conductor.host,
-                "incarnation": conductor.incarnation,
-                "status": status(conductor.status),
-                "status_since": time(conductor.updated_at),
-                "drained_since": state.drained().get(&conductor.host).copied().map(time),
-                "locks": locks.get(&session).copied().unwrap_or(0),
-                "remaining_ms": (*id == me).then(|| u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX)),
-            })
+            wire::Lease {
+                id: id.0,
+                host: conductor.host.clone(),
+                incarnation: conductor.incarnation.0,
+                status: status(conductor.status),
+                status_since: time(conductor.updated_at),
+                drained_since: state.drained().get(&conductor.host).copied().and_then(time),
+                locks: locks.get(&session).copied().unwrap_or(0),
+                remaining_ms: (*id == me)
+                    .then(|| u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX)),
+            }
         })
         .collect();
-    Reply::of(&json!({"me": me, "leases": leases}))
+    JsonReply::of(&wire::Leases { me: me.0, leases })
 }
 
 /// Returns the id of the conductor with this host name.
@@ -72,34 +73,40 @@ pub(super) fn find(admin: &Admin, host: &str) -> Result<ConductorId, AdminError>
 
 /// `GET /admin/v1/drains`: the host names that an operator has drained, including those of
 /// conductors that are down or were removed.
-pub(super) async fn drains(State(admin): AdminState) -> Reply {
+pub(super) async fn drains(State(admin): AdminState) -> JsonReply<wire::Drains> {
     let state = admin.ports.state.read();
-    let drains: Vec<Value> = state
+    let drains = state
         .drained()
         .iter()
         .map(|(host, since)| {
             let named = state.conductor_named(host);
-            json!({
-                "host": host,
-                "since": time(*since),
-                "status": named.map(|(_, conductor)| status(conductor.status)),
-            })
+            wire::Drain {
+                host: host.clone(),
+                since: time(*since),
+                status: named.map(|(_, conductor)| status(conductor.status)),
+            }
         })
         .collect();
     drop(state);
-    Reply::of(&json!({"drains": drains}))
+    JsonReply::of(&wire::Drains { drains })
 }
 
 /// `POST /admin/v1/conductors/{host}/drain`: moves all nodes away from the running conductor. The
 /// conductor gets no nodes until it is undrained, even if it restarts. Operations that it has
 /// already started finish there.
-pub(super) async fn drain(State(admin): AdminState, Path(host): Path<String>) -> AdminResult {
+pub(super) async fn drain(
+    State(admin): AdminState,
+    Path(host): Path<String>,
+) -> JsonResult<wire::DrainResult> {
     find(&admin, &host)?;
     order(&admin, host, true).await
 }
 
 /// `POST /admin/v1/conductors/{host}/undrain`: the conductor manages its share of the nodes again.
-pub(super) async fn undrain(State(admin): AdminState, Path(host): Path<String>) -> AdminResult {
+pub(super) async fn undrain(
+    State(admin): AdminState,
+    Path(host): Path<String>,
+) -> JsonResult<wire::DrainResult> {
     // A host that was removed from the cluster can still be marked as drained, although `find`
     // would not find its conductor record.
     if !admin.ports.state.read().is_drained(&host) {
@@ -108,7 +115,7 @@ pub(super) async fn undrain(State(admin): AdminState, Path(host): Path<String>) 
     order(&admin, host, false).await
 }
 
-async fn order(admin: &Admin, host: String, drained: bool) -> AdminResult {
+async fn order(admin: &Admin, host: String, drained: bool) -> JsonResult<wire::DrainResult> {
     let command = Command::DrainOrder(DrainOrder {
         host: host.as_str().into(),
         drained,
@@ -119,13 +126,13 @@ async fn order(admin: &Admin, host: String, drained: bool) -> AdminResult {
             let named = state.conductor_named(&host);
             let mut locks = count_locks(&state);
             locks.retain(|session, _| named.is_some_and(|(id, _)| session.conductor == id));
-            let document = json!({
-                "host": host,
-                "status": named.map(|(_, conductor)| status(conductor.status)),
-                "drained_since": state.drained().get(&*host).copied().map(time),
-                "running_work": locks.values().sum::<u64>(),
-            });
-            Ok(Reply::of(&document))
+            let document = wire::DrainResult {
+                status: named.map(|(_, conductor)| status(conductor.status)),
+                drained_since: state.drained().get(&*host).copied().and_then(time),
+                running_work: locks.values().sum(),
+                host,
+            };
+            Ok(JsonReply::of(&document))
         }
         Applied::Refused(Refusal::Rule(refused)) => Err(AdminError::new(
             StatusCode::from_u16(refused.status).unwrap_or(StatusCode::CONFLICT),

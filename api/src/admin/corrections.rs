@@ -6,108 +6,86 @@
 //! accepts the machine's actual state. Separately, an operator can suspend the corrections of all
 //! nodes; that order is called a *hold*.
 
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
 use super::fleet::{name, selected};
 use super::trouble::held_for;
+use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan;
 use crate::http::out::time;
-use crate::http::reply::Reply;
 use axum::extract::State;
+use baton_admin_types as wire;
 use baton_model::command::Command;
 use baton_model::corrections::{CorrectionsCommand, NODES_MAX};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::level::Feature;
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::record::NodeRecord;
-use baton_model::state::{Attribute, ClusterState};
-use bytes::Bytes;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use baton_model::state::Attribute;
 use std::sync::Arc;
 
 /// Maximum number of held nodes in the report; `/admin/v1/fleet?select=held!=none` lists all held
 /// nodes.
 const LISTED_MAX: usize = 1000;
 
-/// Renders why and since when a node is held, as JSON for operators.
-pub(super) fn held(held: &Held) -> Value {
-    json!({
-        "expected": held.expected,
-        "reason": held_for(held).as_str(),
-        "explanation": held_for(held).explanation(),
-        "since": time(held.since),
-        "fault": held.fault,
+pub(super) fn held(held: &Held) -> wire::Held {
+    wire::Held {
+        expected: held.expected.to_string(),
+        reason: held_for(held).as_str().into(),
+        explanation: held_for(held).explanation().into(),
+        since: time(held.since),
+        fault: held.fault.clone(),
+    }
+}
+
+/// Returns the operator's hold on all corrections.
+fn hold_in_force(admin: &Admin) -> Option<wire::Hold> {
+    let state = admin.ports.state.read();
+    let hold = state.corrections().hold_at(admin.ports.env.clock.wall());
+    hold.map(|hold| wire::Hold {
+        reason: hold.reason.clone(),
+        since: time(hold.since),
+        until: hold.until.and_then(time),
     })
 }
 
-/// Returns the operator's hold on all corrections, or null.
-fn hold_in_force(admin: &Admin) -> Value {
-    let state = admin.ports.state.read();
-    let hold = state.corrections().hold_at(admin.ports.env.clock.wall());
-    json!(hold.map(|hold| {
-        json!({"reason": hold.reason, "since": time(hold.since), "until": hold.until.and_then(time)})
-    }))
-}
-
-/// The nodes whose power state is not corrected at present. After an outage, that is all of them.
-struct HeldNodes {
-    queued: usize,
-    unreachable: usize,
-    /// The number of nodes that wait for a decision; `listed` has the first of them.
-    waiting: usize,
-    listed: Vec<Value>,
-}
-
-fn held_nodes(state: &ClusterState) -> HeldNodes {
+fn corrections(admin: &Admin) -> wire::Corrections {
+    let state = admin.ports.state.copy();
     let (mut waiting, others): (Vec<&Arc<NodeRecord>>, Vec<_>) = state
         .nodes_with(Attribute::Held)
         .partition(|node| node.awaiting_decision().is_some());
     waiting.sort_by_cached_key(|node| name(node));
-    let listed = waiting.iter().take(LISTED_MAX).map(|node| {
-        json!({
-            "name": name(node), "rack": node.rack(), "power_state": node.power_state,
-            "held": node.awaiting_decision().map(held),
-        })
+    let listed = waiting.iter().take(LISTED_MAX).map(|node| wire::HeldNode {
+        name: name(node),
+        rack: node.rack(),
+        power_state: node.power_state.map(|state| state.to_string()),
+        held: node.awaiting_decision().map(held),
     });
-    HeldNodes {
+    wire::Corrections {
+        hold: hold_in_force(admin),
+        braked: state.is_braked(),
         queued: state.nodes_with(Attribute::Queued).count(),
         unreachable: others
             .iter()
             .filter(|node| node.power_state.is_none())
             .count(),
-        waiting: waiting.len(),
-        listed: listed.collect(),
+        total: waiting.len(),
+        nodes: listed.collect(),
     }
 }
 
 /// `GET /admin/v1/corrections`
-pub(super) async fn report(State(admin): AdminState) -> Reply {
+pub(super) async fn report(State(admin): AdminState) -> JsonReply<wire::Corrections> {
     // Never cached: a decision without a selector applies to the nodes that wait at that moment.
-    let nodes = scan::blocking(|| held_nodes(&admin.ports.state.copy()));
-    let hold = hold_in_force(&admin);
-    let braked = admin.ports.state.read().is_braked();
-    Reply::of(&json!({
-        "hold": hold,
-        "braked": braked,
-        "queued": nodes.queued,
-        "unreachable": nodes.unreachable,
-        "total": nodes.waiting,
-        "nodes": nodes.listed,
-    }))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct HoldRequest {
-    reason: String,
-    /// If absent, the hold lasts until an operator ends it.
-    duration_s: Option<u32>,
+    JsonReply::of(&scan::blocking(|| corrections(&admin)))
 }
 
 /// `POST /admin/v1/corrections/hold`
-pub(super) async fn hold(State(admin): AdminState, body: Bytes) -> AdminResult {
-    let request: HoldRequest = AdminError::parse(&body, r#"{"reason": "<why>"}"#)?;
+pub(super) async fn hold(
+    State(admin): AdminState,
+    body: JsonBody<wire::HoldRequest>,
+) -> JsonResult<wire::HoldResult> {
+    let request = body.parse(r#"{"reason": "<why>"}"#)?;
     if request.reason.trim().is_empty() || request.duration_s == Some(0) {
         let text = "A hold needs a reason, and its duration must not be zero.";
         return Err(AdminError::bad(text));
@@ -120,7 +98,9 @@ pub(super) async fn hold(State(admin): AdminState, body: Bytes) -> AdminResult {
         until: request.duration_s.map(until),
     };
     propose(&admin, command).await?;
-    Ok(Reply::of(&json!({"hold": hold_in_force(&admin)})))
+    Ok(JsonReply::of(&wire::HoldResult {
+        hold: hold_in_force(&admin),
+    }))
 }
 
 async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), AdminError> {
@@ -129,15 +109,6 @@ async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), Admin
     let proposer = &admin.ports.proposer;
     proposer.propose(Command::Corrections(command)).await?;
     Ok(())
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct DecisionRequest {
-    /// If absent, all nodes that wait for a decision are selected.
-    select: Option<String>,
-    #[serde(default)]
-    dry_run: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -163,9 +134,12 @@ impl Decision {
         })
     }
 
-    async fn run(self, admin: &Admin, body: &[u8]) -> AdminResult {
-        let request: DecisionRequest =
-            AdminError::parse(body, r#"{} or {"select": "<selector>"}"#)?;
+    async fn run(
+        self,
+        admin: &Admin,
+        body: &JsonBody<wire::DecisionRequest>,
+    ) -> JsonResult<wire::DecisionResult> {
+        let request = body.parse(r#"{} or {"select": "<selector>"}"#)?;
         admin.ports.proposer.barrier().await?;
         let is_selected = request.select.is_some();
         let (nodes, _) = selected(admin, request.select.as_deref().unwrap_or("*"))?;
@@ -181,12 +155,15 @@ impl Decision {
             };
             match held.map(|held| self.obstacle(node, held, is_selected)) {
                 Some(None) => taken.push(node),
-                Some(Some(why)) => skipped.push(json!({"name": name(node), "why": why})),
+                Some(Some(why)) => skipped.push(wire::SkippedNode {
+                    name: name(node),
+                    why,
+                }),
                 None => {}
             }
             true
         });
-        let ends_hold = self == Self::Resume && !is_selected && !hold_in_force(admin).is_null();
+        let ends_hold = self == Self::Resume && !is_selected && hold_in_force(admin).is_some();
         if !request.dry_run {
             if ends_hold {
                 propose(admin, CorrectionsCommand::EndHold).await?;
@@ -201,12 +178,12 @@ impl Decision {
             admin.problems.clear().await;
         }
         Ok(scan::blocking(|| {
-            Reply::of(&json!({
-                "names": taken.iter().map(|node| name(node)).collect::<Vec<_>>(),
-                "skipped": skipped,
-                "ends_hold": ends_hold,
-                "hold": hold_in_force(admin),
-            }))
+            JsonReply::of(&wire::DecisionResult {
+                names: taken.iter().map(|node| name(node)).collect(),
+                skipped,
+                ends_hold,
+                hold: hold_in_force(admin),
+            })
         }))
     }
 }
@@ -232,12 +209,18 @@ fn batches(nodes: &[&Arc<NodeRecord>]) -> Vec<Vec<NodeId>> {
 }
 
 /// `POST /admin/v1/corrections/resume`
-pub(super) async fn resume(State(admin): AdminState, body: Bytes) -> AdminResult {
+pub(super) async fn resume(
+    State(admin): AdminState,
+    body: JsonBody<wire::DecisionRequest>,
+) -> JsonResult<wire::DecisionResult> {
     Decision::Resume.run(&admin, &body).await
 }
 
 /// `POST /admin/v1/corrections/accept`
-pub(super) async fn accept(State(admin): AdminState, body: Bytes) -> AdminResult {
+pub(super) async fn accept(
+    State(admin): AdminState,
+    body: JsonBody<wire::DecisionRequest>,
+) -> JsonResult<wire::DecisionResult> {
     Decision::Accept.run(&admin, &body).await
 }
 

@@ -2,19 +2,20 @@
 //! parses each node's inventory, which would take too long for all nodes of `/admin/v1/fleet`.
 
 use super::AdminState;
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
 use super::fleet::name;
 use super::trouble::NodeProblem;
+use super::typed::{JsonReply, JsonResult};
 use crate::http::ident::parse_uuid;
-use crate::http::reply::Reply;
 use axum::extract::{Query, State};
+use baton_admin_types as wire;
 use baton_model::ids::NodeId;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object};
 use baton_model::text::one_line;
 use baton_model::url::Url;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::Value;
 
 /// Maximum number of nodes in a request: the rows of the dashboard's table.
 const NODES_MAX: usize = 200;
@@ -24,14 +25,6 @@ const TEXT_CHARS_MAX: usize = 80;
 
 /// Maximum number of disks of a node. The largest storage servers have about a hundred.
 const DISKS_MAX: usize = 256;
-
-/// Query parameters.
-#[derive(Deserialize)]
-pub(super) struct DetailsQuery {
-    /// Names or UUIDs, separated by commas.
-    #[serde(default)]
-    nodes: String,
-}
 
 #[derive(Default, Deserialize)]
 struct StoredInventory {
@@ -46,19 +39,6 @@ struct Inventory {
     cpu: Value,
     memory: Value,
     disks: Value,
-}
-
-#[derive(Serialize)]
-struct Details {
-    name: Box<str>,
-    model: Option<String>,
-    cpus: Option<u64>,
-    cpu_model: Option<String>,
-    memory_mb: Option<u64>,
-    disk_bytes: Vec<u64>,
-    image: Option<String>,
-    problems: Vec<String>,
-    error: Option<String>,
 }
 
 /// Returns a positive number, which clients of Ironic often write as a string.
@@ -81,42 +61,40 @@ fn image_name(source: &str) -> Option<String> {
     text(&file.into())
 }
 
-impl Details {
-    /// Prefers the properties to the inventory, because operators can correct them. The exception
-    /// is `local_gb`, which describes only the root disk.
-    fn of(node: &NodeRecord, stored: Option<&Object>) -> Self {
-        let stored = stored.and_then(|stored| serde_json::from_str(stored.body.as_str()).ok());
-        let StoredInventory { inventory } = stored.unwrap_or_default();
-        let properties = Value::Object(node.properties.to_map());
-        let vendor = &inventory.system_vendor;
-        let maker = text(&vendor["manufacturer"]).or_else(|| text(&properties["vendor"]));
-        let model = match (maker, text(&vendor["product_name"])) {
-            (Some(maker), Some(product)) if !product.starts_with(&maker) => {
-                Some(format!("{maker} {product}"))
-            }
-            (maker, product) => product.or(maker),
-        };
-        let disks = inventory.disks.as_array().into_iter().flatten();
-        let sizes = disks.filter_map(|disk| number(&disk["size"]));
-        let mut disk_bytes: Vec<u64> = sizes.take(DISKS_MAX).collect();
-        if disk_bytes.is_empty() {
-            disk_bytes.extend(number(&properties["local_gb"]).map(|gb| gb.saturating_mul(1 << 30)));
+/// Prefers the properties to the inventory, because operators can correct them. The exception
+/// is `local_gb`, which describes only the root disk.
+fn details(node: &NodeRecord, stored: Option<&Object>) -> wire::Details {
+    let stored = stored.and_then(|stored| serde_json::from_str(stored.body.as_str()).ok());
+    let StoredInventory { inventory } = stored.unwrap_or_default();
+    let properties = Value::Object(node.properties.to_map());
+    let vendor = &inventory.system_vendor;
+    let maker = text(&vendor["manufacturer"]).or_else(|| text(&properties["vendor"]));
+    let model = match (maker, text(&vendor["product_name"])) {
+        (Some(maker), Some(product)) if !product.starts_with(&maker) => {
+            Some(format!("{maker} {product}"))
         }
-        let instance = Value::Object(node.instance_info.to_map());
-        let source = instance["image_source"].as_str();
-        let source = source.or_else(|| instance["boot_iso"].as_str());
-        Self {
-            name: name(node),
-            model,
-            cpus: number(&properties["cpus"]).or_else(|| number(&inventory.cpu["count"])),
-            cpu_model: text(&inventory.cpu["model_name"]),
-            memory_mb: number(&properties["memory_mb"])
-                .or_else(|| number(&inventory.memory["physical_mb"])),
-            disk_bytes,
-            image: source.and_then(image_name),
-            problems: NodeProblem::of(node).map(|one| one.description()).collect(),
-            error: node.error_cause().map(str::to_owned),
-        }
+        (maker, product) => product.or(maker),
+    };
+    let disks = inventory.disks.as_array().into_iter().flatten();
+    let sizes = disks.filter_map(|disk| number(&disk["size"]));
+    let mut disk_bytes: Vec<u64> = sizes.take(DISKS_MAX).collect();
+    if disk_bytes.is_empty() {
+        disk_bytes.extend(number(&properties["local_gb"]).map(|gb| gb.saturating_mul(1 << 30)));
+    }
+    let instance = Value::Object(node.instance_info.to_map());
+    let source = instance["image_source"].as_str();
+    let source = source.or_else(|| instance["boot_iso"].as_str());
+    wire::Details {
+        name: name(node),
+        model,
+        cpus: number(&properties["cpus"]).or_else(|| number(&inventory.cpu["count"])),
+        cpu_model: text(&inventory.cpu["model_name"]),
+        memory_mb: number(&properties["memory_mb"])
+            .or_else(|| number(&inventory.memory["physical_mb"])),
+        disk_bytes,
+        image: source.and_then(image_name),
+        problems: NodeProblem::of(node).map(|one| one.description()).collect(),
+        error: node.error_cause().map(str::to_owned),
     }
 }
 
@@ -124,8 +102,8 @@ impl Details {
 /// have been deleted since the client has listed them.
 pub(super) async fn list(
     State(admin): AdminState,
-    Query(query): Query<DetailsQuery>,
-) -> AdminResult {
+    Query(query): Query<wire::DetailsQuery>,
+) -> JsonResult<wire::FleetDetails> {
     let idents = query.nodes.split(',');
     if idents.clone().count() > NODES_MAX {
         return Err(AdminError::bad(format!("Name at most {NODES_MAX} nodes.")));
@@ -141,8 +119,10 @@ pub(super) async fn list(
     };
     let details = found
         .iter()
-        .map(|(inventory, node)| Details::of(node, inventory.as_deref()));
-    Ok(Reply::of(&json!({"nodes": details.collect::<Vec<_>>()})))
+        .map(|(inventory, node)| details(node, inventory.as_deref()));
+    Ok(JsonReply::of(&wire::FleetDetails {
+        nodes: details.collect(),
+    }))
 }
 
 #[cfg(test)]
@@ -150,6 +130,7 @@ mod tests {
     use super::*;
     use baton_model::ids::WallMs;
     use baton_model::json::Json;
+    use serde_json::json;
 
     #[test]
     fn the_name_of_an_image_has_no_credentials() {
@@ -180,7 +161,7 @@ mod tests {
             ("A step failed. Error: no", "A step failed. Error: no"),
         ] {
             node.last_error = Some(error.into());
-            assert_eq!(Details::of(&node, None).error.as_deref(), Some(cause));
+            assert_eq!(details(&node, None).error.as_deref(), Some(cause));
         }
     }
 
@@ -189,10 +170,10 @@ mod tests {
         let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
         let properties = r#"{"cpus": "16", "memory_mb": 0, "local_gb": 2, "vendor": "Acme"}"#;
         node.properties = Json::parse(properties).unwrap();
-        let details = Details::of(&node, None);
-        assert_eq!(details.model.as_deref(), Some("Acme"));
-        assert_eq!((details.cpus, details.memory_mb), (Some(16), None));
-        assert_eq!(details.disk_bytes, [2 << 30]);
+        let found = details(&node, None);
+        assert_eq!(found.model.as_deref(), Some("Acme"));
+        assert_eq!((found.cpus, found.memory_mb), (Some(16), None));
+        assert_eq!(found.disk_bytes, [2 << 30]);
 
         let inventory = json!({"inventory": {
             "system_vendor": {"product_name": "X100"}, "cpu": "unknown", "memory": {"physical_mb": 4096},
@@ -200,9 +181,9 @@ mod tests {
         }});
         let mut stored = Object::new(Kind::Inventory, node.id.0, WallMs(0));
         stored.body = Json::parse(&inventory.to_string()).unwrap();
-        let details = Details::of(&node, Some(&stored));
-        assert_eq!(details.model.as_deref(), Some("Acme X100"));
-        assert_eq!((details.cpus, details.memory_mb), (Some(16), Some(4096)));
-        assert_eq!(details.disk_bytes, [480, 960]);
+        let found = details(&node, Some(&stored));
+        assert_eq!(found.model.as_deref(), Some("Acme X100"));
+        assert_eq!((found.cpus, found.memory_mb), (Some(16), Some(4096)));
+        assert_eq!(found.disk_bytes, [480, 960]);
     }
 }

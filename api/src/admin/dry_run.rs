@@ -2,37 +2,27 @@
 //! machine. The engine plans; this module makes the reads that the engine needs, through the node's
 //! conductor.
 
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
 use super::fleet::name;
+use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::http::ident::parse_uuid;
-use crate::http::reply::Reply;
 use crate::options::ApiOptions;
 use crate::v1::nodes::provision::{check_allowed, check_step_list};
 use axum::Extension;
 use axum::extract::{Path, State};
+use baton_admin_types as wire;
 use baton_model::hardware::check_enabled;
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, runbook};
-use baton_model::port::dry_run::Plan;
+use baton_model::port::dry_run::{Change, Plan, PlannedFile, PlannedVolume, Restart, StepPlan};
 use baton_model::port::node::{NodeRequest, NodeResponse};
-use bytes::Bytes;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::ops::ControlFlow;
 use std::sync::Arc;
-
-/// The body, with at most one of the keys by which a provision request names its steps.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct DryRunRequest {
-    clean_steps: Option<Value>,
-    service_steps: Option<Value>,
-    runbook: Option<String>,
-}
 
 /// The provision request that a dry run stands for.
 struct Provision {
@@ -154,12 +144,12 @@ pub(super) async fn run(
     State(admin): AdminState,
     Path(ident): Path<String>,
     options: Option<Extension<Arc<ApiOptions>>>,
-    body: Bytes,
-) -> AdminResult {
-    let request: DryRunRequest = if body.is_empty() {
-        DryRunRequest::default()
+    body: JsonBody<wire::DryRunRequest>,
+) -> JsonResult<wire::DryRun> {
+    let request = if body.is_empty() {
+        wire::DryRunRequest::default()
     } else {
-        AdminError::parse(&body, r#""clean_steps", "service_steps" or "runbook""#)?
+        body.parse(r#""clean_steps", "service_steps" or "runbook""#)?
     };
     let node = admin.node(&ident)?;
     let Extension(options) = options.ok_or_else(AdminError::no_api)?;
@@ -180,24 +170,55 @@ pub(super) async fn run(
         error: Some(error),
         ..Plan::default()
     });
-    Ok(Reply::of(&json!({
-        "node": node.id, "name": name(&node), "valid": plan.error.is_none(),
-        "steps": plan.steps, "error": plan.error, "warnings": plan.warnings,
-    })))
+    Ok(JsonReply::of(&wire::DryRun {
+        node: node.id.0,
+        name: name(&node),
+        valid: plan.error.is_none(),
+        steps: plan.steps.into_iter().map(step).collect(),
+        error: plan.error,
+        warnings: plan.warnings,
+    }))
 }
 
-/// Returns the example bodies of the request and the response, in the notation of `routes`.
-pub(super) fn bodies() -> [Value; 2] {
-    let change = json!({
-        "action": "text", "controller?": "text", "id?": "text?", "name?": "text?", "raid_level?": "text?",
-        "size_gb?": "int?", "physical_disks?": ["text"], "is_root_volume?": "flag",
-        "component?": "text?", "current_version?": "text?", "version?": "text?", "url?": "text",
+fn step(StepPlan { step, preview }: StepPlan) -> wire::StepPlan {
+    let preview = preview.map(|preview| wire::StepPreview {
+        changes: preview.changes.into_iter().map(change).collect(),
+        restart: match preview.restart {
+            Restart::No => wire::Restart::No,
+            Restart::Possible => wire::Restart::Possible,
+            Restart::Yes => wire::Restart::Yes,
+        },
     });
-    [
-        json!({"clean_steps?": "any", "service_steps?": "any", "runbook?": "text"}),
-        json!({
-            "node": "text", "name": "text", "valid": "flag", "error": "text?", "warnings": ["text"],
-            "steps": [{"step": "text", "preview": {"?": "", "restart": "text", "changes": [change]}}],
-        }),
-    ]
+    wire::StepPlan { step, preview }
+}
+
+fn change(change: Change) -> wire::Change {
+    let disks = |controller, physical_disks| wire::Disks {
+        controller,
+        physical_disks,
+    };
+    let volume = |volume: PlannedVolume| wire::Volume {
+        id: volume.id,
+        name: volume.name,
+        raid_level: volume.raid_level,
+        size_gb: volume.size_gb,
+        is_root_volume: volume.is_root_volume,
+        disks: disks(volume.controller, volume.physical_disks),
+    };
+    let file = |file: PlannedFile| wire::FirmwareFile {
+        component: file.component,
+        current_version: file.current_version,
+        version: file.version,
+        url: file.url,
+    };
+    match change {
+        Change::DeleteVolume(one) => wire::Change::DeleteVolume(volume(one)),
+        Change::CreateVolume(one) => wire::Change::CreateVolume(volume(one)),
+        Change::ClearForeign {
+            controller,
+            physical_disks,
+        } => wire::Change::ClearForeign(disks(controller, physical_disks)),
+        Change::UpdateFirmware(one) => wire::Change::UpdateFirmware(file(one)),
+        Change::SkipFirmware(one) => wire::Change::SkipFirmware(file(one)),
+    }
 }

@@ -4,10 +4,10 @@ use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use baton_admin_types::ErrorBody;
 use baton_model::port::cluster::{ChangeError, ProposeError};
 use baton_model::port::node::NodeError;
 use serde::de::DeserializeOwned;
-use serde_json::json;
 
 /// The result of a handler.
 pub(super) type AdminResult = Result<Reply, AdminError>;
@@ -58,7 +58,7 @@ impl AdminError {
 
 impl IntoResponse for AdminError {
     fn into_response(self) -> Response {
-        let mut response = Reply::of(&json!({"error": self.text})).into_response();
+        let mut response = Reply::of(&ErrorBody { error: self.text }).into_response();
         *response.status_mut() = self.status;
         if self.status == StatusCode::UNAUTHORIZED {
             let challenge = HeaderValue::from_static("Basic realm=\"baton\"");

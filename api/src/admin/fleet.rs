@@ -1,28 +1,21 @@
 //! `GET /admin/v1/fleet`: all or selected nodes, in a columnar format that is compact enough for
 //! 100,000 nodes. A client of a larger fleet sets a limit.
 
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
 use super::select::Selector;
 use super::trouble::NodeProblem;
+use super::typed::{JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
-use crate::http::reply::Reply;
 use axum::extract::{Query, State};
+use baton_admin_types as wire;
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Query parameters.
-#[derive(Deserialize)]
-pub(super) struct SelectQuery {
-    #[serde(default)]
-    pub(super) select: String,
-    /// Maximum number of nodes to list.
-    pub(super) limit: Option<usize>,
-}
+pub(super) use wire::SelectQuery;
 
 /// Interns strings that many nodes share, so that each is sent only once.
 #[derive(Default)]
@@ -43,42 +36,6 @@ impl StringTable {
         all.sort_by_key(|(_, place)| *place);
         all.into_iter().map(|(word, _)| word).collect()
     }
-}
-
-/// The nodes in columns: each column has one element per node. The columns `state`, `conductor`,
-/// `group` and `rack` hold indexes into the string lists `states`, `conductors`, `groups` and
-/// `racks`.
-#[derive(Default, Serialize)]
-struct Fleet {
-    /// Number of all nodes, selected or not.
-    total: usize,
-    /// Number of selected nodes, listed or not.
-    matching: usize,
-    states: Vec<Box<str>>,
-    conductors: Vec<Box<str>>,
-    groups: Vec<Box<str>>,
-    racks: Vec<Box<str>>,
-    /// The name, or the UUID of a node that has none.
-    name: Vec<Box<str>>,
-    state: Vec<u32>,
-    conductor: Vec<u32>,
-    group: Vec<u32>,
-    rack: Vec<u32>,
-    /// 0: unknown, 1: off, 2: on.
-    power: Vec<u8>,
-    /// 0: nothing, 1: locked, 2: in maintenance, 3: needs attention.
-    care: Vec<u8>,
-    /// Indexes of the nodes in maintenance. Likewise, `protected` lists the indexes of the
-    /// protected nodes.
-    in_maintenance: Vec<usize>,
-    protected: Vec<usize>,
-    /// Warning about a deprecated key in the selector.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    warning: Option<String>,
-    /// Deprecated name of `conductors`.
-    owners: Vec<Box<str>>,
-    /// Deprecated name of `conductor`.
-    owner: Vec<u32>,
 }
 
 /// The name of a node, or the UUID of one that has none.
@@ -157,17 +114,17 @@ pub(super) fn selected_in(
 pub(super) async fn list(
     State(admin): AdminState,
     Query(query): Query<SelectQuery>,
-) -> AdminResult {
-    blocking(|| Ok(Reply::of(&columns(&admin, &query)?)))
+) -> JsonResult<wire::Fleet> {
+    blocking(|| Ok(JsonReply::of(&columns(&admin, &query)?)))
 }
 
-fn columns(admin: &Admin, query: &SelectQuery) -> Result<Fleet, AdminError> {
-    let mut fleet = Fleet::default();
+fn columns(admin: &Admin, query: &SelectQuery) -> Result<wire::Fleet, AdminError> {
+    let (mut fleet, mut matching) = (wire::Fleet::default(), 0);
     let [mut states, mut conductors, mut groups, mut racks] = <[StringTable; 4]>::default();
     let state = admin.ports.state.copy();
     let (total, warning) = each_selected(admin, &state, &query.select, |state, node| {
-        fleet.matching += 1;
-        if query.limit.is_some_and(|limit| fleet.matching > limit) {
+        matching += 1;
+        if query.limit.is_some_and(|limit| matching > limit) {
             return;
         }
         if node.maintenance {
@@ -192,6 +149,7 @@ fn columns(admin: &Admin, query: &SelectQuery) -> Result<Fleet, AdminError> {
         fleet.care.push(attention_level(node));
     })?;
     fleet.total = total;
+    fleet.matching = Some(matching);
     fleet.states = states.list();
     fleet.warning = warning;
     fleet.conductors = conductors.list();

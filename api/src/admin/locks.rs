@@ -1,13 +1,14 @@
 //! Lists the locks of nodes, and breaks a lock (removes it by force). A lock shows that an
 //! operation is running on a node; its type is `Intent`.
 
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
+use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
 use crate::http::out::time;
-use crate::http::reply::Reply;
 use axum::extract::{Path, State};
+use baton_admin_types as wire;
 use baton_model::command::{Command, Refusal, Reply as Applied};
 use baton_model::ids::{Epoch, IntentId, NodeId, WallMs};
 use baton_model::level::Feature;
@@ -17,9 +18,6 @@ use baton_model::node::jobs;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::Progress;
 use baton_model::state::{Attribute, ClusterState};
-use bytes::Bytes;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 /// Maximum number of locks in a list. For comparison, a conductor holds a few hundred locks at
 /// once.
@@ -66,64 +64,68 @@ impl RunningStep {
     }
 }
 
-/// Renders a lock as JSON for operators.
-pub(super) fn lock(state: &ClusterState, node: &NodeRecord, intent: &Intent, now: WallMs) -> Value {
+pub(super) fn lock(
+    state: &ClusterState,
+    node: &NodeRecord,
+    intent: &Intent,
+    now: WallMs,
+) -> wire::Lock {
     let age_ms = now.0.saturating_sub(intent.since.0);
     let limit_ms = u64::from(intent.limit_s).saturating_mul(1000);
     let step = RunningStep::of(node);
-    json!({
-        "node": node.id,
-        "name": node.name,
-        "intent": intent.id,
-        "purpose": intent.kind.purpose(),
-        "action": match &intent.kind {
+    wire::Lock {
+        node: node.id.0,
+        name: node.name.clone(),
+        intent: intent.id.0,
+        purpose: intent.kind.purpose().into(),
+        action: String::from(match &intent.kind {
             IntentKind::Power { request, .. } => request.as_str(),
             IntentKind::Provision { verb } => verb.as_str(),
             IntentKind::Command(command) => command.operation(),
             IntentKind::Connect(_) => "connect to networks",
             IntentKind::Password(PasswordWork::Check) => "log in",
             IntentKind::Password(PasswordWork::Set(_)) => "set password",
-        },
-        "holder": state.host_of(intent.holder),
-        "epoch": intent.epoch,
-        "request_id": intent.request,
-        "age_ms": age_ms,
-        "limit_s": intent.limit_s,
-        "remaining_ms": limit_ms.saturating_sub(age_ms),
-        "deadline": time(WallMs(intent.since.0.saturating_add(limit_ms))),
-        "overdue": age_ms > limit_ms,
-        "bmc_write": intent.write.as_ref().map(|write| {
-            json!({
-                "command": write.command.to_string(),
-                "session": write.session.to_string(),
-                "accepted": write.accepted,
-            })
         }),
-        "provision_state": node.provision_state,
-        "step": step.as_ref().map(|step| &step.name),
-        "break_warning": step.as_ref().and_then(|step| step.break_warning(state.level())),
-    })
+        holder: state.host_of(intent.holder),
+        epoch: intent.epoch.0,
+        request_id: intent.request.as_ref().map(ToString::to_string),
+        age_ms,
+        limit_s: intent.limit_s,
+        remaining_ms: limit_ms.saturating_sub(age_ms),
+        deadline: time(WallMs(intent.since.0.saturating_add(limit_ms))),
+        overdue: age_ms > limit_ms,
+        bmc_write: intent.write.as_ref().map(|write| wire::BmcWrite {
+            command: write.command.to_string(),
+            session: write.session.to_string(),
+            accepted: write.accepted,
+        }),
+        provision_state: node.provision_state.as_str().into(),
+        step: step.as_ref().map(|step| step.name.clone()),
+        break_warning: step
+            .as_ref()
+            .and_then(|step| step.break_warning(state.level())),
+    }
 }
 
 /// `GET /admin/v1/locks`, the oldest first.
-pub(super) async fn list(State(admin): AdminState) -> Reply {
+pub(super) async fn list(State(admin): AdminState) -> JsonReply<wire::Locks> {
     let now = admin.ports.env.clock.wall();
     blocking(|| oldest(&admin.ports.state.copy(), now))
 }
 
-fn oldest(state: &ClusterState, now: WallMs) -> Reply {
+fn oldest(state: &ClusterState, now: WallMs) -> JsonReply<wire::Locks> {
     let mut held: Vec<_> = state
         .nodes_with(Attribute::Locked)
         .filter_map(|node| Some((node, node.intent.as_ref()?)))
         .collect();
     let total = held.len();
     held.sort_by_key(|(node, intent)| (intent.since, node.id));
-    let locks: Vec<Value> = held
+    let locks = held
         .into_iter()
         .take(LOCKS_MAX)
         .map(|(node, intent)| lock(state, node, intent, now))
         .collect();
-    Reply::of(&json!({"total": total, "locks": locks}))
+    JsonReply::of(&wire::Locks { total, locks })
 }
 
 /// Maximum number of attempts to break a lock. An attempt fails if the running operation changes
@@ -131,32 +133,22 @@ fn oldest(state: &ClusterState, now: WallMs) -> Reply {
 /// before it waits for its machine, so a later attempt succeeds.
 const ATTEMPTS_MAX: u32 = 16;
 
-/// The body of a request to break a lock.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct BreakRequest {
-    /// The lock to break; a newer lock is left alone. Defaults to the current lock.
-    intent: Option<IntentId>,
-    /// Kept in the node's `last_error`.
-    reason: String,
-}
-
 /// `POST /admin/v1/nodes/{node}/lock/break`: removes the lock. The cluster then refuses further
 /// changes to the node record by the operation that held the lock.
 pub(super) async fn break_lock(
     State(admin): AdminState,
     Path(ident): Path<String>,
-    body: Bytes,
-) -> AdminResult {
+    body: JsonBody<wire::BreakRequest>,
+) -> JsonResult<wire::LockBroken> {
     let example = r#"{"reason": "…"}, and "intent": <id as shown in /admin/v1/locks> to break that lock only"#;
-    let request: BreakRequest = AdminError::parse(&body, example)?;
+    let request = body.parse(example)?;
     if request.reason.trim().is_empty() {
         let text = "Set \"reason\"; baton writes it to last_error of the node.";
         return Err(AdminError::bad(text));
     }
     let node = admin.node(&ident)?;
     let held = node.intent.as_ref().map(|intent| intent.id);
-    let Some(intent) = request.intent.or(held) else {
+    let Some(intent) = request.intent.map(IntentId).or(held) else {
         let text = format!("Node {} is not locked.", node.id);
         return Err(AdminError::conflict(text));
     };
@@ -169,9 +161,11 @@ pub(super) async fn break_lock(
         );
         AdminError::conflict(text)
     })?;
-    Ok(Reply::of(
-        &json!({"node": node.id, "epoch": epoch, "warning": warning}),
-    ))
+    Ok(JsonReply::of(&wire::LockBroken {
+        node: node.id.0,
+        epoch: epoch.0,
+        warning,
+    }))
 }
 
 /// Breaks the lock of a node if `is_meant` returns true for the node's record. Returns the node's

@@ -1,40 +1,23 @@
 //! Admin operations on cluster membership. Any conductor accepts them.
 
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
+use super::typed::{Download, JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
-use crate::http::reply::Reply;
 use axum::body::Body;
 use axum::extract::{Query, State};
-use axum::http::{HeaderMap, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::HeaderMap;
+use baton_admin_types as wire;
 use baton_model::ids::ConductorId;
 use baton_model::port::cluster::BackupParts;
 use bytes::Bytes;
 use hyper::body::Frame;
-use serde::Deserialize;
-use serde_json::json;
+use serde::de::DeserializeOwned;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 
-/// A request to remove a member, given by id or host name.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RemoveRequest {
-    conductor: String,
-    #[serde(default)]
-    force: bool,
-}
-
-/// A request to transfer leadership. The new leader is optional.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TransferRequest {
-    conductor: Option<String>,
-}
-
-fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AdminError> {
+fn read<T: DeserializeOwned>(body: &JsonBody<T>) -> Result<T, AdminError> {
     serde_json::from_slice(body)
         .map_err(|error| AdminError::bad(format!("Invalid request body: {error}.")))
 }
@@ -52,60 +35,53 @@ fn find(admin: &Admin, named: &str) -> Result<ConductorId, AdminError> {
 }
 
 /// `POST /admin/v1/cluster/remove`.
-pub(super) async fn remove(State(admin): AdminState, body: Bytes) -> AdminResult {
-    let RemoveRequest { conductor, force } = read(&body)?;
+pub(super) async fn remove(
+    State(admin): AdminState,
+    body: JsonBody<wire::RemoveRequest>,
+) -> JsonResult<wire::Removed> {
+    let wire::RemoveRequest { conductor, force } = read(&body)?;
     let id = find(&admin, &conductor)?;
     admin.ports.members.remove(id, force).await?;
-    Ok(Reply::of(&json!({"removed": id})))
+    Ok(JsonReply::of(&wire::Removed { removed: id.0 }))
 }
 
 /// `POST /admin/v1/cluster/transfer-leader`.
-pub(super) async fn transfer(State(admin): AdminState, body: Bytes) -> AdminResult {
-    let TransferRequest { conductor } = if body.is_empty() {
-        TransferRequest::default()
+pub(super) async fn transfer(
+    State(admin): AdminState,
+    body: JsonBody<wire::TransferRequest>,
+) -> JsonResult<wire::Transferred> {
+    let wire::TransferRequest { conductor } = if body.is_empty() {
+        wire::TransferRequest::default()
     } else {
         read(&body)?
     };
     let to = conductor.map(|named| find(&admin, &named)).transpose()?;
     let leader = admin.ports.members.transfer_leader(to).await?;
-    Ok(Reply::of(&json!({"leader": leader})))
-}
-
-/// Query parameters: whether the response waits until the conductor has left.
-#[derive(Deserialize)]
-pub(super) struct LeaveQuery {
-    #[serde(default)]
-    wait: bool,
+    Ok(JsonReply::of(&wire::Transferred { leader: leader.0 }))
 }
 
 /// `POST /admin/v1/cluster/leave`: this conductor leaves the cluster.
 pub(super) async fn leave(
     State(admin): AdminState,
-    Query(LeaveQuery { wait }): Query<LeaveQuery>,
-) -> AdminResult {
+    Query(wire::LeaveQuery { wait }): Query<wire::LeaveQuery>,
+) -> JsonResult<wire::Leaving> {
     let me = admin.ports.cluster.report().me;
     admin.ports.departure.leave(wait).await?;
-    Ok(Reply::of(&json!({"leaving": me, "left": wait})))
-}
-
-/// Query parameters: whether a possibly stale backup is acceptable.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct BackupQuery {
-    #[serde(default)]
-    stale: bool,
+    Ok(JsonReply::of(&wire::Leaving {
+        leaving: me.0,
+        left: wait,
+    }))
 }
 
 /// `GET /admin/v1/cluster/backup`: the replicated state as one file, with every secret in it.
 pub(super) async fn backup(
     State(admin): AdminState,
     headers: HeaderMap,
-    Query(BackupQuery { stale }): Query<BackupQuery>,
-) -> Result<Response, AdminError> {
+    Query(wire::BackupQuery { stale }): Query<wire::BackupQuery>,
+) -> Result<Download, AdminError> {
     admin.gate.check_secret(&headers)?;
     let parts = admin.ports.members.backup(stale).await?;
-    let body = Body::new(BackupBody(Mutex::new(parts)));
-    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response())
+    Ok(Download(Body::new(BackupBody(Mutex::new(parts)))))
 }
 
 /// A response body that produces each part after the client has taken the previous one. The mutex

@@ -41,6 +41,7 @@ mod sensors;
 mod staleness;
 mod token;
 mod trouble;
+mod typed;
 mod watch;
 
 pub use auth::AdminToken;
@@ -142,7 +143,7 @@ struct Admin {
     power: Cache<staleness::Reports>,
     counts: Cache<cluster::Counts>,
     problems: Cache<attention::Recorded>,
-    racks: Cache<Vec<racks::Rack>>,
+    racks: Cache<baton_admin_types::Racks>,
     watchers: Arc<Semaphore>,
     bulk_actions: Arc<Semaphore>,
     login_tests: Semaphore,

@@ -2,37 +2,44 @@
 //! epoch (fencing token), its lock, and when its power state was last read.
 
 use super::AdminState;
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
 use super::locks::lock;
+use super::typed::{Accepted, JsonReply, JsonResult};
 use crate::http::out::time;
-use crate::http::reply::Reply;
 use axum::extract::{Path, Query, State};
 use baton_model::level::Feature;
-use baton_model::machine::{Call, CallResponse, Health, PowerReading};
+use baton_admin_types as wire;
+use baton_model::machine::{Call, CallResponse, PowerReading};
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::{OwnedBy, owner_of, without_route};
 use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
 use baton_model::state::ClusterState;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value};
 
 /// Renders the in-memory state that the node's conductor reported.
-pub(super) fn live(known: &NodeLive) -> Value {
-    json!({
-        "confirmed_at": known.confirmed_at.and_then(time),
-        "confirmed_age_ms": known.confirmed_age_ms,
-        "next_sync_in_ms": known.next_sync_in_ms,
-        "waiting_for": known.waiting_for,
-        "boot_problem": known.boot_problem,
-        "events": known.coverage.name(),
-        "no_events_because": known.event_problem,
-        "queued": known.queued,
-        "sync_failures": known.sync_failures,
-        "bmc_error": known.bmc_error,
-        "rtt_us": known.rtt_us,
-        "timeline": known.timeline.iter().map(|(at, what)| json!({"at": time(*at), "what": what})).collect::<Vec<_>>(),
-    })
+pub(super) fn live(known: &NodeLive) -> wire::Live {
+    wire::Live {
+        confirmed_at: known.confirmed_at.and_then(time),
+        confirmed_age_ms: known.confirmed_age_ms,
+        next_sync_in_ms: known.next_sync_in_ms,
+        waiting_for: known.waiting_for.clone(),
+        boot_problem: known.boot_problem.clone(),
+        events: known.coverage.name().map(Into::into),
+        no_events_because: known.event_problem.clone(),
+        queued: known.queued,
+        sync_failures: known.sync_failures,
+        bmc_error: known.bmc_error.clone(),
+        rtt_us: known.rtt_us,
+        timeline: known
+            .timeline
+            .iter()
+            .map(|(at, what)| wire::TimelineEntry {
+                at: time(*at),
+                what: what.clone(),
+            })
+            .collect(),
+    }
 }
 
 /// Returns the host name of the node's conductor, and how that conductor was chosen: by an operator
@@ -52,7 +59,10 @@ pub(super) fn manager(
 }
 
 /// `GET /admin/v1/nodes/{node}`.
-pub(super) async fn show(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
+pub(super) async fn show(
+    State(admin): AdminState,
+    Path(ident): Path<String>,
+) -> JsonResult<wire::Node> {
     let node = admin.node(&ident)?;
     let response = admin.request(node.id, NodeRequest::Inspect).await;
     let (known, unknown_because) = match response {
@@ -63,63 +73,68 @@ pub(super) async fn show(State(admin): AdminState, Path(ident): Path<String>) ->
     let now = admin.ports.env.clock.wall();
     let state = admin.ports.state.read();
     let (conductor, why) = manager(&state, &node);
-    let document = json!({
-        "uuid": node.id,
-        "name": node.name,
-        "driver": node.driver,
-        "provision_state": node.provision_state,
-        "power_state": node.power_state,
-        "power_state_from": node.power_source.map(|source| {
-            json!({
-                "cause": source.cause.as_str(), "conductor": state.host_of(source.conductor), "at": time(source.at),
-            })
+    let document = wire::Node {
+        uuid: node.id.0,
+        name: node.name.clone(),
+        driver: node.driver.clone(),
+        provision_state: node.provision_state.as_str().into(),
+        power_state: node.power_state.map(|state| state.to_string()),
+        power_state_from: node.power_source.map(|source| wire::PowerSource {
+            cause: source.cause.as_str().into(),
+            conductor: state.host_of(source.conductor),
+            at: time(source.at),
         }),
-        "rack": node.rack(),
-        "held": node.held.as_deref().map(super::corrections::held),
-        "queued": node.queued.as_ref().map(|queued| queued.request.as_str()),
-        "maintenance": node.maintenance,
-        "fault": node.fault,
-        "health": node.health().map(Health::as_str),
-        "last_error": node.last_error,
-        "conductor": conductor,
-        "conductor_why": why,
-        "owner": conductor,
-        "owned_by": why,
-        "pin": node.pin,
-        "epoch": node.epoch,
-        "revision": node.revision,
-        "acted": node.acted.map(|(conductor, incarnation)| {
-            json!({"host": state.host_of(conductor), "incarnation": incarnation})
+        rack: Some(node.rack()),
+        held: node.held.as_deref().map(super::corrections::held),
+        queued: node.queued.as_ref().map(|one| one.request.as_str().into()),
+        maintenance: node.maintenance,
+        fault: node.fault.map(|fault| fault.as_str().into()),
+        health: node.health().map(|health| health.as_str().into()),
+        last_error: node.last_error.clone(),
+        conductor: conductor.clone(),
+        conductor_why: why.map(Into::into),
+        owner: conductor,
+        owned_by: why.map(Into::into),
+        pin: node.pin.clone(),
+        epoch: node.epoch.0,
+        revision: node.revision.0,
+        acted: node.acted.map(|(conductor, incarnation)| wire::Acted {
+            host: state.host_of(conductor),
+            incarnation: incarnation.0,
         }),
-        "login_refused": node.login_refused.as_ref().map(|refused| {
-            json!({"bmc": refused.bmc, "username": refused.username, "reason": refused.reason})
-        }),
-        "previous_password": node.previous_password().map(|previous| {
-            json!({"since": time(previous.since), "in_use": node.relies_on_previous_password().is_some()})
-        }),
-        "unreachable_from": Vec::from_iter(without_route(state.conductors(), &node).map(|(host, _)| host)),
-        "unfenced_session": node.unfenced.as_ref().map(|write| write.session.to_string()),
-        "lock": node.intent.as_ref().map(|intent| lock(&state, &node, intent, now)),
-        "compute": node.instance_uuid.map(|instance| super::compute::last_event(&state, instance)),
-        "live": known,
-        "live_unknown_because": unknown_because,
-    });
+        login_refused: node
+            .login_refused
+            .as_ref()
+            .map(|refused| wire::RefusedLogin {
+                bmc: refused.bmc.clone(),
+                username: refused.username.clone(),
+                reason: refused.reason.clone(),
+            }),
+        previous_password: node
+            .previous_password()
+            .map(|previous| wire::PreviousPassword {
+                since: time(previous.since),
+                in_use: node.relies_on_previous_password().is_some(),
+            }),
+        unreachable_from: Vec::from_iter(
+            without_route(state.conductors(), &node).map(|(host, _)| host.into()),
+        ),
+        unfenced_session: node
+            .unfenced
+            .as_ref()
+            .map(|write| write.session.to_string()),
+        lock: node
+            .intent
+            .as_ref()
+            .map(|intent| lock(&state, &node, intent, now)),
+        compute: node
+            .instance_uuid
+            .map(|instance| super::compute::last_event(&state, instance)),
+        live: known,
+        live_unknown_because: unknown_because,
+    };
     drop(state);
-    Ok(Reply::of(&document))
-}
-
-/// Query parameters: the Redfish path to read.
-#[derive(Deserialize)]
-#[serde(default)]
-pub(super) struct ResourceQuery {
-    path: Box<str>,
-}
-
-impl Default for ResourceQuery {
-    fn default() -> Self {
-        let path = "/redfish/v1".into();
-        Self { path }
-    }
+    Ok(JsonReply::of(&document))
 }
 
 /// `GET /admin/v1/nodes/{node}/redfish?path=/redfish/v1/Systems`: returns that resource from the
@@ -127,8 +142,9 @@ impl Default for ResourceQuery {
 pub(super) async fn resource(
     State(admin): AdminState,
     Path(ident): Path<String>,
-    Query(ResourceQuery { path }): Query<ResourceQuery>,
-) -> AdminResult {
+    Query(query): Query<wire::RedfishQuery>,
+) -> JsonResult<Map<String, Value>> {
+    let path = query.path.unwrap_or_else(|| "/redfish/v1".into());
     if !path.starts_with("/redfish/") {
         let text = format!("{path} is not below /redfish/.");
         return Err(AdminError::bad(text));
@@ -140,14 +156,17 @@ pub(super) async fn resource(
         && let CallResponse::Resource(found) = *response
         && !found.is_empty()
     {
-        return Ok(Reply::of(&found.to_map()));
+        return Ok(JsonReply::of(&found.to_map()));
     }
     let text = format!("The BMC has no resource {path}.");
     Err(AdminError::not_found(text))
 }
 
 /// `POST /admin/v1/nodes/{node}/power/read`. A machine in transition may run, so it counts as on.
-pub(super) async fn read_power(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
+pub(super) async fn read_power(
+    State(admin): AdminState,
+    Path(ident): Path<String>,
+) -> JsonResult<wire::PowerRead> {
     let node = admin.node(&ident)?;
     let request = NodeRequest::Ask(Call::ReadPower);
     let state = if let NodeResponse::Machine(response) = admin.request(node.id, request).await?
@@ -160,21 +179,26 @@ pub(super) async fn read_power(State(admin): AdminState, Path(ident): Path<Strin
     } else {
         None
     };
-    Ok(Reply::of(&json!({"power_state": state})))
+    Ok(JsonReply::of(&wire::PowerRead {
+        power_state: state.map(|state| state.to_string()),
+    }))
 }
 
 /// `POST /admin/v1/nodes/{node}/sync`: read the power state now.
-pub(super) async fn sync(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
+pub(super) async fn sync(
+    State(admin): AdminState,
+    Path(ident): Path<String>,
+) -> Result<Accepted, AdminError> {
     let node = admin.node(&ident)?;
     admin.request(node.id, NodeRequest::SyncNow).await?;
-    Ok(Reply::accepted(None))
+    Ok(Accepted)
 }
 
 /// `POST /admin/v1/nodes/{node}/ignore-update`
 pub(super) async fn ignore_update(
     State(admin): AdminState,
     Path(ident): Path<String>,
-) -> AdminResult {
+) -> Result<Accepted, AdminError> {
     let node = admin.node(&ident)?;
     if !admin.ports.state.read().has(Feature::UpdateWait) {
         return Err(AdminError::conflict(
@@ -182,5 +206,5 @@ pub(super) async fn ignore_update(
         ));
     }
     admin.request(node.id, NodeRequest::IgnoreUpdate).await?;
-    Ok(Reply::accepted(None))
+    Ok(Accepted)
 }

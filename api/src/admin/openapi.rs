@@ -1,113 +1,160 @@
-//! The OpenAPI 3.1 description of the admin endpoint, generated from `routes`.
+//! The OpenAPI 3.1 description of the admin endpoint, derived from the signatures of its handlers.
 
-use serde_json::{Map, Value, json};
+use axum::Extension;
+use axum::extract::{Path, Query, State};
+use axum::http::HeaderMap;
+use baton_admin_types::ErrorBody;
+use schemars::generate::SchemaSettings;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde_json::{Value, json};
 
-/// Converts an example body to a JSON schema. The example has type names, such as `"int"`, in place
-/// of values; see the module `routes`.
-fn schema(example: &Value) -> Value {
-    match example {
-        Value::Array(items) => {
-            json!({"type": "array", "items": items.first().map_or(Value::Null, schema)})
-        }
-        Value::Object(fields) if fields.contains_key("*") => {
-            json!({"type": "object", "additionalProperties": schema(&fields["*"])})
-        }
-        Value::Object(fields) => {
-            let mut properties = Map::new();
-            let mut required = Vec::new();
-            for (name, example) in fields.iter().filter(|(name, _)| *name != "?") {
-                let bare = name.trim_end_matches('?');
-                let is_required = bare == name;
-                let mut property = schema(example);
-                let former = bare
-                    .strip_prefix('(')
-                    .and_then(|name| name.strip_suffix(')'));
-                if former.is_some() {
-                    property["deprecated"] = true.into();
-                }
-                let bare = former.unwrap_or(bare);
-                if is_required {
-                    required.push(bare);
-                }
-                properties.insert(bare.to_owned(), property);
-            }
-            let kinds = if fields.contains_key("?") {
-                json!(["object", "null"])
-            } else {
-                json!("object")
-            };
-            json!({"type": kinds, "properties": properties, "required": required, "additionalProperties": false})
-        }
-        other => {
-            let word = other.as_str().unwrap_or_default();
-            if word == "any" {
-                return json!({});
-            }
-            let kind = match word.trim_end_matches('?') {
-                "int" => "integer",
-                "number" => "number",
-                "flag" => "boolean",
-                _ => "string",
-            };
-            if word.ends_with('?') {
-                json!({ "type": [kind, "null"] })
-            } else {
-                json!({ "type": kind })
-            }
+pub(super) const JSON: &str = "application/json";
+
+/// The routes so far. A field with a default is optional in a request, but always in a response,
+/// so each direction has its own generator.
+pub(super) struct Document {
+    paths: Value,
+    requests: SchemaGenerator,
+    responses: SchemaGenerator,
+}
+
+impl Default for Document {
+    fn default() -> Self {
+        let mut settings = SchemaSettings::draft2020_12();
+        settings.definitions_path = "/components/schemas".into();
+        Self {
+            paths: json!({}),
+            requests: settings.clone().for_deserialize().into(),
+            responses: settings.for_serialize().into(),
         }
     }
 }
 
-fn content(example: &Value) -> Value {
-    match example.as_str() {
-        Some(kind) => json!({ kind: {"schema": {"type": "string"}} }),
-        None => json!({"application/json": {"schema": schema(example)}}),
+impl Document {
+    pub(super) fn add(
+        &mut self,
+        method: &str,
+        path: &str,
+        purpose: &str,
+        describe: fn(&mut Operation<'_>),
+    ) {
+        let in_path = path.split(['{', '}']).skip(1).step_by(2).map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}));
+        let error = self.responses.subschema_for::<ErrorBody>();
+        let failed =
+            json!({"description": "The request failed.", "content": {JSON: {"schema": error}}});
+        let mut operation = Operation {
+            fields: json!({"summary": purpose, "responses": {"default": failed}}),
+            parameters: in_path.collect(),
+            document: self,
+        };
+        describe(&mut operation);
+        operation.fields["parameters"] = operation.parameters.into();
+        self.paths[path][method] = operation.fields;
+    }
+
+    pub(super) fn finish(mut self) -> Value {
+        let mut schemas = self.responses.take_definitions(true);
+        // For a type in both directions, the schema of the request also fits the response.
+        schemas.extend(self.requests.take_definitions(true));
+        json!({
+            "openapi": "3.1.0",
+            "info": {"title": "baton admin API", "version": env!("CARGO_PKG_VERSION")},
+            "paths": self.paths,
+            "components": {
+                "schemas": schemas,
+                "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+            },
+            // `{}` makes the token optional: none is needed unless `[admin] token` is set.
+            "security": [{"token": []}, {}],
+        })
     }
 }
 
-/// Builds the OpenAPI operation for one path and method.
-pub(super) fn operation(
-    path: &str,
-    query: &str,
-    purpose: &str,
-    body: &Value,
-    response: &Value,
-) -> Value {
-    let parameter = |location: &str, name: &str| {
-        let is_in_path = location == "path";
-        json!({"name": name, "in": location, "required": is_in_path, "schema": {"type": "string"}})
+/// The description of one method of one path.
+pub(super) struct Operation<'a> {
+    document: &'a mut Document,
+    fields: Value,
+    parameters: Vec<Value>,
+}
+
+impl Operation<'_> {
+    pub(super) fn request<T: JsonSchema>(&mut self) {
+        let schema = self.document.requests.subschema_for::<T>();
+        self.fields["requestBody"] = json!({"content": {JSON: {"schema": schema}}});
+    }
+
+    pub(super) fn response<T: JsonSchema>(&mut self, content_type: &str) {
+        let schema = self.schema::<T>();
+        let response = &mut self.fields["responses"]["200"];
+        response["description"] = "The request succeeded.".into();
+        response["content"][content_type] = json!({"schema": schema});
+    }
+
+    pub(super) fn accepted(&mut self) {
+        self.fields["responses"]["202"] = json!({"description": "The request was accepted."});
+    }
+
+    /// Returns the schema of a response, and adds its named types to the document.
+    pub(super) fn schema<T: JsonSchema>(&mut self) -> Schema {
+        self.document.responses.subschema_for::<T>()
+    }
+}
+
+/// An argument or a result of a handler.
+pub(super) trait Describe {
+    fn describe(_: &mut Operation<'_>) {}
+}
+
+impl<T> Describe for State<T> {}
+impl<T> Describe for Path<T> {}
+impl<T> Describe for Extension<T> {}
+impl<T> Describe for Option<Extension<T>> {}
+impl Describe for HeaderMap {}
+
+impl<T: JsonSchema> Describe for Query<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        let query = T::json_schema(&mut operation.document.requests).to_value();
+        for (name, schema) in query["properties"].as_object().into_iter().flatten() {
+            let mut required = query["required"].as_array().into_iter().flatten();
+            let required = required.any(|one| one == name);
+            let parameter =
+                json!({"name": name, "in": "query", "required": required, "schema": schema});
+            operation.parameters.push(parameter);
+        }
+    }
+}
+
+impl<T: Describe, E> Describe for Result<T, E> {
+    fn describe(operation: &mut Operation<'_>) {
+        T::describe(operation);
+    }
+}
+
+/// An async function whose arguments and result can be described.
+pub(super) trait Signature<Arguments> {
+    type Types: Describe;
+}
+
+macro_rules! signature {
+    ($($argument:ident)+) => {
+        impl<$($argument: Describe,)+> Describe for ($($argument,)+) {
+            fn describe(operation: &mut Operation<'_>) {
+                $($argument::describe(operation);)+
+            }
+        }
+
+        impl<H, R, $($argument: Describe,)+> Signature<($($argument,)+)> for H
+        where
+            H: FnOnce($($argument),+) -> R,
+            R: Future<Output: Describe>,
+        {
+            type Types = (($($argument,)+), R::Output);
+        }
     };
-    let in_path = path.split(['{', '}']).skip(1).step_by(2);
-    let in_query = query.split('&').filter(|name| !name.is_empty());
-    let parameters = in_path.map(|name| parameter("path", name));
-    let parameters = parameters.chain(in_query.map(|name| parameter("query", name)));
-    let error = json!({"error": "text"});
-    let done = if response.is_null() {
-        json!({"202": {"description": "The request was accepted."}})
-    } else {
-        json!({"200": {"description": "The request succeeded.", "content": content(response)}})
-    };
-    let mut operation = json!({
-        "summary": purpose,
-        "parameters": parameters.collect::<Vec<_>>(),
-        "responses": done,
-    });
-    operation["responses"]["default"] =
-        json!({"description": "The request failed.", "content": content(&error)});
-    if !body.is_null() {
-        operation["requestBody"] = json!({ "content": content(body) });
-    }
-    operation
 }
 
-/// Builds the complete OpenAPI document.
-pub(super) fn document(paths: Map<String, Value>) -> Value {
-    json!({
-        "openapi": "3.1.0",
-        "info": {"title": "baton admin API", "version": env!("CARGO_PKG_VERSION")},
-        "paths": paths,
-        "components": {"securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}},
-        // `{}` makes the token optional, because no token is needed unless `[admin] token` is set.
-        "security": [{"token": []}, {}],
-    })
-}
+signature!(A);
+signature!(A B);
+signature!(A B C);
+signature!(A B C D);
+signature!(A B C D E);

@@ -3,35 +3,26 @@
 //! still applies if the conductor rejoins the cluster with another id.
 
 use super::conductors;
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
 use super::nodes::manager;
+use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
-use crate::http::reply::Reply;
 use axum::extract::{Path, State};
+use baton_admin_types as wire;
 use baton_model::command::{Command, EditNode, Reply as Applied};
 use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
 use baton_model::state::Attribute;
-use bytes::Bytes;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Maximum number of pins in a list. Pins are meant for a few exceptional nodes; to place many
 /// nodes, operators use conductor groups.
 const PINS_MAX: usize = 1000;
 
-/// The body of a request to pin a node.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct PinRequest {
-    conductor: String,
-}
-
 /// `GET /admin/v1/pins`.
-pub(super) async fn list(State(admin): AdminState) -> Reply {
+pub(super) async fn list(State(admin): AdminState) -> JsonReply<wire::Pins> {
     let state = admin.ports.state.copy();
     let by_id = state
         .nodes_with(Attribute::Pinned)
@@ -39,26 +30,29 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
     let pinned: BTreeMap<_, _> = blocking(|| by_id.collect());
     let pins = pinned.values().take(PINS_MAX).map(|node| {
         let (current, why) = manager(&state, node);
-        json!({
-            "node": node.id,
-            "name": node.name,
-            "conductor": node.pin,
-            "current_conductor": current,
-            "current_conductor_why": why,
-            "owner": current,
-            "owned_by": why,
-        })
+        wire::Pin {
+            node: node.id.0,
+            name: node.name.clone(),
+            conductor: node.pin.clone().unwrap_or_default(),
+            current_conductor: current.clone(),
+            current_conductor_why: why,
+            owner: current,
+            owned_by: why,
+        }
     });
-    Reply::of(&json!({"total": pinned.len(), "pins": pins.collect::<Value>()}))
+    JsonReply::of(&wire::Pins {
+        total: pinned.len(),
+        pins: pins.collect(),
+    })
 }
 
 /// `PUT /admin/v1/nodes/{node}/pin`.
 pub(super) async fn set(
     State(admin): AdminState,
     Path(ident): Path<String>,
-    body: Bytes,
-) -> AdminResult {
-    let request: PinRequest = AdminError::parse(&body, r#"{"conductor": "<host>"}"#)?;
+    body: JsonBody<wire::PinRequest>,
+) -> JsonResult<wire::PinResult> {
+    let request = body.parse(r#"{"conductor": "<host>"}"#)?;
     let node = admin.node(&ident)?;
     let conductor = conductors::find(&admin, &request.conductor)?;
     let group = admin
@@ -79,12 +73,15 @@ pub(super) async fn set(
 }
 
 /// `DELETE /admin/v1/nodes/{node}/pin`.
-pub(super) async fn clear(State(admin): AdminState, Path(ident): Path<String>) -> AdminResult {
+pub(super) async fn clear(
+    State(admin): AdminState,
+    Path(ident): Path<String>,
+) -> JsonResult<wire::PinResult> {
     let node = admin.node(&ident)?;
     edit(&admin, node.id, None).await
 }
 
-async fn edit(admin: &Admin, node: NodeId, pin: Option<Box<str>>) -> AdminResult {
+async fn edit(admin: &Admin, node: NodeId, pin: Option<Box<str>>) -> JsonResult<wire::PinResult> {
     let command = Command::NodeEdit(EditNode {
         node,
         expect: None,
@@ -95,16 +92,16 @@ async fn edit(admin: &Admin, node: NodeId, pin: Option<Box<str>>) -> AdminResult
             let state = admin.ports.state.read();
             let found = state.node(node).map(|record| manager(&state, record));
             let (conductor, why) = found.unwrap_or_default();
-            let document = json!({
-                "node": node,
-                "pin": pin,
-                "conductor": conductor,
-                "conductor_why": why,
-                "owner": conductor,
-                "owned_by": why,
-            });
+            let document = wire::PinResult {
+                node: node.0,
+                pin,
+                conductor: conductor.clone(),
+                conductor_why: why,
+                owner: conductor,
+                owned_by: why,
+            };
             drop(state);
-            Ok(Reply::of(&document))
+            Ok(JsonReply::of(&document))
         }
         Applied::Refused(other) => Err(ApiError::refused(node, other).into()),
     }

@@ -1,23 +1,21 @@
 //! `/admin/v1/racks`: node counts per rack, and the assignment of nodes to racks.
 
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
 use super::fleet::selected;
 use super::trouble::NodeProblem;
+use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
-use crate::http::reply::Reply;
 use axum::extract::State;
+use baton_admin_types as wire;
 use baton_model::command::{Command, EditNode, Refusal, Reply as Applied};
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
 use baton_model::state::ClusterState;
-use bytes::Bytes;
 use futures_util::future::try_join_all;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Maximum length of a rack name; the same as that of a label in DNS or Kubernetes.
@@ -27,24 +25,14 @@ const NAME_BYTES_MAX: usize = 63;
 /// to disk.
 const EDITS_AT_ONCE: usize = 64;
 
-#[derive(Default, Serialize)]
-pub(super) struct Rack {
-    name: Box<str>,
-    nodes: u64,
-    on: u64,
-    off: u64,
-    queued: u64,
-    attention: u64,
-}
-
 /// `GET /admin/v1/racks`
-pub(super) async fn list(State(admin): AdminState) -> Reply {
+pub(super) async fn list(State(admin): AdminState) -> JsonReply<wire::Racks> {
     let racks = admin.racks.scan(&admin.ports.state, count).await;
-    blocking(|| Reply::of(&json!({"racks": *racks})))
+    blocking(|| JsonReply::of(&*racks))
 }
 
-fn count(state: &ClusterState) -> Vec<Rack> {
-    let mut racks: BTreeMap<Box<str>, Rack> = BTreeMap::new();
+fn count(state: &ClusterState) -> wire::Racks {
+    let mut racks: BTreeMap<Box<str>, wire::Rack> = BTreeMap::new();
     for node in state.nodes() {
         let rack = racks.entry(node.rack()).or_default();
         rack.nodes += 1;
@@ -53,18 +41,12 @@ fn count(state: &ClusterState) -> Vec<Rack> {
         rack.queued += u64::from(node.queued.is_some());
         rack.attention += u64::from(NodeProblem::of(node).next().is_some());
     }
-    let racks = racks.into_iter().map(|(name, rack)| Rack { name, ..rack });
-    racks.collect()
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Assignment {
-    select: String,
-    /// The rack name. The field is required. Null restores the default, which names the rack after
-    /// the subnet of the node's BMC.
-    #[serde(deserialize_with = "Option::deserialize")]
-    rack: Option<String>,
+    let racks = racks
+        .into_iter()
+        .map(|(name, rack)| wire::Rack { name, ..rack });
+    wire::Racks {
+        racks: racks.collect(),
+    }
 }
 
 /// Whether `name` is a valid rack name. It must be usable in a selector (a filter expression for
@@ -105,9 +87,12 @@ pub(super) async fn set(
 }
 
 /// `POST /admin/v1/racks/assign`
-pub(super) async fn assign(State(admin): AdminState, body: Bytes) -> AdminResult {
+pub(super) async fn assign(
+    State(admin): AdminState,
+    body: JsonBody<wire::RackRequest>,
+) -> JsonResult<wire::RackAssigned> {
     let example = r#"{"select": "<selector>", "rack": "<name>" or null}"#;
-    let request: Assignment = AdminError::parse(&body, example)?;
+    let request = body.parse(example)?;
     if request.rack.as_deref().is_some_and(|name| !is_name(name)) {
         let text =
             format!("The name of a rack has 1 to {NAME_BYTES_MAX} letters, digits and `-_.:/`.");
@@ -124,7 +109,10 @@ pub(super) async fn assign(State(admin): AdminState, body: Bytes) -> AdminResult
         let edits = part.iter().map(|&node| set(&admin, node, rack.clone()));
         try_join_all(edits.collect::<Vec<_>>()).await?;
     }
-    Ok(Reply::of(&json!({"rack": rack, "nodes": nodes.len()})))
+    Ok(JsonReply::of(&wire::RackAssigned {
+        rack,
+        nodes: nodes.len(),
+    }))
 }
 
 #[cfg(test)]

@@ -3,33 +3,21 @@
 
 use super::AdminState;
 use super::conductors;
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
+use super::typed::{JsonReply, JsonResult};
 use crate::cluster::scan;
-use crate::http::reply::Reply;
 use axum::extract::{Query, State};
+use baton_admin_types as wire;
 use baton_model::ids::ConductorId;
 use baton_model::ownership::owner_of;
 use baton_model::state::ConductorStatus;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
-
-/// Query parameters: comma-separated host names.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct RebalanceQuery {
-    /// Conductors that are assumed to give up their nodes, because they are taken out of service or
-    /// leave the cluster.
-    without: Option<String>,
-    /// Conductors assumed to be up again.
-    with: Option<String>,
-}
 
 /// `GET /admin/v1/rebalance?without=host-1,host-2&with=host-3`.
 pub(super) async fn preview(
     State(admin): AdminState,
-    Query(query): Query<RebalanceQuery>,
-) -> AdminResult {
+    Query(query): Query<wire::RebalanceQuery>,
+) -> JsonResult<wire::Rebalance> {
     let mut supposed = admin.ports.state.read().conductors().clone();
     let changes = [
         (query.without, ConductorStatus::Down),
@@ -63,21 +51,29 @@ pub(super) async fn preview(
         true
     });
     let host = |id: &Option<ConductorId>| id.map(|id| state.host_of(id));
-    let shares: Vec<Value> = shares
+    let shares = shares
         .iter()
-        .map(|(id, (now, then))| json!({"conductor": host(id), "now": now, "then": then}))
+        .map(|(id, &(now, then))| wire::NodeShare {
+            conductor: host(id),
+            now,
+            then,
+        })
         .collect();
     let moved: u64 = moves.values().sum();
-    let moves: Vec<Value> = moves
+    let moves = moves
         .iter()
-        .map(|((from, to), nodes)| json!({"from": host(from), "to": host(to), "nodes": nodes}))
+        .map(|((from, to), &nodes)| wire::NodeMove {
+            from: host(from),
+            to: host(to),
+            nodes,
+        })
         .collect();
-    let document = json!({
-        "nodes": nodes,
-        "moved": moved,
-        "moved_with_running_work": busy,
-        "moves": moves,
-        "shares": shares,
-    });
-    Ok(Reply::of(&document))
+    let document = wire::Rebalance {
+        nodes,
+        moved,
+        moved_with_running_work: busy,
+        moves,
+        shares,
+    };
+    Ok(JsonReply::of(&document))
 }

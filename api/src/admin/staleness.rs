@@ -5,17 +5,16 @@
 //! only the stalest nodes, and details are fetched only for those nodes. So a report costs the same
 //! for a hundred nodes and for a hundred thousand.
 
+use super::typed::JsonReply;
 use super::{Admin, AdminState};
-use crate::http::reply::Reply;
 use axum::extract::{Query, State};
+use baton_admin_types as wire;
 use baton_model::ids::ConductorId;
 use baton_model::port::freshness::{Ages, FreshnessReport, StaleNode};
 use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
 use baton_model::port::power::PowerReportResult;
 use futures_util::StreamExt;
 use futures_util::stream;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -42,14 +41,11 @@ pub(super) async fn reports(admin: &Admin) -> Arc<Reports> {
     admin.power.get(fetch).await
 }
 
-/// Query parameters.
-#[derive(Deserialize)]
-pub(super) struct StalenessQuery {
-    worst: Option<usize>,
-}
-
 /// `GET /admin/v1/staleness?worst=20`.
-pub(super) async fn report(State(admin): AdminState, Query(query): Query<StalenessQuery>) -> Reply {
+pub(super) async fn report(
+    State(admin): AdminState,
+    Query(query): Query<wire::StalenessQuery>,
+) -> JsonReply<wire::Staleness> {
     let reports = reports(&admin).await;
     let freshness: Vec<(ConductorId, &FreshnessReport)> = reports
         .iter()
@@ -74,52 +70,60 @@ pub(super) async fn report(State(admin): AdminState, Query(query): Query<Stalene
     rows.truncate(query.worst.unwrap_or(WORST).min(WORST_MAX));
     let worst = render_rows(&admin, rows).await;
     let state = admin.ports.state.read();
-    let conductors: Vec<Value> = reports
+    let conductors = reports
         .iter()
-        .map(|(id, result)| {
-            let host = state.host_of(*id);
-            match result {
-                Ok(report) => {
-                    let fresh = &report.freshness;
-                    json!({
-                        "id": id, "host": host, "error": null, "stale": fresh.stale,
-                        "synced": fresh.ages.count() + fresh.unconfirmed,
-                        "never_confirmed": fresh.unconfirmed, "age_ms": age_quantiles(&fresh.ages, fresh.oldest_ms),
-                    })
-                }
-                Err(error) => json!({"id": id, "host": host, "error": error}),
-            }
+        .map(|(id, result)| wire::ConductorFreshness {
+            id: id.0,
+            host: state.host_of(*id),
+            error: result.as_ref().err().cloned(),
+            freshness: result.as_ref().ok().map(|report| {
+                let own = &report.freshness;
+                summarize(&own.ages, own.oldest_ms, own.unconfirmed, own.stale)
+            }),
         })
         .collect();
     let stale = sum(|report| report.stale);
-    let histogram: Vec<Value> = EDGES_S
+    let histogram = EDGES_S
         .iter()
-        .map(|edge| json!({"within_s": edge, "nodes": ages.within(*edge)}))
+        .map(|edge| wire::AgeBucket {
+            within_s: *edge,
+            nodes: ages.within(*edge),
+        })
         .collect();
-    Reply::of(&json!({
-        "nodes": state.node_count(),
-        "synced": ages.count() + sum(|report| report.unconfirmed),
-        "never_confirmed": sum(|report| report.unconfirmed),
-        "recovering": sum(|report| report.recovering),
-        "not_read": sum(|report| report.unwatched),
-        "age_ms": age_quantiles(&ages, oldest_ms),
-        "histogram": histogram,
-        "stale_after_ms": u64::try_from(admin.ports.power.stale_after().as_millis()).unwrap_or(u64::MAX),
-        "stale": stale,
-        "alarm": stale > 0,
-        "events": {"stream": sum(|report| report.streams), "subscription": sum(|report| report.subscriptions)},
-        "conductors": conductors,
-        "worst": worst,
-    }))
+    JsonReply::of(&wire::Staleness {
+        nodes: state.node_count(),
+        freshness: summarize(&ages, oldest_ms, sum(|report| report.unconfirmed), stale),
+        recovering: sum(|report| report.recovering),
+        not_read: sum(|report| report.unwatched),
+        histogram,
+        stale_after_ms: admin.ports.power.stale_after().as_millis(),
+        alarm: stale > 0,
+        events: wire::EventSources {
+            stream: sum(|report| report.streams),
+            subscription: sum(|report| report.subscriptions),
+        },
+        conductors,
+        worst,
+    })
 }
 
-fn age_quantiles(ages: &Ages, oldest_ms: Option<u64>) -> Value {
+fn summarize(ages: &Ages, oldest_ms: Option<u64>, unconfirmed: u64, stale: u64) -> wire::Freshness {
     let at = |permille| ages.at(permille).map(|age_s| age_s.saturating_mul(1000));
-    json!({"p50": at(500), "p90": at(900), "p99": at(990), "max": oldest_ms})
+    wire::Freshness {
+        stale,
+        synced: ages.count() + unconfirmed,
+        never_confirmed: unconfirmed,
+        age_ms: wire::Quantiles {
+            p50: at(500),
+            p90: at(900),
+            p99: at(990),
+            max: oldest_ms,
+        },
+    }
 }
 
 /// Renders the rows with data from the node records and live state from the nodes' conductors.
-async fn render_rows(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<Value> {
+async fn render_rows(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<wire::StaleNode> {
     let known: Vec<(ConductorId, StaleNode, Option<NodeLive>)> = stream::iter(rows)
         .map(|(owner, row)| async move { (owner, row, live(admin, &row).await) })
         .buffered(IN_FLIGHT_MAX)
@@ -130,17 +134,17 @@ async fn render_rows(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<
         .into_iter()
         .filter_map(|(owner, row, live)| {
             let node = state.node(row.node)?;
-            Some(json!({
-                "node": node.id,
-                "name": node.name,
-                "conductor": state.host_of(owner),
-                "provision_state": node.provision_state,
-                "power_state": node.power_state,
-                "maintenance": node.maintenance,
-                "confirmed": row.confirmed,
-                "age_ms": row.age_ms,
-                "live": live.as_ref().map(super::nodes::live),
-            }))
+            Some(wire::StaleNode {
+                node: node.id.0,
+                name: node.name.clone(),
+                conductor: state.host_of(owner),
+                provision_state: node.provision_state.as_str(),
+                power_state: node.power_state.map(|state| state.as_str()),
+                maintenance: node.maintenance,
+                confirmed: row.confirmed,
+                age_ms: row.age_ms,
+                live: live.as_ref().map(super::nodes::live),
+            })
         })
         .collect()
 }

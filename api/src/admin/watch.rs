@@ -8,11 +8,12 @@
 use super::AdminState;
 use super::error::AdminError;
 use super::fleet::attention_level;
+use super::typed::Events;
 use crate::cluster::changes::WatchUpdate;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::StatusCode;
+use baton_admin_types as wire;
 use baton_model::ids::NodeId;
 use baton_model::state::ClusterState;
 use bytes::Bytes;
@@ -32,10 +33,10 @@ pub(super) const WATCHERS_MAX: usize = 64;
 const ALIVE_EVERY: Duration = Duration::from_secs(15);
 
 /// Responds with the event stream.
-pub(super) async fn watch(State(admin): AdminState) -> Response {
+pub(super) async fn watch(State(admin): AdminState) -> Result<Events, AdminError> {
     let Ok(permit) = Arc::clone(&admin.watchers).try_acquire_owned() else {
         let text = "Too many clients are watching this conductor; use another one.";
-        return AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text).into_response();
+        return Err(AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text));
     };
     let updates = admin.ports.changes.subscribe_updates();
     let first = Some(Bytes::from_static(b"retry: 1000\n\n"));
@@ -56,34 +57,30 @@ pub(super) async fn watch(State(admin): AdminState) -> Response {
             Some((Ok(chunk), (admin, updates, permit, None)))
         },
     );
-    let headers = [
-        (header::CONTENT_TYPE, "text/event-stream"),
-        (header::CACHE_CONTROL, "no-store"),
-    ];
-    (headers, Body::from_stream(stream)).into_response()
+    Ok(Events(Body::from_stream(stream)))
 }
 
 fn event(state: &ClusterState, id: NodeId) -> Bytes {
     let Some(node) = state.node(id) else {
-        let data = json!({"uuid": id.to_string()});
-        return Bytes::from(format!("event: gone\ndata: {data}\n\n"));
+        let data = wire::NodeGone { uuid: id.0 };
+        return Bytes::from(format!("event: gone\ndata: {}\n\n", json!(data)));
     };
     let holder = node.intent.as_ref().map(|intent| intent.holder);
-    let data = json!({
-        "uuid": id.to_string(),
-        "name": node.name,
-        "revision": node.revision.0,
-        "provision_state": node.provision_state,
-        "target_provision_state": node.target_provision_state,
-        "power_state": node.power_state.map(|state| state.as_str()),
-        "target_power_state": node.target_power_state.map(|state| state.as_str()),
-        "maintenance": node.maintenance,
-        "fault": node.fault,
-        "care": attention_level(node),
-        "last_error": node.last_error,
-        "instance_uuid": node.instance_uuid,
-        "reservation": holder.map(|holder| state.host_of(holder)),
-        "conductor": state.owner(node).map(|owner| state.host_of(owner)),
-    });
-    Bytes::from(format!("event: node\ndata: {data}\n\n"))
+    let data = wire::NodeChanged {
+        uuid: id.0,
+        name: node.name.clone(),
+        revision: node.revision.0,
+        provision_state: node.provision_state.as_str(),
+        target_provision_state: node.target_provision_state.map(|state| state.as_str()),
+        power_state: node.power_state.map(|state| state.as_str()),
+        target_power_state: node.target_power_state.map(|state| state.as_str()),
+        maintenance: node.maintenance,
+        fault: node.fault.map(|fault| fault.as_str()),
+        care: attention_level(node),
+        last_error: node.last_error.clone(),
+        instance_uuid: node.instance_uuid,
+        reservation: holder.map(|holder| state.host_of(holder)),
+        conductor: state.owner(node).map(|owner| state.host_of(owner)),
+    };
+    Bytes::from(format!("event: node\ndata: {}\n\n", json!(data)))
 }

@@ -18,6 +18,45 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use tokio::net::TcpListener;
 
+/// Replaces references by their targets, and merges alternatives: a field is required only if all
+/// objects among them require it.
+fn resolved(schema: &Value, document: &Value) -> Value {
+    let mut all = Value::Object(schema.as_object().cloned().unwrap_or_default());
+    for key in ["items", "additionalProperties"] {
+        if schema[key].is_object() || schema[key] == true {
+            all[key] = resolved(&schema[key], document);
+        }
+    }
+    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        all["properties"][name] = resolved(field, document);
+    }
+    let target = schema["$ref"]
+        .as_str()
+        .map(|path| document.pointer(&path[1..]).expect("a component"));
+    let parts = target
+        .into_iter()
+        .chain(list(&schema["anyOf"]))
+        .chain(list(&schema["oneOf"]));
+    let parts: Vec<Value> = parts.map(|part| resolved(part, document)).collect();
+    let mut required = list(&schema["required"]).to_vec();
+    for part in &parts {
+        if all["type"].is_null() {
+            all["type"] = part["type"].clone();
+        } else if !part["type"].is_null() && all["type"] != part["type"] {
+            all["type"] = json!([kind(&all), kind(part)]);
+        }
+        for (name, field) in part["properties"].as_object().into_iter().flatten() {
+            all["properties"][name] = field.clone();
+            let mut objects = parts.iter().filter(|one| one["type"] != "null");
+            if objects.all(|one| list(&one["required"]).contains(&json!(name))) {
+                required.push(json!(name));
+            }
+        }
+    }
+    all["required"] = required.into();
+    all
+}
+
 /// Describes the type of a schema, such as `string or null`.
 fn kind(schema: &Value) -> String {
     let kinds = match &schema["type"] {
@@ -75,6 +114,7 @@ fn example(name: &str, schema: &Value) -> Value {
             let field = |name: &str| (name.to_owned(), example(name, &schema["properties"][name]));
             needed.map(field).collect::<Map<_, _>>().into()
         }
+        _ if name == "instances" => json!("all"),
         _ if name == "action" => json!("set"),
         _ => json!("c1"),
     }
@@ -122,7 +162,7 @@ async fn the_admin_api_keeps_its_requests_and_fields() {
             let line = format!("{} {path}", method.to_uppercase());
             let content = &operation["requestBody"]["content"]["application/json"]["schema"];
             if content.is_object() {
-                let bodies = bodies(content).into_iter();
+                let bodies = bodies(&resolved(content, &document)).into_iter();
                 today.extend(bodies.map(|body| format!("{line} {body}")));
             } else {
                 today.insert(line.clone());
@@ -138,8 +178,13 @@ async fn the_admin_api_keeps_its_requests_and_fields() {
                 .flatten()
             {
                 let mut response_fields = Vec::new();
-                fields(&content["schema"], "", &mut response_fields);
-                let form = if form == "application/json" { "" } else { form };
+                let schema = resolved(&content["schema"], &document);
+                fields(&schema, "", &mut response_fields);
+                let form = if form == "application/json" {
+                    String::new()
+                } else {
+                    format!("{form} ")
+                };
                 today.extend(
                     response_fields
                         .into_iter()

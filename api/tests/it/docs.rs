@@ -1,5 +1,6 @@
-//! Checks `docs/reference/compatibility.md` against the router.
+//! Checks the generated descriptions of both APIs against their routers.
 
+use crate::admin::{admin, get};
 use crate::generated;
 use crate::world::World;
 use axum::http::Method;
@@ -9,6 +10,15 @@ fn the_compatibility_page_is_what_the_route_table_prints() {
     generated::check(
         "docs/reference/compatibility.md",
         &baton_api::compatibility(),
+    );
+}
+
+#[tokio::test]
+async fn the_openapi_file_is_what_a_conductor_serves() {
+    let document = get(&admin(&World::new()), "/admin/v1/openapi.json").await;
+    generated::check(
+        "docs/reference/admin-api.openapi.json",
+        &format!("{document:#}\n"),
     );
 }
 

@@ -5,6 +5,7 @@ use super::CheckResult;
 use crate::client::Client;
 use crate::status::display_text;
 use crate::{AdminClient, ClientError, list};
+use baton_admin_types as wire;
 use baton_config::{Config, VerifyCa};
 use baton_model::causes::with_causes;
 use baton_model::ids::glance_id;
@@ -31,10 +32,10 @@ pub(super) async fn examine(
     let device = operator
         .ask_bmc(Method::GET, &boot_device, Value::Null)
         .await;
-    let details = operator.get(&format!("/admin/v1/nodes/{uuid}")).await;
-    let details = details.unwrap_or_default();
-    let mut found = vec![bmc(&node, &details, device)];
-    found.extend(operation(&details));
+    let details = operator.fetch(&format!("/admin/v1/nodes/{uuid}")).await;
+    let details = details.ok();
+    let mut found = vec![bmc(&node, details.as_ref(), device)];
+    found.extend(details.as_ref().and_then(operation));
     let is_deployed = matches!(
         node["deploy_interface"].as_str(),
         Some("direct" | "autodetect" | "ramdisk")
@@ -89,15 +90,15 @@ pub(super) async fn examine(
 }
 
 /// Reports an operation that runs or has failed. `details` is the node in the admin API.
-fn operation(details: &Value) -> Option<CheckResult> {
-    let (state, live) = (details["provision_state"].as_str()?, &details["live"]);
+fn operation(details: &wire::Node) -> Option<CheckResult> {
+    let (state, live) = (&details.provision_state, details.live.as_ref());
     let has_failed = state.ends_with("failed") || state == "error";
-    let error = details["last_error"].as_str().filter(|_| has_failed);
-    if let Some(problem) = live["boot_problem"].as_str().or(error) {
+    let error = details.last_error.as_deref().filter(|_| has_failed);
+    if let Some(problem) = live.and_then(|live| live.boot_problem.as_deref()).or(error) {
         return Some(Err(format!("{state}: {}", one_line(problem, usize::MAX))));
     }
-    let what = live["waiting_for"].as_str();
-    let what = what.filter(|_| details["lock"].is_object())?;
+    let what = live?.waiting_for.as_deref();
+    let what = what.filter(|_| details.lock.is_some())?;
     Some(Ok(format!(
         "{state}: waits for {}",
         one_line(what, usize::MAX)
@@ -106,11 +107,16 @@ fn operation(details: &Value) -> Option<CheckResult> {
 
 /// Judges the read of the boot device from the BMC, which tests the network path, the login and a
 /// request.
-fn bmc(node: &Value, details: &Value, response: Result<Value, ClientError>) -> CheckResult {
+fn bmc(
+    node: &Value,
+    details: Option<&wire::Node>,
+    response: Result<Value, ClientError>,
+) -> CheckResult {
     let info = &node["driver_info"];
     let [ipmi, redfish] = ["ipmi_address", "redfish_address"].map(|key| info[key].as_str());
     let address = ipmi.or(redfish).unwrap_or("without an address");
-    let uses_previous = details["previous_password"]["in_use"] == true;
+    let previous = details.and_then(|details| details.previous_password.as_ref());
+    let uses_previous = previous.is_some_and(|previous| previous.in_use);
     match response {
         Ok(_) if uses_previous => Err(format!(
             "BMC {address} refuses the password in driver_info; baton logs in with the previous one"

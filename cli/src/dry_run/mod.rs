@@ -5,7 +5,8 @@ mod steps;
 mod text;
 
 use super::args::names;
-use super::{AdminClient, ClientError};
+use super::{AdminClient, ClientError, parse};
+use baton_admin_types as wire;
 use clap_complete::engine::ArgValueCompleter;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
@@ -40,27 +41,28 @@ pub struct DryRunArgs {
 
 impl DryRunArgs {
     fn body(&self, warn: &dyn Fn(&str)) -> Result<Value, ClientError> {
-        Ok(if let Some(given) = &self.clean_steps {
-            json!({"clean_steps": steps::load(given)?})
-        } else if let Some(given) = &self.service_steps {
-            json!({"service_steps": steps::load(given)?})
-        } else if let Some(runbook) = &self.runbook {
-            json!({"runbook": runbook})
-        } else {
+        let load = |given: &Option<String>| given.as_deref().map(steps::load).transpose();
+        if let (None, None, None) = (&self.clean_steps, &self.service_steps, &self.runbook) {
             warn("no steps given; showing raid.create_configuration with delete_existing");
-            json!({})
-        })
+        }
+        Ok(json!(wire::DryRunRequest {
+            clean_steps: load(&self.clean_steps)?,
+            service_steps: load(&self.service_steps)?,
+            runbook: self.runbook.clone()
+        }))
     }
 }
 
 impl AdminClient {
-    async fn plan(&self, node: &str, body: &Value) -> Result<Value, ClientError> {
+    /// Returns the plan of a node, also as the conductor has sent it.
+    async fn plan(&self, node: &str, body: &Value) -> Result<(wire::DryRun, Value), ClientError> {
         let path = format!("/admin/v1/nodes/{node}/dry-run");
         let (status, plan) = self
             .client
             .send_within(LIMIT, hyper::Method::POST, &path, body)
             .await?;
-        self.checked(status, plan)
+        let plan = self.checked(status, plan)?;
+        Ok((parse(&plan)?, plan))
     }
 
     /// Prints the plans of the selected machines. Fails unless all of them are valid.
@@ -77,12 +79,13 @@ impl AdminClient {
             return Err(ClientError::new("no node matches the selector"));
         }
         let plans = stream::iter(&nodes).map(|node| self.plan(&node.name, &body));
-        let mut plans: Vec<Value> = plans.buffer_unordered(AT_ONCE).try_collect().await?;
-        plans.sort_by(|one, other| one["name"].as_str().cmp(&other["name"].as_str()));
+        let mut plans: Vec<_> = plans.buffer_unordered(AT_ONCE).try_collect().await?;
+        plans.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
+        let (plans, raw): (Vec<_>, _) = plans.into_iter().unzip();
         let all = plans.len();
-        let invalid = plans.iter().filter(|plan| plan["valid"] != true).count();
+        let invalid = plans.iter().filter(|plan| !plan.valid).count();
         if json {
-            print(&format!("{:#}", Value::Array(plans)));
+            print(&format!("{:#}", Value::Array(raw)));
         } else {
             print(&text::report(&plans));
         }

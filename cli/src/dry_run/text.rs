@@ -1,8 +1,7 @@
 //! Formats the plans of a dry run for people. Machines with the same plan are shown together.
 
-use crate::list;
-use crate::status::{display_text, fields};
-use serde_json::Value;
+use crate::status::{cells, display_text};
+use baton_admin_types as wire;
 use std::collections::BTreeMap;
 
 /// The names of machines, by a text that applies to all of them.
@@ -10,13 +9,13 @@ use std::collections::BTreeMap;
 struct Groups(BTreeMap<String, Vec<String>>);
 
 impl Groups {
-    fn add(&mut self, plan: &Value, text: &str) {
+    fn add(&mut self, plan: &wire::DryRun, text: &str) {
         // Messages that name their node would make each machine a group of its own.
-        let uuid = display_text(&plan["node"]);
+        let uuid = display_text(&plan.node);
         let text = text.replace(&format!(" \"{uuid}\""), "");
         let text = text.replace(&format!(" {uuid}"), "");
         let names = self.0.entry(text).or_default();
-        names.push(display_text(&plan["name"]));
+        names.push(display_text(&plan.name));
     }
 
     /// Returns each text with its machines, the largest group first. All names are listed, so that
@@ -32,11 +31,11 @@ impl Groups {
 }
 
 /// Formats the plans, followed by their warnings and a summary.
-pub(super) fn report(plans: &[Value]) -> String {
+pub(super) fn report(plans: &[wire::DryRun]) -> String {
     let [mut equal, mut warnings] = <[Groups; 2]>::default();
     for plan in plans {
         equal.add(plan, &describe(plan));
-        for warning in list(&plan["warnings"]) {
+        for warning in &plan.warnings {
             warnings.add(plan, &display_text(warning));
         }
     }
@@ -48,11 +47,11 @@ pub(super) fn report(plans: &[Value]) -> String {
     Vec::from_iter(plans.chain(warnings).chain([summary])).join("\n\n")
 }
 
-fn summary(plans: &[Value]) -> String {
-    let valid = Vec::from_iter(plans.iter().filter(|plan| plan["valid"] == true));
-    let has_no_preview = |step: &Value| step["preview"].is_null();
+fn summary(plans: &[wire::DryRun]) -> String {
+    let valid = Vec::from_iter(plans.iter().filter(|plan| plan.valid));
+    let has_no_preview = |step: &wire::StepPlan| step.preview.is_none();
     let partial = valid.iter();
-    let partial = partial.filter(|plan| list(&plan["steps"]).iter().any(has_no_preview));
+    let partial = partial.filter(|plan| plan.steps.iter().any(has_no_preview));
     let partial = match partial.count() {
         0 => String::new(),
         count => format!(", {count} of them with steps that have no preview"),
@@ -61,79 +60,86 @@ fn summary(plans: &[Value]) -> String {
     format!("{valid} of {all} machines have a valid plan{partial}; nothing was changed")
 }
 
-fn describe(plan: &Value) -> String {
+fn describe(plan: &wire::DryRun) -> String {
     let mut lines = Vec::new();
-    for step in list(&plan["steps"]) {
-        let changes = list(&step["preview"]["changes"]);
-        let effect = match step["preview"]["restart"].as_str() {
+    for step in &plan.steps {
+        let preview = step.preview.as_ref();
+        let changes = preview.map_or(&[][..], |preview| &preview.changes);
+        let effect = match preview.map(|preview| &preview.restart) {
             None => "no preview",
             Some(_) if changes.is_empty() => "nothing to do",
-            Some("no") => "no restart",
-            Some("yes") => "restarts the machine",
+            Some(wire::Restart::No) => "no restart",
+            Some(wire::Restart::Yes) => "restarts the machine",
             Some(_) => "restarts the machine if the BMC asks for it",
         };
-        lines.push(format!("  {}: {effect}", display_text(&step["step"])));
-        lines.extend(changes.iter().map(|one| format!("    {}", change(one))));
+        lines.push(format!("  {}: {effect}", display_text(&step.step)));
+        let changes = changes.iter().map(|one| display_text(&change(one)));
+        lines.extend(changes.map(|text| format!("    {text}")));
     }
-    if plan["valid"] != true {
-        lines.push(format!("  error: {}", display_text(&plan["error"])));
+    if !plan.valid {
+        lines.push(format!("  error: {}", display_text(&plan.error)));
     }
     lines.join("\n")
 }
 
-/// Formats a field that can be null.
-fn optional(object: &Value, key: &str) -> Option<String> {
-    (!object[key].is_null()).then(|| display_text(&object[key]))
-}
-
-fn change(change: &Value) -> String {
-    let [action, url] = fields(change, ["action", "url"]);
-    let component = optional(change, "component").unwrap_or_else(|| "firmware".to_owned());
-    let current = optional(change, "current_version");
-    let current = current.unwrap_or_else(|| "an unknown version".to_owned());
-    match action.as_str() {
-        "delete_volume" => format!("delete {}", volume(change)),
-        "create_volume" => format!("create {}", volume(change)),
-        "clear_foreign" => format!("delete the foreign volumes on {}", disks(change)),
-        "update_firmware" => {
-            let to = optional(change, "version").map(|version| format!(" to {version}"));
-            let to = to.unwrap_or_default();
+fn change(change: &wire::Change) -> String {
+    let installed = |file: &wire::FirmwareFile| {
+        cells![
+            file.component.as_deref().unwrap_or("firmware"),
+            file.current_version
+                .as_deref()
+                .unwrap_or("an unknown version")
+        ]
+    };
+    match change {
+        wire::Change::DeleteVolume(one) => format!("delete {}", volume(one)),
+        wire::Change::CreateVolume(one) => format!("create {}", volume(one)),
+        wire::Change::ClearForeign(on) => format!("delete the foreign volumes on {}", disks(on)),
+        wire::Change::UpdateFirmware(file) => {
+            let [component, current] = installed(file);
+            let to = file
+                .version
+                .as_ref()
+                .map(|version| format!(" to {version}"));
+            let (to, url) = (to.unwrap_or_default(), &file.url);
             format!("update {component} from {current}{to} with {url}")
         }
-        "skip_firmware" => format!("skip {component}: it has {current} already"),
-        // A newer conductor can know more actions.
-        _ => change.to_string(),
+        wire::Change::SkipFirmware(file) => {
+            let [component, current] = installed(file);
+            format!("skip {component}: it has {current} already")
+        }
+        wire::Change::Other(unknown) => unknown.to_string(),
     }
 }
 
 /// Formats a volume: `root volume 1 "os": RAID 1, 100 GiB, on disks 1, 2 of controller A`.
-fn volume(volume: &Value) -> String {
+fn volume(volume: &wire::Volume) -> String {
     let words = [
-        (volume["is_root_volume"] == true).then(|| "root".to_owned()),
+        volume.is_root_volume.then(|| "root".to_owned()),
         Some("volume".to_owned()),
-        optional(volume, "id"),
-        optional(volume, "name").map(|name| format!("\"{name}\"")),
+        volume.id.as_deref().map(str::to_owned),
+        volume.name.as_ref().map(|name| format!("\"{name}\"")),
     ];
     let title = Vec::from_iter(words.into_iter().flatten()).join(" ");
-    let level = match optional(volume, "raid_level") {
+    let level = match volume.raid_level.as_deref().map(str::to_owned) {
         Some(level) if level.starts_with(|c: char| c.is_ascii_digit()) => format!("RAID {level}"),
         level => level.unwrap_or_else(|| "unknown level".to_owned()),
     };
-    let size = match optional(volume, "size_gb") {
+    let size = match volume.size_gb {
         Some(size) => format!("{size} GiB"),
-        None if volume["id"].is_null() => "all free space".to_owned(),
+        None if volume.id.is_none() => "all free space".to_owned(),
         None => "unknown size".to_owned(),
     };
-    format!("{title}: {level}, {size}, on {}", disks(volume))
+    format!("{title}: {level}, {size}, on {}", disks(&volume.disks))
 }
 
-fn disks(change: &Value) -> String {
-    let ids = Vec::from_iter(list(&change["physical_disks"]).iter().map(display_text));
+fn disks(change: &wire::Disks) -> String {
+    let ids = Vec::from_iter(change.physical_disks.iter().map(display_text));
     let disks = match ids.as_slice() {
         [] => "unknown disks".to_owned(),
         [id] => format!("disk {id}"),
         _ => format!("disks {}", ids.join(", ")),
     };
-    let controller = display_text(&change["controller"]);
+    let controller = display_text(&change.controller);
     format!("{disks} of controller {controller}")
 }

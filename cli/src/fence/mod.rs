@@ -4,8 +4,8 @@ mod options;
 
 use super::args::load;
 use super::batch::Outcome;
-use super::status::display_text;
-use super::{AdminClient, ClientError};
+use super::{AdminClient, ClientError, parse};
+use baton_admin_types as wire;
 use baton_model::node::power::PowerState;
 use futures_util::future::select_ok;
 use hyper::Method;
@@ -107,15 +107,16 @@ impl<'a> Machine<'a> {
     async fn find(options: &Options, warn: &'a dyn Fn(&str)) -> Result<Self, ClientError> {
         let name = utf8_percent_encode(options.node()?, NON_ALPHANUMERIC);
         let client = connect(options).await?;
-        let node = client.get(&format!("/admin/v1/nodes/{name}")).await?;
-        let uuid = display_text(&node["uuid"]);
+        let node: wire::Node = client.fetch(&format!("/admin/v1/nodes/{name}")).await?;
+        let uuid = node.uuid.to_string();
         Ok(Self { client, uuid, warn })
     }
 
     async fn read(&self) -> Result<PowerState, ClientError> {
         let path = format!("/admin/v1/nodes/{}/power/read", self.uuid);
-        let mut response = self.client.ask_bmc(Method::POST, &path, json!({})).await?;
-        serde_json::from_value(response["power_state"].take())
+        let response = self.client.ask_bmc(Method::POST, &path, json!({})).await?;
+        let wire::PowerRead { power_state } = parse(&response)?;
+        serde_json::from_value(power_state.into())
             .map_err(ClientError::because("the BMC reports no power state"))
     }
 
@@ -130,7 +131,7 @@ impl<'a> Machine<'a> {
     /// Runs a bulk action, and verifies its result at the BMC. The node's record is no proof: the
     /// power interface `fake` changes nothing else.
     async fn switch(&self, path: &str, wanted: PowerState) -> Result<(), ClientError> {
-        let body = json!({"select": self.uuid});
+        let body = wire::BulkRequest::new(self.uuid.clone());
         let summary = self.client.follow_bulk(path, &body, self.warn).await?;
         Outcome::of(&summary).report(&|_| {})?;
         match self.read().await? {

@@ -6,6 +6,7 @@ use super::draft::{self, Draft};
 use super::records::{Collection, Outcome, Record, is_empty, remove_masked, text};
 use crate::doctor::fetch_with;
 use crate::{AdminClient, ClientError, list};
+use baton_admin_types::LoginTestRequest;
 use serde_json::{Value, json};
 
 static NODES: Collection = Collection::new("nodes", "node").indirect(&[
@@ -208,7 +209,10 @@ impl Move<'_> {
         }
         let info = &node["driver_info"];
         if ["ipmi", "redfish"].contains(&text(node, "driver")) {
-            let body = json!({"driver": node["driver"], "driver_info": info});
+            let body = json!(LoginTestRequest {
+                driver: text(node, "driver").into(),
+                driver_info: info.as_object().cloned().unwrap_or_default()
+            });
             match self
                 .baton
                 .ask_bmc(hyper::Method::POST, "/admin/v1/bmcs/try", body)

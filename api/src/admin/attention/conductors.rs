@@ -25,7 +25,7 @@ pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Prob
                 what,
                 count: 1,
                 names,
-                help,
+                help: help.into(),
                 ..Problem::default()
             }),
         }

@@ -10,10 +10,11 @@ use super::bulk::lines;
 use super::fleet::name;
 use super::staleness::reports;
 use super::trouble::NodeProblem;
+use super::typed::JsonReply;
 use super::{Admin, AdminState};
 use crate::http::out::time;
-use crate::http::reply::Reply;
 use axum::extract::State;
+use baton_admin_types::Problem;
 use baton_model::ids::WallMs;
 use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
@@ -21,7 +22,6 @@ use baton_model::ownership::without_route;
 use baton_model::port::power::LiveProblem;
 use baton_model::state::ClusterState;
 use baton_model::text::one_line;
-use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -37,25 +37,6 @@ const RACK_MIN: u64 = 3;
 const EXCLUDED_MAX: usize = 10;
 /// Number of characters of a node's last error that are compared to group nodes.
 const GIST_CHARS_MAX: usize = 500;
-
-/// An entry of the response.
-#[derive(Clone, Default, Serialize)]
-struct Problem {
-    /// Description of the problem, without the count.
-    what: String,
-    /// Number of affected items, such as nodes or conductors.
-    count: u64,
-    /// When the problem began, if known.
-    since: Option<String>,
-    /// Names of the first affected items.
-    names: Vec<Box<str>>,
-    /// A selector that matches the affected nodes.
-    select: Option<String>,
-    /// Advice for the operator.
-    help: &'static str,
-    /// The decisions that an operator can make for these nodes.
-    decisions: &'static [&'static str],
-}
 
 /// Nodes with the same problem.
 #[derive(Default)]
@@ -90,8 +71,8 @@ impl Group {
             since: self.since.and_then(time),
             names: self.names,
             select: (!select.is_empty()).then(|| select.to_owned()),
-            help,
-            decisions: &[],
+            help: help.into(),
+            decisions: Vec::new(),
         })
     }
 }
@@ -127,7 +108,7 @@ fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Ve
     let entry = |group: Group, kind: NodeProblem, location: &str, gist: &str, filter: &str| {
         let what = format!("{}{location}{}{gist}", kind.description(), colon(gist));
         Some(Problem {
-            decisions: kind.decisions(),
+            decisions: kind.decisions().iter().map(|&one| one.into()).collect(),
             ..group.problem(&what, &(kind.select() + filter), kind.help())?
         })
     };
@@ -165,7 +146,7 @@ fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
         what: format!("hold on all power corrections{until}: {}", hold.reason),
         count: 1,
         since: time(hold.since),
-        help: "Power sync switches no machine. `baton corrections resume` ends the hold.",
+        help: "Power sync switches no machine. `baton corrections resume` ends the hold.".into(),
         ..Problem::default()
     })
 }
@@ -187,7 +168,7 @@ async fn stale(admin: &Admin) -> Option<Problem> {
         what: format!("power state not read for {} s", limit.as_secs()),
         count,
         names,
-        help: "`baton node NAME` shows the last error of the BMC.",
+        help: "`baton node NAME` shows the last error of the BMC.".into(),
         ..Problem::default()
     })
 }
@@ -209,7 +190,8 @@ async fn silent(admin: &Admin) -> Option<Problem> {
     (count >= SILENT_MIN && count * 10 >= all).then(|| Problem {
         what: format!("BMC does not respond at the moment, of {all}"),
         count,
-        help: "Check the management network. `/admin/v1/bmcs` shows which conductors are affected.",
+        help: "Check the management network. `/admin/v1/bmcs` shows which conductors are affected."
+            .into(),
         ..Problem::default()
     })
 }
@@ -321,7 +303,7 @@ fn recorded(state: &ClusterState, now: WallMs) -> Recorded {
 }
 
 /// Handles `GET /admin/v1/attention`.
-pub(super) async fn list(State(admin): AdminState) -> Reply {
+pub(super) async fn list(State(admin): AdminState) -> JsonReply<Vec<Problem>> {
     let (state, now) = (&admin.ports.state, admin.ports.env.clock.wall());
     let recorded = admin
         .problems
@@ -338,7 +320,7 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
         problems.push(Problem {
             what: "power event refused by Nova".to_owned(),
             count: recorded.dead_letters,
-            help: "`/admin/v1/compute/dead` shows the reasons.",
+            help: "`/admin/v1/compute/dead` shows the reasons.".into(),
             ..Problem::default()
         });
     }
@@ -347,7 +329,7 @@ pub(super) async fn list(State(admin): AdminState) -> Reply {
     rank(&mut nodes);
     problems.extend(nodes);
     problems.truncate(PROBLEMS_MAX);
-    Reply::of(&problems)
+    JsonReply::of(&problems)
 }
 
 #[cfg(test)]

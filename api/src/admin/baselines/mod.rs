@@ -6,19 +6,19 @@ pub(super) mod read;
 mod wanted;
 
 use self::wanted::BaselineValue;
-use super::error::{AdminError, AdminResult};
+use super::error::AdminError;
 use super::fleet::name;
 use super::select::Selector;
+use super::typed::{JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
-use crate::http::reply::Reply;
 use axum::extract::{Query, State};
+use baton_admin_types as wire;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object, runbook};
 use baton_model::rollout::decide::Comparison;
 use baton_model::state::ClusterState;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,30 +35,13 @@ const VALUES_MAX: usize = 10;
 const NAMES_MAX: usize = 8;
 const CHARS_MAX: usize = 100;
 
-/// Query parameters.
-#[derive(Deserialize)]
-pub(super) struct BaselineQuery {
-    runbook: Option<String>,
-    #[serde(default)]
-    select: String,
-}
-
 /// A node with its recorded BIOS settings and firmware versions.
 type Machine = (Arc<NodeRecord>, [Option<Arc<Object>>; 2]);
 
-/// Nodes that have something in common.
-#[derive(Default, Serialize)]
-struct Group {
-    count: usize,
-    names: Vec<Box<str>>,
-}
-
-impl Group {
-    fn add(&mut self, node: &NodeRecord, names_max: usize) {
-        self.count += 1;
-        if self.names.len() < names_max {
-            self.names.push(name(node));
-        }
+fn add(group: &mut wire::NodeGroup, node: &NodeRecord, names_max: usize) {
+    group.count += 1;
+    if group.names.len() < names_max {
+        group.names.push(name(node));
     }
 }
 
@@ -106,9 +89,9 @@ pub(super) fn compare_node(
     let machine = machine(&admin.ports.state.read(), node);
     let body = Value::Object(runbook.body.to_map());
     let report = compare(&runbook, &body, &[machine], 0);
-    Ok(if report["matching"]["count"] == 1 {
+    Ok(if report.matching.count == 1 {
         Comparison::Matching
-    } else if report["differing"]["count"] == 1 {
+    } else if report.differing.count == 1 {
         Comparison::Differing
     } else {
         Comparison::Unknown
@@ -116,14 +99,19 @@ pub(super) fn compare_node(
 }
 
 /// Builds the report for one baseline. `body` is the parsed body of `runbook`.
-fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usize) -> Value {
+fn compare(
+    runbook: &Object,
+    body: &Value,
+    machines: &[Machine],
+    names_max: usize,
+) -> wire::Baseline {
     let steps = runbook::steps(runbook);
     let read = BaselineValue::all(&body["extra"]["baseline"], &steps);
     let problem = read.as_ref().err().copied();
     let (mut wanted, passwords) = read.unwrap_or_default();
     let traits = runbook::traits(runbook);
-    let [mut matching, mut differing, mut unknown] = <[Group; 3]>::default();
-    let mut values: Vec<BTreeMap<Option<String>, Group>> =
+    let [mut matching, mut differing, mut unknown] = <[wire::NodeGroup; 3]>::default();
+    let mut values: Vec<BTreeMap<Option<String>, wire::NodeGroup>> =
         wanted.iter().map(|_| BTreeMap::new()).collect();
     let mut truncated = false;
     for (node, [bios, firmware]) in machines {
@@ -146,15 +134,15 @@ fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usiz
             is_known &= found.is_some() || !one.is_firmware;
             let found = found.as_deref().map(short);
             if values.len() < VALUES_MAX || values.contains_key(&found) {
-                values.entry(found).or_default().add(node, NAMES_MAX);
+                add(values.entry(found).or_default(), node, NAMES_MAX);
             } else {
                 truncated = true;
             }
         }
         match (is_known, differs) {
-            (false, _) => unknown.add(node, names_max),
-            (true, true) => differing.add(node, names_max),
-            (true, false) => matching.add(node, names_max),
+            (false, _) => add(&mut unknown, node, names_max),
+            (true, true) => add(&mut differing, node, names_max),
+            (true, false) => add(&mut matching, node, names_max),
         }
     }
     let rows = wanted.iter().zip(values);
@@ -163,31 +151,51 @@ fn compare(runbook: &Object, body: &Value, machines: &[Machine], names_max: usiz
         .collect();
     rows.sort_by_key(|(_, (_, nodes))| Reverse(nodes.count));
     truncated |= rows.len() > DIFFERENCES_MAX;
-    let rows = rows.iter().take(DIFFERENCES_MAX).map(|(one, (found, nodes))| {
-        let kind = if one.is_firmware { "firmware" } else { "setting" };
-        json!({"kind": kind, "name": short(&one.name), "wanted": short(&one.value), "found": found, "nodes": nodes})
-    });
+    let rows = rows
+        .into_iter()
+        .take(DIFFERENCES_MAX)
+        .map(|(one, (found, nodes))| {
+            let kind = if one.is_firmware {
+                "firmware"
+            } else {
+                "setting"
+            };
+            wire::Difference {
+                kind: kind.into(),
+                name: short(&one.name),
+                wanted: short(&one.value),
+                found,
+                nodes,
+            }
+        });
     let steps = steps.iter().map(|step| {
         ["interface", "step"]
             .map(|key| step[key].as_str().unwrap_or_default())
             .join(".")
     });
-    json!({
-        "runbook": runbook.name, "revision": runbook.revision, "problem": problem, "steps": steps.collect::<Value>(), "not_compared": passwords,
-        "matching": matching, "differing": differing, "unknown": unknown,
-        "differences": rows.collect::<Value>(), "truncated": truncated,
-    })
+    wire::Baseline {
+        runbook: runbook.name.clone().unwrap_or_default(),
+        revision: Some(runbook.revision.0),
+        problem: problem.map(Into::into),
+        steps: steps.collect(),
+        not_compared: Vec::from_iter(passwords),
+        matching,
+        differing,
+        unknown,
+        differences: rows.collect(),
+        truncated,
+    }
 }
 
 /// Handles `GET /admin/v1/baselines`.
 pub(super) async fn list(
     State(admin): AdminState,
-    Query(query): Query<BaselineQuery>,
-) -> AdminResult {
+    Query(query): Query<wire::BaselineQuery>,
+) -> JsonResult<wire::Baselines> {
     blocking(|| report(&admin, query))
 }
 
-fn report(admin: &Admin, query: BaselineQuery) -> AdminResult {
+fn report(admin: &Admin, query: wire::BaselineQuery) -> JsonResult<wire::Baselines> {
     let selector = Selector::parse(&query.select).map_err(AdminError::of_select)?;
     let state = &admin.ports.state.copy();
     let runbooks: Vec<_> = match &query.runbook {
@@ -214,7 +222,8 @@ fn report(admin: &Admin, query: BaselineQuery) -> AdminResult {
     for (runbook, body) in marked.iter().take(BASELINES_MAX) {
         baselines.push(compare(runbook, body, &machines, names_max));
     }
-    Ok(Reply::of(
-        &json!({"total": marked.len(), "baselines": baselines}),
-    ))
+    Ok(JsonReply::of(&wire::Baselines {
+        total: marked.len(),
+        baselines,
+    }))
 }

@@ -1,10 +1,10 @@
 //! `POST /admin/v1/nodes/{node}/firmware/read`: rereads BIOS settings and firmware versions, to
 //! detect changes made directly on the machine.
 
-use crate::admin::error::{AdminError, AdminResult};
+use crate::admin::error::AdminError;
 use crate::admin::fleet::name;
+use crate::admin::typed::Accepted;
 use crate::admin::{Admin, AdminState};
-use crate::http::reply::Reply;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use baton_model::hardware::{BiosInterface, FirmwareInterface};
@@ -50,10 +50,10 @@ fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
 pub(in crate::admin) async fn now(
     State(admin): AdminState,
     Path(ident): Path<String>,
-) -> AdminResult {
+) -> Result<Accepted, AdminError> {
     let node = admin.node(&ident)?;
     record(&admin, &node).await?;
-    Ok(Reply::accepted(None))
+    Ok(Accepted)
 }
 
 /// Reads the values from the BMC. Returns after they are in this conductor's records, so that the

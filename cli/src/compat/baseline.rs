@@ -1,10 +1,9 @@
-//! The fallback of `baton baseline --apply` for a cluster that cannot store rollouts yet, because
-//! it still has a conductor of an older version. The command then changes the machines itself.
+//! `baton baseline --apply` without rollouts: the command changes the machines itself.
 
-use super::super::batch::BatchLimits;
-use super::super::nodes::Node;
-use super::super::status::{display_text, fields};
-use super::{AdminClient, BaselineArgs, ClientError};
+use super::BatchLimits;
+use crate::nodes::Node;
+use crate::status::{display_text, fields};
+use crate::{AdminClient, BaselineArgs, ClientError};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(24 * 3600);
 
 impl AdminClient {
-    pub(super) async fn steps_of(&self, runbook: &str) -> Result<Value, ClientError> {
+    pub(crate) async fn steps_of(&self, runbook: &str) -> Result<Value, ClientError> {
         Ok(self.get(&format!("/v1/runbooks/{runbook}")).await?["steps"].take())
     }
 
@@ -63,8 +62,8 @@ impl AdminClient {
         }
         let matches = async || {
             let uuid = display_text(&now["uuid"]);
-            let report = self.compare(Some(runbook), &uuid).await?;
-            Ok::<_, ClientError>(report["baselines"][0]["matching"]["count"] == 1)
+            let baseline = self.compare_one(runbook, &uuid).await?;
+            Ok::<_, ClientError>(baseline.matching.count == 1)
         };
         if matches().await? {
             return Ok(());
@@ -97,7 +96,7 @@ impl AdminClient {
     }
 
     /// Runs the runbook on these nodes. `steps` are the runbook's steps that the user confirmed.
-    pub(super) async fn apply_by_node(
+    pub(crate) async fn apply_by_node(
         &self,
         args: &BaselineArgs,
         nodes: &[Node],

@@ -1,11 +1,9 @@
-//! The fallback of `baton power` for a conductor of an older version, for example during an
-//! upgrade. Such a conductor has no request that changes the power state of many machines (a bulk
-//! action), so this module sends one request for each machine.
+//! `baton power` without bulk actions: one request for each machine.
 
-use super::super::batch::BatchLimits;
-use super::super::nodes::Node;
-use super::{AdminClient, ClientError, PowerAction, PowerArgs, preview_of};
-
+use super::BatchLimits;
+use crate::nodes::Node;
+use crate::power::preview_of;
+use crate::{AdminClient, ClientError, PowerAction, PowerArgs};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -30,7 +28,7 @@ impl AdminClient {
         Err(ClientError::new(error.map_or_else(now, str::to_owned)))
     }
 
-    pub(super) async fn power_by_node(
+    pub(crate) async fn power_by_node(
         &self,
         args: &PowerArgs,
         print: &dyn Fn(&str),
@@ -51,7 +49,7 @@ impl AdminClient {
             nodes.retain(|node| !node.is_in_maintenance || is_named(node));
         }
         let mut preview = preview_of(&nodes);
-        preview["skipped"] = (all - nodes.len()).into();
+        preview.skipped = all - nodes.len();
         if !args.review(&preview, print, warn)? {
             return Ok(());
         }

@@ -1,0 +1,178 @@
+//! Actions on many machines: their previews, their requests and the lines of their responses.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct BulkPreview {
+    /// At most as many as the parameter `limit` says.
+    pub names: Vec<Box<str>>,
+    pub matching: usize,
+    pub active: usize,
+    pub powered_on: usize,
+    pub protected: usize,
+    pub in_maintenance: usize,
+    pub locked: usize,
+    /// Nodes in maintenance that are left out.
+    pub skipped: usize,
+    pub digest: String,
+    pub warning: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BulkRequest {
+    pub select: String,
+    /// From a preview. The action is refused if the selector now matches other nodes.
+    pub digest: Option<String>,
+    /// For `set-maintenance`.
+    pub reason: Option<String>,
+    /// For `emergency-off`: if no majority responds, use the local records. Since 0.4.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_majority: bool,
+    pub deploy: Option<DeployRequest>,
+    #[serde(default = "default_at_once")]
+    pub at_once: usize,
+    /// After more failures than this, no further machine is started.
+    #[serde(default = "default_failures")]
+    pub failures: usize,
+}
+
+impl BulkRequest {
+    #[must_use]
+    pub const fn new(select: String) -> Self {
+        Self {
+            select,
+            digest: None,
+            reason: None,
+            without_majority: false,
+            deploy: None,
+            at_once: default_at_once(),
+            failures: default_failures(),
+        }
+    }
+}
+
+const fn default_at_once() -> usize {
+    50
+}
+
+const fn default_failures() -> usize {
+    5
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DeployRequest {
+    pub image: String,
+    pub checksum: Option<String>,
+    pub ssh_keys: Vec<String>,
+    pub first_boot: Option<FirstBoot>,
+    #[serde(default)]
+    pub overwrite: bool,
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum FirstBoot {
+    CloudInit,
+    Ignition,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PasswordRequest {
+    pub action: PasswordAction,
+    /// For `rotate`.
+    pub select: Option<String>,
+    /// In base64. Only the preview of `rotate` works without it.
+    pub file: Option<String>,
+    #[serde(default = "default_at_once")]
+    pub at_once: usize,
+    #[serde(default = "default_failures")]
+    pub failures: usize,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[schemars(extend("required" = ["file"]))]
+pub struct PasswordRequestWithFile(pub PasswordRequest);
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum PasswordAction {
+    Rotate,
+    Set,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct PasswordPreview {
+    pub accounts: Vec<BmcAccount>,
+    pub rejected: Vec<RejectedNode>,
+    pub warnings: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct BmcAccount {
+    pub bmc: String,
+    pub username: String,
+    pub nodes: Vec<Box<str>>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct RejectedNode {
+    pub node: Box<str>,
+    pub place: Option<String>,
+    pub error: String,
+}
+
+/// A line of the response. Only the summary, which is the last one, says how the action has ended.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum BulkLine {
+    Result(MachineResult),
+    Progress(MachineProgress),
+    Summary(BulkSummary),
+    #[schemars(skip)]
+    Other(Value),
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct MachineProgress {
+    pub node: Box<str>,
+    pub progress: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct MachineResult {
+    pub node: Box<str>,
+    /// Its place in the file, if it comes from one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub place: Option<String>,
+    /// Null after a success.
+    #[serde(deserialize_with = "Option::deserialize")]
+    pub error: Option<String>,
+    /// The error without the words that differ between machines.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub cause: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct BulkSummary {
+    pub total: usize,
+    pub done: usize,
+    pub failed: usize,
+    /// Whether there were more failures than the request tolerates.
+    pub stopped: bool,
+    pub causes: Vec<FailureCause>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct FailureCause {
+    pub cause: String,
+    pub nodes: Vec<Box<str>>,
+}

@@ -1,0 +1,81 @@
+//! The enrollment of a list of machines.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EnrollRequest {
+    /// In base64.
+    pub file: String,
+    pub username: Option<String>,
+    pub password: Option<String>,
+    pub rack: Option<String>,
+    /// The SHA-256 of each certificate that a new BMC may have.
+    #[serde(default)]
+    pub trust: Vec<String>,
+    /// Like `trust`, but also in place of an earlier certificate.
+    #[serde(default)]
+    pub trust_changed: Vec<String>,
+    #[serde(default)]
+    pub retry_logins: bool,
+    /// Send the preview as lines of JSON.
+    #[serde(default)]
+    pub lines: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct EnrollPreview {
+    pub format: String,
+    pub warnings: Vec<String>,
+    pub machines: Vec<EnrollMachine>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum EnrollLine {
+    Head(EnrollHead),
+    Machine(EnrollMachine),
+    #[schemars(skip)]
+    Other(Value),
+}
+
+/// The first line of a preview, which `total` machines follow.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct EnrollHead {
+    pub format: String,
+    pub warnings: Vec<String>,
+    pub total: usize,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct EnrollMachine {
+    pub place: String,
+    pub node: String,
+    pub bmc: String,
+    pub protocol: Option<String>,
+    pub rack: Option<Box<str>>,
+    pub action: EnrollAction,
+    pub error: Option<String>,
+    pub certificate: Option<Certificate>,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum EnrollAction {
+    Create,
+    Update,
+    Unchanged,
+    Error,
+    #[serde(untagged)]
+    #[schemars(skip)]
+    Other(String),
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Certificate {
+    pub sha256: String,
+    pub subject: String,
+    pub trusted: bool,
+}

@@ -1,0 +1,180 @@
+//! Reports on all nodes, or on selected ones.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct SelectQuery {
+    #[serde(default)]
+    pub select: String,
+    /// Maximum number of nodes to list.
+    pub limit: Option<usize>,
+}
+
+/// Nodes in columns, each with one element per node. `state`, `conductor`, `group` and `rack` hold
+/// indexes into `states`, `conductors`, `groups` and `racks`.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct Fleet {
+    /// Number of all nodes, selected or not.
+    pub total: usize,
+    /// Number of selected nodes, listed or not. Since 0.3.0.
+    #[schemars(with = "usize")]
+    pub matching: Option<usize>,
+    pub states: Vec<Box<str>>,
+    /// Since 0.2.0.
+    #[serde(default)]
+    pub conductors: Vec<Box<str>>,
+    pub groups: Vec<Box<str>>,
+    /// Since 0.3.0.
+    #[serde(default)]
+    pub racks: Vec<Box<str>>,
+    /// The UUID for a node without a name.
+    pub name: Vec<Box<str>>,
+    pub state: Vec<u32>,
+    /// Since 0.2.0.
+    #[serde(default)]
+    pub conductor: Vec<u32>,
+    pub group: Vec<u32>,
+    /// Since 0.3.0.
+    #[serde(default)]
+    pub rack: Vec<u32>,
+    /// 0: unknown, 1: off, 2: on.
+    pub power: Vec<u8>,
+    /// 0: nothing, 1: locked, 2: in maintenance, 3: needs attention.
+    pub care: Vec<u8>,
+    /// Indexes of nodes. Since 0.2.0.
+    #[serde(default)]
+    pub in_maintenance: Vec<usize>,
+    /// Indexes of nodes. Since 0.2.0.
+    #[serde(default)]
+    pub protected: Vec<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    pub warning: Option<String>,
+    #[schemars(extend("deprecated" = true))]
+    pub owners: Vec<Box<str>>,
+    #[schemars(extend("deprecated" = true))]
+    pub owner: Vec<u32>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct DetailsQuery {
+    /// Names or UUIDs, separated by commas.
+    #[serde(default)]
+    pub nodes: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct FleetDetails {
+    pub nodes: Vec<Details>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct Details {
+    pub name: Box<str>,
+    pub model: Option<String>,
+    pub cpus: Option<u64>,
+    pub cpu_model: Option<String>,
+    pub memory_mb: Option<u64>,
+    pub disk_bytes: Vec<u64>,
+    pub image: Option<String>,
+    pub problems: Vec<String>,
+    pub error: Option<String>,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct Summary {
+    pub nodes: u64,
+    pub power_state: BTreeMap<String, u64>,
+    pub provision_state: BTreeMap<String, u64>,
+    pub fault: BTreeMap<String, u64>,
+    pub maintenance: u64,
+    pub locked: u64,
+    pub changing_power: u64,
+    /// Since 0.2.0.
+    #[schemars(with = "u64")]
+    pub without_conductor: Option<u64>,
+    #[schemars(extend("deprecated" = true))]
+    pub unowned: u64,
+    pub outbox: Outbox,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct Outbox {
+    pub depth: usize,
+    pub oldest_age_ms: Option<u64>,
+}
+
+/// One cause that needs an operator, with the nodes or conductors that it affects.
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Problem {
+    pub what: String,
+    pub count: u64,
+    pub since: Option<String>,
+    /// The first few.
+    pub names: Vec<Box<str>>,
+    /// A selector for the affected nodes.
+    pub select: Option<String>,
+    pub help: String,
+    /// Paths below `/admin/v1/corrections`. Since 0.3.0.
+    #[serde(default)]
+    pub decisions: Vec<String>,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct Racks {
+    pub racks: Vec<Rack>,
+}
+
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct Rack {
+    pub name: Box<str>,
+    pub nodes: u64,
+    pub on: u64,
+    pub off: u64,
+    pub queued: u64,
+    pub attention: u64,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RackRequest {
+    pub select: String,
+    /// Null restores the default, which is the subnet of the node's BMC.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schemars(required, extend("type" = ["string", "null"]))]
+    pub rack: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct RackAssigned {
+    pub rack: Option<Box<str>>,
+    pub nodes: usize,
+}
+
+/// The data of the server-sent event `node`.
+#[derive(Serialize, JsonSchema)]
+pub struct NodeChanged {
+    pub uuid: Uuid,
+    pub name: Option<Box<str>>,
+    pub revision: u64,
+    pub provision_state: &'static str,
+    pub target_provision_state: Option<&'static str>,
+    pub power_state: Option<&'static str>,
+    pub target_power_state: Option<&'static str>,
+    pub maintenance: bool,
+    pub fault: Option<&'static str>,
+    pub care: u8,
+    pub last_error: Option<Box<str>>,
+    pub instance_uuid: Option<Uuid>,
+    pub reservation: Option<Box<str>>,
+    pub conductor: Option<Box<str>>,
+}
+
+/// The data of the server-sent event `gone`.
+#[derive(Serialize, JsonSchema)]
+pub struct NodeGone {
+    pub uuid: Uuid,
+}

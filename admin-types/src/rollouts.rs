@@ -1,0 +1,93 @@
+//! Rollouts, which the cluster stores and runs.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RolloutRequest {
+    pub runbook: String,
+    pub runbook_revision: Option<u64>,
+    /// By name or UUID. They are started in this order, as far as the limits allow.
+    pub nodes: BTreeMap<String, ConfirmedNode>,
+    pub at_once: Option<usize>,
+    pub per_rack: Option<usize>,
+    #[serde(default)]
+    pub failures: usize,
+}
+
+/// A node as the caller has seen it. It is skipped if it is different at its turn.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ConfirmedNode {
+    pub provision_state: String,
+    #[serde(default)]
+    pub protected: bool,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Rollouts {
+    /// The one that drives them.
+    pub conductor: Option<Box<str>>,
+    pub rollouts: Vec<Rollout>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Rollout {
+    pub id: u32,
+    pub runbook: Box<str>,
+    pub status: RolloutStatus,
+    pub user: Option<Box<str>>,
+    pub at_once: usize,
+    pub per_rack: usize,
+    pub failures: usize,
+    pub total: usize,
+    pub waiting: usize,
+    pub running: usize,
+    pub done: usize,
+    pub failed: usize,
+    pub created_at: Option<String>,
+    pub updated_at: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum RolloutStatus {
+    Running,
+    Paused,
+    Stopped,
+    Cancelled,
+    Finished,
+    #[serde(untagged)]
+    #[schemars(skip)]
+    Other(String),
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct RolloutQuery {
+    /// Default: those that are in progress or have failed.
+    pub machines: Option<ListedMachines>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ListedMachines {
+    All,
+    None,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct RolloutDetail {
+    #[serde(flatten)]
+    pub rollout: Rollout,
+    pub machines: Vec<RolloutMachine>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct RolloutMachine {
+    pub name: Box<str>,
+    pub stage: String,
+    pub since: Option<String>,
+    pub error: Option<Box<str>>,
+}

@@ -1,0 +1,142 @@
+//! Bodies of requests and responses that name their content in the signature of a handler, from
+//! which `openapi` describes the route.
+
+use super::error::AdminError;
+use super::openapi::{Describe, JSON, Operation};
+use crate::http::reply::Reply;
+use axum::body::Body;
+use axum::extract::rejection::BytesRejection;
+use axum::extract::{FromRequest, Request};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use baton_admin_types::{NodeChanged, NodeGone};
+use bytes::Bytes;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::marker::PhantomData;
+use std::ops::Deref;
+
+const NDJSON: &str = "application/x-ndjson";
+const EVENT_STREAM: &str = "text/event-stream";
+const OCTET_STREAM: &str = "application/octet-stream";
+
+pub(super) type JsonResult<T> = Result<JsonReply<T>, AdminError>;
+
+/// The bytes of a request that should be a `T`. The handler decides when to parse them, because a
+/// large body needs a thread that may block.
+pub(super) struct JsonBody<T>(Bytes, PhantomData<T>);
+
+impl<T: DeserializeOwned> JsonBody<T> {
+    /// The error message shows `example` as the expected form.
+    pub(super) fn parse(&self, example: &str) -> Result<T, AdminError> {
+        AdminError::parse(self, example)
+    }
+}
+
+impl<T> Deref for JsonBody<T> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl<T, S: Send + Sync> FromRequest<S> for JsonBody<T> {
+    type Rejection = BytesRejection;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, BytesRejection> {
+        let bytes = Bytes::from_request(request, state).await?;
+        Ok(Self(bytes, PhantomData))
+    }
+}
+
+impl<T: JsonSchema> Describe for JsonBody<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.request::<T>();
+    }
+}
+
+/// 200 with a `T`, which is already serialized.
+pub(super) struct JsonReply<T>(Reply, PhantomData<T>);
+
+impl<T: Serialize> JsonReply<T> {
+    pub(super) fn of(value: &T) -> Self {
+        Self(Reply::of(value), PhantomData)
+    }
+}
+
+impl<T> IntoResponse for JsonReply<T> {
+    fn into_response(self) -> Response {
+        self.0.into_response()
+    }
+}
+
+impl<T: JsonSchema> Describe for JsonReply<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.response::<T>(JSON);
+    }
+}
+
+/// 200 with a stream that has a `T` in each line.
+pub(super) struct Lines<T>(pub(super) Body, pub(super) PhantomData<T>);
+
+impl<T> IntoResponse for Lines<T> {
+    fn into_response(self) -> Response {
+        ([(CONTENT_TYPE, NDJSON)], self.0).into_response()
+    }
+}
+
+impl<T: JsonSchema> Describe for Lines<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.response::<T>(NDJSON);
+    }
+}
+
+/// 202 without a body.
+pub(super) struct Accepted;
+
+impl IntoResponse for Accepted {
+    fn into_response(self) -> Response {
+        Reply::accepted(None).into_response()
+    }
+}
+
+impl Describe for Accepted {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.accepted();
+    }
+}
+
+/// 200 with server-sent events about nodes.
+pub(super) struct Events(pub(super) Body);
+
+impl IntoResponse for Events {
+    fn into_response(self) -> Response {
+        let headers = [(CONTENT_TYPE, EVENT_STREAM), (CACHE_CONTROL, "no-store")];
+        (headers, self.0).into_response()
+    }
+}
+
+impl Describe for Events {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.response::<String>(EVENT_STREAM);
+        // OpenAPI 3.1 cannot describe the data of events, so these only become components.
+        operation.schema::<(NodeChanged, NodeGone)>();
+    }
+}
+
+/// 200 with a binary file.
+pub(super) struct Download(pub(super) Body);
+
+impl IntoResponse for Download {
+    fn into_response(self) -> Response {
+        ([(CONTENT_TYPE, OCTET_STREAM)], self.0).into_response()
+    }
+}
+
+impl Describe for Download {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.response::<String>(OCTET_STREAM);
+    }
+}
