@@ -84,6 +84,17 @@ tests:
       - eval_time: 35m
         alertname: BatonDeploymentsFail
         exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "7 more nodes than half an hour ago are in the state `deploy failed`.", runbook: docs/how-to/deployment.md}}]
+  - interval: 1m
+    input_series:
+      - {series: 'baton_rollouts_stopped{instance="c1"}', values: "0 0 2x5 0x5"}
+      - {series: 'baton_rollouts_stopped{instance="c2"}', values: "0 0 2x5 0x5"}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: BatonRolloutStopped}
+      - eval_time: 4m
+        alertname: BatonRolloutStopped
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "Failures have stopped 2 rollouts. `baton rollout` lists them; resume or cancel each.", runbook: docs/how-to/baselines.md}}]
+      - {eval_time: 10m, alertname: BatonRolloutStopped}
+
   # Machines that wait for a decision. During a hold, those of the hold raise no alert.
   - interval: 1m
     input_series:

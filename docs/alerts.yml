@@ -91,6 +91,13 @@ groups:
         annotations:
           summary: "The hold on corrections has ended, and {{ $value }} machines still wait for a decision."
           runbook: docs/how-to/planned-shutdown.md
+      - alert: BatonRolloutStopped
+        expr: max(baton_rollouts_stopped) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Failures have stopped {{ $value }} rollouts. `baton rollout` lists them; resume or cancel each."
+          runbook: docs/how-to/baselines.md
       - alert: BatonManyBmcsFail
         expr: max(baton_nodes_with_fault{fault="power failure"}) > 10
         for: 10m

@@ -10,11 +10,13 @@ use baton_model::machine::{SensorCounts, SensorDigest};
 use baton_model::port::BoxFuture;
 use baton_model::port::freshness::FreshnessReport;
 use baton_model::port::peer::Peers;
-use baton_model::port::power::{LiveProblem, PowerReport, PowerReportResult, PowerReports};
+use baton_model::port::power::{
+    ListOperations, LiveProblem, PowerReport, PowerReportResult, PowerReports,
+};
 use baton_model::state::ConductorStatus;
 use futures_util::future::join_all;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 /// Timeout for fetching the report of another conductor. It is short because the other conductor
@@ -36,6 +38,7 @@ pub(crate) struct PowerReporter {
     shared: Arc<Shared>,
     peers: Arc<dyn Peers>,
     stale_after_ms: AtomicU64,
+    operations: OnceLock<ListOperations>,
 }
 
 impl PowerReporter {
@@ -44,6 +47,7 @@ impl PowerReporter {
             shared,
             peers,
             stale_after_ms: AtomicU64::new(0),
+            operations: OnceLock::new(),
         };
         reporter.set_stale_after(stale_after);
         reporter
@@ -64,11 +68,16 @@ impl PowerReporter {
 
     async fn report(&self, worst: usize) -> PowerReportResult {
         let freshness = self.here(worst);
+        let list = self
+            .operations
+            .get()
+            .filter(|_| self.shared.state.read().has(Feature::Preconditions));
         match self.shared.pool.send(GetStats).await {
             Ok(stats) => Ok(PowerReport {
                 freshness,
                 pool: stats.into(),
                 problems: self.problems(),
+                operations: list.map(|list| list()).unwrap_or_default(),
                 // An older conductor that asks could not decode it.
                 has_pending_offs: self.shared.lease.has_pending_offs()
                     && self.shared.state.read().has(Feature::EmergencyOff),
@@ -166,6 +175,10 @@ impl PowerReports for PowerReporter {
 
     fn sensor_counts(&self) -> SensorCounts {
         *self.shared.sensor_counts()
+    }
+
+    fn set_operations(&self, list: ListOperations) {
+        drop(self.operations.set(list));
     }
 
     fn everywhere(&self, worst: usize) -> BoxFuture<'_, Vec<(ConductorId, PowerReportResult)>> {

@@ -94,7 +94,7 @@ impl Router {
         let state = self.state.read();
         let record = state.node(request.node);
         let record = record.ok_or_else(|| Refused::no_such_node(request.node))?;
-        let concerns_work = match &request.request {
+        let concerns_work = match request.request.unguarded() {
             NodeRequest::Heartbeat(_)
             | NodeRequest::Seen(_)
             | NodeRequest::Observed(_)

@@ -17,6 +17,8 @@ pub struct BulkPreview {
     /// Nodes in maintenance that are left out.
     pub skipped: usize,
     pub digest: String,
+    /// For the request. Null below feature level 4.
+    pub as_of: Option<u64>,
     pub warning: Option<String>,
 }
 
@@ -26,6 +28,10 @@ pub struct BulkRequest {
     pub select: String,
     /// From a preview. The action is refused if the selector now matches other nodes.
     pub digest: Option<String>,
+    /// From a preview. A machine is left alone if it has got a power-off, an instance, a
+    /// maintenance or a protection since. Default: the time of this request. Since 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<u64>,
     /// For `set-maintenance`.
     pub reason: Option<String>,
     /// For `emergency-off`: if no majority responds, use the local records. Since 0.4.0.
@@ -45,6 +51,7 @@ impl BulkRequest {
         Self {
             select,
             digest: None,
+            as_of: None,
             reason: None,
             without_majority: false,
             deploy: None,
@@ -73,9 +80,15 @@ pub struct DeployRequest {
     pub overwrite: bool,
     #[serde(default)]
     pub dry_run: bool,
+    /// Store the deployment as a rollout. Since 0.4.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub detach: bool,
+    /// With `detach`: begin with one machine of each model.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub canary: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum FirstBoot {
     CloudInit,
@@ -99,6 +112,12 @@ pub struct PasswordRequest {
 #[derive(Deserialize, JsonSchema)]
 #[schemars(extend("required" = ["file"]))]
 pub struct PasswordRequestWithFile(pub PasswordRequest);
+
+impl From<PasswordRequestWithFile> for PasswordRequest {
+    fn from(request: PasswordRequestWithFile) -> Self {
+        request.0
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -169,10 +188,34 @@ pub struct BulkSummary {
     /// Whether there were more failures than the request tolerates.
     pub stopped: bool,
     pub causes: Vec<FailureCause>,
+    /// The rollout as which a detached deployment goes on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32")]
+    pub rollout: Option<u32>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct FailureCause {
     pub cause: String,
     pub nodes: Vec<Box<str>>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Operations {
+    pub operations: Vec<ClientOperation>,
+}
+
+/// An operation that a conductor runs for a client, and does not store.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ClientOperation {
+    pub conductor: Box<str>,
+    /// A bulk action, `enroll` or `passwords`.
+    pub kind: Box<str>,
+    pub user: Option<Box<str>>,
+    pub total: usize,
+    pub waiting: usize,
+    pub running: usize,
+    pub done: usize,
+    pub failed: usize,
+    pub created_at: Option<String>,
 }

@@ -8,7 +8,7 @@
 //!   unknown fields.
 //! - An enum in a response has a variant `Other` for the values of later versions.
 //!
-//! Nothing implements `Debug`, because requests contain passwords.
+//! No request implements `Debug`, because some contain passwords.
 
 #![allow(
     missing_docs,

@@ -36,7 +36,12 @@ pub struct Rollouts {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Rollout {
     pub id: u32,
+    /// `baseline` or `deploy`. Since 0.4.0.
+    #[schemars(with = "String")]
+    pub kind: Option<Box<str>>,
+    /// Empty for a deployment.
     pub runbook: Box<str>,
+    pub image: Option<Box<str>>,
     pub status: RolloutStatus,
     pub user: Option<Box<str>>,
     pub at_once: usize,

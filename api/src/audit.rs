@@ -14,7 +14,7 @@ use baton_model::env::Clock;
 use baton_model::mask::{Audience, MASK, mask};
 use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use hyper::Request;
+use hyper::{Method, Request};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 use std::fs::{File, OpenOptions};
@@ -97,14 +97,20 @@ impl AuditLog {
         if is_agent || !is_wanted {
             return None;
         }
-        let from = request.extensions().get::<Peer>();
-        let mut line = json!({
-            "from": from.map(|peer| peer.0),
-            "method": request.method().as_str(),
-            "path": request.uri().path_and_query().map_or(path, |all| all.as_str()),
-        });
+        let from = request.extensions().get::<Peer>().copied();
+        let path = request
+            .uri()
+            .path_and_query()
+            .map_or(path, |all| all.as_str());
+        Some(Self::line(from, request.method(), path))
+    }
+
+    /// Begins the line of a request.
+    pub(crate) fn line(from: Option<Peer>, method: &Method, path: &str) -> Map<String, Value> {
+        let mut line =
+            json!({"from": from.map(|peer| peer.0), "method": method.as_str(), "path": path});
         mask(&mut line, Audience::Reader);
-        line.as_object().cloned()
+        line.as_object().cloned().unwrap_or_default()
     }
 
     /// Completes `line` (from `before`) with the response, and writes it. A failed write, such as

@@ -5,10 +5,9 @@
 use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
-use crate::admin::{AdminApi, AdminToken, ApiPorts, Forwarder, is_enrollment};
+use crate::admin::{AdminApi, AdminToken, ApiPorts, is_enrollment};
 use crate::audit::AuditLog;
 use crate::bmc_events::BmcEvents;
-use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
 use crate::http::csrf::{name_of, refuse_foreign_page};
 use crate::http::identity::{Peer, is_public};
@@ -162,8 +161,7 @@ where
         return refused.into_response();
     }
     if is_bulk {
-        let forwarder = Forwarder::new(api, &parts);
-        parts.extensions.insert(forwarder);
+        parts.extensions.insert(api.clone());
     }
     // A dry run makes the same checks as the Bare Metal API.
     parts.extensions.insert(api.options());
@@ -307,20 +305,7 @@ impl Listeners {
             let mut metrics = Registry::default();
             let changes = ports.changes.clone();
             let events = BmcEvents::new(ports.nodes.clone());
-            let api = PublicApi::new(
-                Deps {
-                    state: ports.state.clone(),
-                    proposer: ports.proposer.clone(),
-                    nodes: ports.nodes.clone(),
-                    env: ports.env.clone(),
-                    changes: ports.changes.clone(),
-                    notifier: ports.notifier.clone(),
-                    drives: ports.drives.clone(),
-                    rules: ports.rules,
-                    policy: ports.policy.clone(),
-                },
-                ApiOptions::from(config),
-            );
+            let api = PublicApi::new(ports.deps(), ApiOptions::from(config));
             api.register_metrics(&mut metrics);
             notifications.register(&mut metrics);
             register_notifier_metrics(&mut metrics, ports.notifier.clone());
@@ -328,7 +313,7 @@ impl Listeners {
             register_power_metrics(&mut metrics, ports.power.clone());
             let token = AdminToken::of_conductor(config, &*ports.env.entropy);
             let operators = AdminApi::new(ports, token, Arc::new(Mutex::new(metrics)));
-            let rollouts = operators.drive_rollouts(api.clone(), audit.clone());
+            let rollouts = operators.drive_audited(api.clone(), audit.clone());
             let shared_api = api.clone();
             let handler = audited(audit.clone(), move |request| {
                 let api = shared_api.clone();

@@ -7,10 +7,10 @@
 use super::nodes::Node;
 use super::power::question;
 use super::screen::confirm;
-use baton_model::level::Feature;
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, render, with_query};
 use baton_admin_types as wire;
+use baton_model::level::Feature;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -260,7 +260,10 @@ impl AdminClient {
         }
         let members: wire::Members = self.fetch("/admin/v1/members").await?;
         let mut legacy_steps = None;
-        if !members.feature_level.is_some_and(|level| Feature::Rollouts.is_in(level)) {
+        if !members
+            .feature_level
+            .is_some_and(|level| Feature::Rollouts.is_in(level))
+        {
             print(
                 "until all conductors are upgraded, this command changes the machines itself, regardless of their models: keep it running",
             );

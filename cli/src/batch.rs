@@ -17,6 +17,12 @@ impl AdminClient {
         print: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let summary = self.follow_bulk(path, body, print).await?;
+        if let Some(id) = summary.rollout {
+            print(&format!(
+                "rollout {id} has started; `baton rollout follow {id}` waits for its result"
+            ));
+            return Ok(());
+        }
         print_causes(&summary, print);
         Outcome::of(&summary).report(print)
     }

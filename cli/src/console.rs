@@ -2,8 +2,8 @@
 
 use super::status::{display_text, fields};
 use super::{AdminClient, ClientError, list};
-use baton_terminal::Filter;
 use baton_admin_types as wire;
+use baton_terminal::Filter;
 use clap::Args;
 
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};

@@ -51,8 +51,20 @@ pub struct DeployArgs {
     #[arg(long, value_name = "N", default_value_t = 50)]
     at_once: usize,
     /// Number of failures to tolerate. After one more, no further machine is started.
-    #[arg(long, value_name = "N", default_value_t = 5)]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 5,
+        default_value_if("canary", "true", "0")
+    )]
     failures: usize,
+    /// Hand the deployment to the cluster as a rollout, and return when the image is verified.
+    /// `baton rollout` follows, pauses and cancels it.
+    #[arg(long)]
+    detach: bool,
+    /// Begin with one machine of each model, and tolerate no failure unless `--failures` is given.
+    #[arg(long, requires = "detach")]
+    canary: bool,
 }
 
 /// Returns the text of a file with public keys. A private key does not leave this process.
@@ -125,11 +137,16 @@ impl AdminClient {
         if preview.matching == 0 {
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
+        if args.detach && preview.as_of.is_none() {
+            let text = "--detach needs feature level 4: upgrade all conductors first";
+            return Err(ClientError::new(text));
+        }
         if !args.yes && !args.dry_run && !confirm(&question(&preview, args.overwrite)) {
             return Err(ClientError::new("nothing was changed"));
         }
         let body = wire::BulkRequest {
             digest: Some(preview.digest),
+            as_of: preview.as_of,
             at_once: args.at_once,
             failures: args.failures,
             deploy: Some(wire::DeployRequest {
@@ -142,6 +159,8 @@ impl AdminClient {
                 }),
                 overwrite: args.overwrite,
                 dry_run: args.dry_run,
+                detach: args.detach,
+                canary: args.canary,
             }),
             ..wire::BulkRequest::new(select)
         };

@@ -199,6 +199,7 @@ impl AdminClient {
         let is_confirmed = !args.yes && !args.emergency && std::io::stdin().is_terminal();
         let body = wire::BulkRequest {
             digest: is_confirmed.then_some(preview.digest),
+            as_of: preview.as_of,
             without_majority: args.without_majority,
             at_once: args.at_once,
             failures: args.failures,

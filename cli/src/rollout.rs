@@ -1,9 +1,9 @@
 //! `baton rollout`: shows, follows, pauses, resumes and cancels rollouts. A rollout runs a baseline
-//! on many machines, in the cluster; `baton baseline --apply` starts one.
+//! or a deployment on many machines, in the cluster.
 
 use super::args::{AdminArgs, ReportArgs};
 use super::batch::Outcome;
-use super::status::{cells, columns};
+use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, with_query};
 use baton_admin_types as wire;
 use baton_admin_types::RolloutStatus::{Cancelled, Paused, Running, Stopped};
@@ -69,7 +69,7 @@ fn table(rollouts: &[wire::Rollout]) -> String {
     for one in rollouts {
         rows.push(cells![
             one.id,
-            one.runbook,
+            one.image.as_ref().map_or(&*one.runbook, |_| "(deploy)"),
             one.status,
             one.total,
             one.waiting,
@@ -84,13 +84,17 @@ fn table(rollouts: &[wire::Rollout]) -> String {
 
 fn overview(report: &wire::Rollouts) -> String {
     match report.rollouts.as_slice() {
-        [] => "there is no rollout; `baton baseline --apply` starts one".to_owned(),
+        [] => "there is no rollout; `baton baseline --apply` or `baton deploy --detach` starts one"
+            .to_owned(),
         all => table(all),
     }
 }
 
 fn detail(wire::RolloutDetail { rollout, machines }: &wire::RolloutDetail) -> String {
-    let head = table(std::slice::from_ref(rollout));
+    let mut head = table(std::slice::from_ref(rollout));
+    if let Some(image) = &rollout.image {
+        head += &format!("\nimage: {}", display_text(image));
+    }
     if machines.is_empty() {
         return head;
     }
@@ -208,7 +212,9 @@ impl AdminClient {
                     all: now.total,
                     done: now.done,
                     failed: now.failed,
-                    is_stopped: now.failed > now.failures,
+                    // The machines that a deployment skips do not count towards the limit.
+                    is_stopped: now.failed > now.failures
+                        && (now.image.is_none() || now.status == Stopped),
                 };
                 return outcome.report(print);
             } else if (now.status == Paused) != is_paused {

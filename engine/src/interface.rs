@@ -12,7 +12,6 @@
 use super::relatives::{Parent, Relatives};
 use crate::pool::Priority;
 use baton_model::command::{NodeChange, Reply};
-use baton_model::compat::texts;
 use baton_model::env::Mono;
 use baton_model::hardware::Provided;
 use baton_model::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
@@ -99,7 +98,7 @@ impl Context<'_> {
 
     /// The change that sets `last_error`.
     pub(super) fn error(&self, info: impl Into<ErrorInfo>, text: &str) -> NodeChange {
-        if texts::has_kinds(self.level) {
+        if Feature::MessageKinds.is_in(self.level) {
             NodeChange::Error((info.into(), text.into()))
         } else {
             NodeChange::LastError(Some(text.into()))

@@ -95,6 +95,7 @@ mod conductors;
 mod corrections;
 mod emergency;
 mod events;
+mod guard;
 mod logins;
 mod rollouts;
 
@@ -349,7 +350,7 @@ impl Entry<'_> {
             |change: &NodeChange| matches!(change, NodeChange::Correct(one) if one.limit.is_some());
         let is_counted = changes.iter().any(is_counted);
         let next_intent = record.next_intent;
-        let of_rollout = self.check_rollout_request(&record, &changes)?;
+        let transition = self.check_guard(&record, &changes)?;
         for change in changes {
             match change {
                 NodeChange::Findings { kind, body } => findings.push((kind, body)),
@@ -368,8 +369,8 @@ impl Entry<'_> {
         if is_counted {
             self.count_correction(&record);
         }
-        if let Some((machine, stage)) = of_rollout {
-            self.advance(machine, stage, None);
+        if let Some(transition) = transition {
+            self.advance(transition.machine, transition.to, None);
         }
         for (kind, body) in findings {
             self.put_findings(record.id, kind, &body);
@@ -629,7 +630,7 @@ impl Entry<'_> {
                     intent.incarnation = Incarnation(0);
                 }
             }
-            NodeChange::RequireLevel2 | NodeChange::RequireLevel(_) => {}
+            NodeChange::RequireLevel2 | NodeChange::RequireLevel(_) | NodeChange::Guard(_) => {}
             NodeChange::Fenced => record.unfenced = None,
             NodeChange::Asked { id, alone } => {
                 if alone {
@@ -672,6 +673,9 @@ impl Entry<'_> {
             record.revision = record.revision.next();
             if self.state.has(Feature::Logins) {
                 logins::follow_edit(old, &mut record, self.position.index, self.at);
+            }
+            if self.state.has(Feature::Preconditions) {
+                record.note_interventions(old, self.position.serial());
             }
             record.update_hold(old);
             record.update_queued(old, self.state.level());

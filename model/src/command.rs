@@ -42,7 +42,7 @@ use crate::node::record::{Fault, NodeRecord, RefusedLogin};
 use crate::node::unfinished::Unfinished;
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Delivery;
-use crate::rollout::RolloutCommand;
+use crate::rollout::{Guard, RolloutCommand};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
@@ -132,7 +132,7 @@ pub enum Command {
     /// machines.
     #[serde(serialize_with = "Since::<3>::variant")]
     Corrections(CorrectionsCommand),
-    /// Creates or changes a rollout, which runs a baseline on many machines.
+    /// Creates or changes a rollout.
     #[serde(serialize_with = "Since::<3>::variant")]
     Rollout(RolloutCommand),
     /// Records an emergency power-off that a conductor has made without a majority.
@@ -358,7 +358,7 @@ pub enum NodeChange {
     /// BMC session has ended or can do no harm any more.
     Fenced,
     /// Record the API request that caused these changes, so that a retry of it is not executed
-    /// again. If a rollout has sent the request, this also advances the rollout's machine.
+    /// again.
     Asked {
         /// The request.
         id: RequestId,
@@ -453,6 +453,9 @@ pub enum NodeChange {
     /// Set `last_error` together with its description.
     #[serde(serialize_with = "Since::<4>::variant")]
     Error((ErrorInfo, Box<str>)),
+    /// Refuse the whole command unless this guard of a fleet operation holds.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Guard(Box<Guard>),
 }
 
 impl NodeChange {

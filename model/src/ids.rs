@@ -103,6 +103,24 @@ impl From<LogIndex> for Position {
     }
 }
 
+/// Parses a UUID that a client sent. Only the hyphenated form is accepted. Otherwise a name that
+/// consists of 32 hex digits would be mistaken for a UUID.
+#[must_use]
+pub fn parse_uuid(text: &str) -> Option<Uuid> {
+    (text.len() == 36)
+        .then(|| Uuid::try_parse(text).ok())
+        .flatten()
+}
+
+/// Whether a text can be a resource name: 1 to 255 of RFC 3986's unreserved characters.
+#[must_use]
+pub fn is_name(text: &str) -> bool {
+    (1..=255).contains(&text.len())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~'))
+}
+
 /// The id of one API request, `req-<uuid>`. A retry with the same id is not executed again.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct RequestId(pub Box<str>);

@@ -179,6 +179,10 @@ features! {
         LeakDetectors,
         /// Members respond to health requests.
         MemberHealth,
+        /// Refusals, errors and boot reports have a kind.
+        MessageKinds,
+        /// `apply` checks the precondition of fleet operations, and a rollout can be a deployment.
+        Preconditions,
         /// The leader checks the quorum before it changes the voters.
         QuorumCheck,
         /// The API recognises Nova's stale stop of a held node.

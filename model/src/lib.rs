@@ -34,6 +34,7 @@ pub mod outbox;
 pub mod ownership;
 pub mod planted;
 pub mod port;
+pub mod precondition;
 pub mod rollout;
 pub mod secret;
 pub mod session;

@@ -48,6 +48,9 @@ fn write(out: &mut Scrape<'_>, ports: &ApiPorts, counts: &Counts) -> fmt::Result
     out.gauge("baton_power_corrections_held", help, has_hold.into())?;
     let help = "Nodes whose power change waits for its turn";
     out.gauge("baton_nodes_queued", help, counts.queued)?;
+    let help = "Rollouts that too many failures have stopped";
+    let stopped = state.read().rollouts().stopped().count();
+    out.gauge("baton_rollouts_stopped", help, stopped as u64)?;
     let help = "Conductors of the cluster by status";
     out.gauges("baton_conductors", help, "status", conductors)?;
     let help = "Nodes by provision state";

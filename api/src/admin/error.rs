@@ -7,10 +7,6 @@ use axum::response::{IntoResponse, Response};
 use baton_admin_types::ErrorBody;
 use baton_model::port::cluster::{ChangeError, ProposeError};
 use baton_model::port::node::NodeError;
-use serde::de::DeserializeOwned;
-
-/// The result of a handler.
-pub(super) type AdminResult = Result<Reply, AdminError>;
 
 /// A refused or failed admin request.
 #[derive(Debug)]
@@ -45,11 +41,6 @@ impl AdminError {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
-    /// Parses a JSON body. The error message shows `example` as the expected form.
-    pub(super) fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Self> {
-        serde_json::from_slice(body).map_err(|error| Self::bad(format!("Send {example}: {error}")))
-    }
-
     /// Returns the error for an invalid `select` parameter.
     pub(super) fn of_select(reason: impl std::fmt::Display) -> Self {
         Self::bad(format!("select: {reason}"))
@@ -72,6 +63,12 @@ impl IntoResponse for AdminError {
 
 impl From<ApiError> for AdminError {
     fn from(error: ApiError) -> Self {
+        Self::new(error.status, error.text)
+    }
+}
+
+impl From<AdminError> for ApiError {
+    fn from(error: AdminError) -> Self {
         Self::new(error.status, error.text)
     }
 }

@@ -15,7 +15,7 @@ use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub(super) use wire::SelectQuery;
+use wire::SelectQuery;
 
 /// Interns strings that many nodes share, so that each is sent only once.
 #[derive(Default)]

@@ -11,6 +11,7 @@ mod bmcs;
 mod body;
 mod bulk;
 mod cache;
+mod caller;
 mod cluster;
 mod cluster_metrics;
 mod compute;
@@ -27,6 +28,7 @@ mod locks;
 mod members;
 mod nodes;
 mod openapi;
+mod operations;
 mod page;
 mod pins;
 pub(crate) mod power_metrics;
@@ -45,12 +47,12 @@ mod typed;
 mod watch;
 
 pub use auth::AdminToken;
-pub(crate) use bulk::Forwarder;
 pub(crate) use enroll::is_enrollment;
 
 use self::cache::Cache;
 use self::select::Selector;
 use crate::audit::{AuditLog, AuditedCall};
+use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
 use crate::cluster::scan::blocking;
 use crate::http::budget::{Account, Budget};
@@ -67,6 +69,8 @@ use axum::http::request::Parts;
 use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use baton_fleet::kinds::enroll::Detector;
+use baton_fleet::rollouts::Driver;
 use baton_model::env::Env;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::level::Feature;
@@ -135,6 +139,24 @@ pub struct ApiPorts {
     pub policy: Policy,
 }
 
+impl ApiPorts {
+    /// Returns those that the Bare Metal API needs.
+    #[must_use]
+    pub fn deps(&self) -> Deps {
+        Deps {
+            state: self.state.clone(),
+            proposer: self.proposer.clone(),
+            nodes: self.nodes.clone(),
+            env: self.env.clone(),
+            changes: self.changes.clone(),
+            notifier: self.notifier.clone(),
+            drives: self.drives.clone(),
+            rules: self.rules,
+            policy: self.policy.clone(),
+        }
+    }
+}
+
 /// Shared by all requests.
 struct Admin {
     ports: ApiPorts,
@@ -145,10 +167,10 @@ struct Admin {
     problems: Cache<attention::Recorded>,
     racks: Cache<baton_admin_types::Racks>,
     watchers: Arc<Semaphore>,
-    bulk_actions: Arc<Semaphore>,
+    operations: Arc<operations::Running>,
     login_tests: Semaphore,
     refused_tests: bmcs::RefusedTests,
-    detections: Semaphore,
+    detector: Arc<Detector>,
     file_reads: Arc<Semaphore>,
     gate: Arc<AdminToken>,
 }
@@ -199,9 +221,15 @@ impl Admin {
 
     /// Sends a request to the conductor of a node, with a new request id.
     async fn request(&self, node: NodeId, request: NodeRequest) -> Result<NodeResponse, NodeError> {
+        self.ports
+            .nodes
+            .request(node, self.request_id(), request)
+            .await
+    }
+
+    fn request_id(&self) -> RequestId {
         let id = request_id::generate(&*self.ports.env.entropy);
-        let id = RequestId(id.to_str().unwrap_or_default().into());
-        self.ports.nodes.request(node, id, request).await
+        RequestId(id.to_str().unwrap_or_default().into())
     }
 }
 
@@ -222,6 +250,7 @@ impl AdminApi {
     pub fn new(ports: ApiPorts, token: AdminToken, registry: Arc<Mutex<Registry>>) -> Self {
         let gate = Arc::new(token);
         let admin = Arc::new(Admin {
+            detector: Arc::new(Detector::new(Arc::clone(&ports.machines))),
             ports,
             registry,
             power: Cache::default(),
@@ -229,13 +258,17 @@ impl AdminApi {
             problems: Cache::default(),
             racks: Cache::default(),
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
-            bulk_actions: Arc::new(Semaphore::new(bulk::RUNNING_MAX)),
+            operations: Arc::default(),
             login_tests: Semaphore::new(bmcs::TRIES_MAX),
             refused_tests: bmcs::RefusedTests::default(),
-            detections: Semaphore::new(enroll::DETECTIONS_MAX),
             file_reads: Arc::new(Semaphore::new(enroll::READS_MAX)),
             gate: Arc::clone(&gate),
         });
+        let running = Arc::clone(&admin.operations);
+        admin
+            .ports
+            .power
+            .set_operations(Box::new(move || running.reports()));
         let router = Router::new()
             .route("/", get(async || page::file("index.html")))
             .route("/page/{file}", get(page::show))
@@ -259,13 +292,26 @@ impl AdminApi {
     }
 
     /// Returns the future that drives rollouts, with requests to `api`. It never ends.
-    pub(crate) fn drive_rollouts(
+    pub fn drive_rollouts(&self, api: PublicApi) -> impl Future<Output = ()> + use<> {
+        self.drive_audited(api, None)
+    }
+
+    pub(crate) fn drive_audited(
         &self,
         api: PublicApi,
         audit: Option<Arc<AuditLog>>,
     ) -> impl Future<Output = ()> + use<> {
-        let admin = Arc::clone(&self.admin);
-        rollouts::driver::Driver { admin, api, audit }.run()
+        let (ports, caller) = (
+            &self.admin.ports,
+            caller::Caller::new(&self.admin, api, audit),
+        );
+        let driver = Driver {
+            me: ports.cluster.report().me,
+            state: ports.state.clone(),
+            proposer: Arc::clone(&ports.proposer),
+            backend_of: Arc::new(move |user| Arc::new(caller.clone().with(Identity::Admin(user)))),
+        };
+        driver.run()
     }
 
     /// Admits a request that arrived at the admin endpoint and is passed on to the Bare Metal API

@@ -14,12 +14,10 @@ use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
+use baton_model::node::rack::{NAME_BYTES_MAX, is_name};
 use baton_model::state::ClusterState;
 use futures_util::future::try_join_all;
 use std::collections::BTreeMap;
-
-/// Maximum length of a rack name; the same as that of a label in DNS or Kubernetes.
-const NAME_BYTES_MAX: usize = 63;
 
 /// Number of node edits that are proposed together, so that they share Raft log entries and writes
 /// to disk.
@@ -47,26 +45,6 @@ fn count(state: &ClusterState) -> wire::Racks {
     wire::Racks {
         racks: racks.collect(),
     }
-}
-
-/// Whether `name` is a valid rack name. It must be usable in a selector (a filter expression for
-/// nodes), so it must not contain characters that have a special meaning there.
-fn is_name(name: &str) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/".contains(&byte);
-    (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)
-}
-
-/// Returns the name for a rack as people write it in a list: `Rack 12` becomes `rack-12`.
-pub(super) fn name_for(text: &str) -> Result<Box<str>, String> {
-    let words = text.split(|letter: char| !letter.is_alphanumeric() && !"-_.:/".contains(letter));
-    let words: Vec<&str> = words.filter(|word| !matches!(*word, "" | "-")).collect();
-    let name = words.join("-").to_lowercase();
-    if !is_name(&name) {
-        return Err(format!(
-            "the name of a rack has 1 to {NAME_BYTES_MAX} letters from A to Z, digits and `-_.:/`"
-        ));
-    }
-    Ok(name.into())
 }
 
 /// Sets the rack of a node, unless the node has been deleted.
@@ -113,22 +91,4 @@ pub(super) async fn assign(
         rack,
         nodes: nodes.len(),
     }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_rack_gets_a_name_that_selectors_take() {
-        for (text, name) in [
-            ("Rack 12", Some("rack-12")),
-            (" Hall A - Rack #3 ", Some("hall-a-rack-3")),
-            ("dc1/R04", Some("dc1/r04")),
-            ("Süd 1", None),
-            ("?", None),
-        ] {
-            assert_eq!(name_for(text).ok().as_deref(), name, "{text}");
-        }
-    }
 }

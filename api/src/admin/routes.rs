@@ -1,18 +1,15 @@
 //! The routes of the admin endpoint, each with its purpose for the OpenAPI document.
 
 use super::openapi::{Describe, Document, Signature};
-use super::typed::{JsonBody, JsonReply, Lines};
 use super::{
     Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, details,
-    dry_run, enroll, fleet, locks, members, nodes, pins, racks, rebalance, rollouts, sensors,
-    staleness, watch,
+    dry_run, enroll, fleet, locks, members, nodes, operations, pins, racks, rebalance, rollouts,
+    sensors, staleness, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
-use axum::extract::Query;
 use axum::handler::Handler;
 use axum::routing::{MethodFilter, get, on};
-use baton_admin_types as wire;
 use baton_model::rollout::Order;
 use std::sync::Arc;
 
@@ -32,22 +29,17 @@ struct Routes {
 
 impl Routes {
     /// Adds a route whose parameters, body and response are the types in the handler's signature.
-    fn add<H, T: 'static, A>(self, method: Method, path: &str, handler: H, purpose: &str) -> Self
-    where
-        H: Handler<T, Arc<Admin>> + Signature<A>,
-    {
-        self.declare::<H::Types, T>(method, path, handler, purpose)
-    }
-
-    /// Adds a route that the types `D` describe. Nothing checks them, so prefer `add`.
-    fn declare<D: Describe, T: 'static>(
+    fn add<H, T: 'static, A>(
         mut self,
         (filter, method): Method,
         path: &str,
-        handler: impl Handler<T, Arc<Admin>>,
+        handler: H,
         purpose: &str,
-    ) -> Self {
-        self.document.add(method, path, purpose, D::describe);
+    ) -> Self
+    where
+        H: Handler<T, Arc<Admin>> + Signature<A>,
+    {
+        self.document.add(method, path, purpose, H::Types::describe);
         self.router = self.router.route(path, on(filter, handler));
         self
     }
@@ -153,40 +145,30 @@ fn routes() -> Routes {
             "Makes another conductor the leader")
         .add(GET, "/admin/v1/cluster/backup", members::backup,
             "A backup of all records, including BMC passwords.")
-        .declare::<(Query<wire::SelectQuery>, JsonReply<wire::BulkPreview>), _>(
-            GET, "/admin/v1/bulk/{action}", bulk::preview,
+        .add(GET, "/admin/v1/bulk/{action}", bulk::preview,
             "The nodes that a bulk action would take. Changes nothing.")
-        .declare::<(JsonBody<wire::BulkRequest>, Lines<wire::BulkLine>), _>(
-            POST, "/admin/v1/bulk/{action}", bulk::run,
+        .add(POST, "/admin/v1/bulk/{action}", bulk::run,
             "Runs a bulk action, and reports each node in a line of JSON.")
-        .declare::<(JsonBody<wire::PasswordRequest>, JsonReply<wire::PasswordPreview>), _>(
-            POST, "/admin/v1/bulk/passwords/preview", bulk::passwords::preview,
+        .add(POST, "/admin/v1/bulk/passwords/preview", bulk::passwords::preview,
             "The BMC accounts that a change of passwords would take. Changes nothing.")
-        .declare::<(JsonBody<wire::PasswordRequestWithFile>, Lines<wire::BulkLine>), _>(
-            POST, "/admin/v1/bulk/passwords", bulk::passwords::run,
+        .add(POST, "/admin/v1/bulk/passwords", bulk::passwords::run,
             "Changes or stores BMC passwords, and reports each node in a line of JSON.")
-        .declare::<(JsonBody<wire::EnrollRequest>, JsonReply<wire::EnrollPreview>, Lines<wire::EnrollLine>), _>(
-            POST, "/admin/v1/enroll/preview", enroll::preview,
+        .add(POST, "/admin/v1/enroll/preview", enroll::preview,
             "What the enrollment of a list of machines would do.")
-        .declare::<(JsonBody<wire::EnrollRequest>, Lines<wire::BulkLine>), _>(
-            POST, "/admin/v1/enroll", enroll::run,
+        .add(POST, "/admin/v1/enroll", enroll::run,
             "Enrolls a list of machines, and reports each in a line of JSON.")
-        .declare::<JsonReply<wire::Rollouts>, _>(
-            GET, "/admin/v1/rollouts", rollouts::list,
+        .add(GET, "/admin/v1/operations", operations::list,
+            "The bulk actions that are running, on all conductors that respond.")
+        .add(GET, "/admin/v1/rollouts", rollouts::list,
             "All rollouts, the newest first, and the conductor that drives them.")
-        .declare::<(JsonBody<wire::RolloutRequest>, JsonReply<wire::Rollout>), _>(
-            POST, "/admin/v1/rollouts", rollouts::create::run,
+        .add(POST, "/admin/v1/rollouts", rollouts::create::run,
             "Starts a rollout, which runs a baseline on these nodes.")
-        .declare::<(Query<wire::RolloutQuery>, JsonReply<wire::RolloutDetail>), _>(
-            GET, "/admin/v1/rollouts/{rollout}", rollouts::show,
+        .add(GET, "/admin/v1/rollouts/{rollout}", rollouts::show,
             "A rollout with its machines that are in progress or have failed.")
-        .declare::<JsonReply<wire::Rollout>, _>(
-            POST, "/admin/v1/rollouts/{rollout}/pause", order(Order::Pause),
+        .add(POST, "/admin/v1/rollouts/{rollout}/pause", order(Order::Pause),
             "Starts no further machine until the rollout is resumed.")
-        .declare::<JsonReply<wire::Rollout>, _>(
-            POST, "/admin/v1/rollouts/{rollout}/resume", order(Order::Run),
+        .add(POST, "/admin/v1/rollouts/{rollout}/resume", order(Order::Run),
             "Continues a rollout that is paused or stopped.")
-        .declare::<JsonReply<wire::Rollout>, _>(
-            POST, "/admin/v1/rollouts/{rollout}/cancel", order(Order::Cancel),
+        .add(POST, "/admin/v1/rollouts/{rollout}/cancel", order(Order::Cancel),
             "Never starts a further machine.")
 }

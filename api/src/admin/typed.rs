@@ -11,15 +11,25 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use baton_admin_types::{NodeChanged, NodeGone};
 use bytes::Bytes;
+use futures_util::stream::unfold;
+use futures_util::{Stream, StreamExt as _};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::json;
+use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::ops::Deref;
+use std::time::Duration;
+use tokio::time::timeout;
 
 const NDJSON: &str = "application/x-ndjson";
 const EVENT_STREAM: &str = "text/event-stream";
 const OCTET_STREAM: &str = "application/octet-stream";
+
+/// While there is nothing to report, an empty line is sent at this interval, so that the client
+/// does not time out.
+const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
 pub(super) type JsonResult<T> = Result<JsonReply<T>, AdminError>;
 
@@ -30,7 +40,8 @@ pub(super) struct JsonBody<T>(Bytes, PhantomData<T>);
 impl<T: DeserializeOwned> JsonBody<T> {
     /// The error message shows `example` as the expected form.
     pub(super) fn parse(&self, example: &str) -> Result<T, AdminError> {
-        AdminError::parse(self, example)
+        serde_json::from_slice(self)
+            .map_err(|error| AdminError::bad(format!("Send {example}: {error}")))
     }
 }
 
@@ -79,7 +90,24 @@ impl<T: JsonSchema> Describe for JsonReply<T> {
 }
 
 /// 200 with a stream that has a `T` in each line.
-pub(super) struct Lines<T>(pub(super) Body, pub(super) PhantomData<T>);
+pub(super) struct Lines<T>(Body, PhantomData<T>);
+
+impl<T: Serialize + 'static> Lines<T> {
+    pub(super) fn of(lines: impl Stream<Item = T> + Send + 'static) -> Self {
+        Self(
+            kept_alive(lines.map(|line| format!("{}\n", json!(line)))),
+            PhantomData,
+        )
+    }
+}
+
+fn kept_alive(parts: impl Stream<Item = String> + Send + 'static) -> Body {
+    Body::from_stream(unfold(parts.boxed(), |mut parts| async move {
+        let part = timeout(KEEP_ALIVE, parts.next()).await;
+        let part = part.unwrap_or_else(|_| Some("\n".to_owned()))?;
+        Some((Ok::<_, Infallible>(Bytes::from(part)), parts))
+    }))
+}
 
 impl<T> IntoResponse for Lines<T> {
     fn into_response(self) -> Response {
@@ -90,6 +118,28 @@ impl<T> IntoResponse for Lines<T> {
 impl<T: JsonSchema> Describe for Lines<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.response::<T>(NDJSON);
+    }
+}
+
+/// 200 with a stream that is either one `T`, or an `L` in each line.
+pub(super) struct JsonOrLines<T, L>(Response, PhantomData<(T, L)>);
+
+impl<T, L> JsonOrLines<T, L> {
+    pub(super) fn new(has_lines: bool, parts: impl Stream<Item = String> + Send + 'static) -> Self {
+        let headers = [(CONTENT_TYPE, if has_lines { NDJSON } else { JSON })];
+        Self((headers, kept_alive(parts)).into_response(), PhantomData)
+    }
+}
+
+impl<T, L> IntoResponse for JsonOrLines<T, L> {
+    fn into_response(self) -> Response {
+        self.0
+    }
+}
+
+impl<T: JsonSchema, L: JsonSchema> Describe for JsonOrLines<T, L> {
+    fn describe(operation: &mut Operation<'_>) {
+        <(JsonReply<T>, Lines<L>)>::describe(operation);
     }
 }
 

@@ -47,7 +47,7 @@ impl Changes {
     /// Waits until `check` returns a value. It is called again after each change of the node, or of
     /// an object with the node's UUID, such as its BIOS settings.
     pub(crate) async fn until<T>(&self, node: NodeId, check: impl Fn() -> Option<T>) -> T {
-        let mut changes = self.channel_of(node.0).subscribe();
+        let mut changes = self.watch(node);
         loop {
             if let Some(found) = check() {
                 return found;
@@ -55,6 +55,10 @@ impl Changes {
             // This cannot fail, because `self` has the sender.
             drop(changes.changed().await);
         }
+    }
+
+    pub(crate) fn watch(&self, node: NodeId) -> watch::Receiver<()> {
+        self.channel_of(node.0).subscribe()
     }
 
     fn wake_all(&self) {

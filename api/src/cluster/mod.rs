@@ -81,15 +81,6 @@ pub struct Deps {
     pub policy: Policy,
 }
 
-/// A request extension that marks a request as part of a bulk action (one action on many nodes).
-/// The machines of such requests are powered on gradually instead of all at once.
-#[derive(Clone, Copy)]
-pub(crate) struct Paced;
-
-/// Marks the requests of an emergency power-off.
-#[derive(Clone, Copy)]
-pub(crate) struct Emergency;
-
 /// The axum extractor through which handlers get the cluster.
 pub(crate) type Handle = State<Arc<Cluster>>;
 
@@ -248,9 +239,17 @@ impl Cluster {
         self.change(format!("node {id}"), || {
             let node = self.state().node(id).cloned();
             let node = node.ok_or_else(|| Refused::no_such_node(id))?;
+            self.check_guard(call, &node)?;
             Ok(edited(&node, decide(&node)?))
         })
         .await
+    }
+
+    /// Checks the precondition of an edit. The edit applies only to this revision of the record.
+    pub(crate) fn check_guard(&self, call: &Call, node: &NodeRecord) -> Result<(), Refused> {
+        call.guard.map_or(Ok(()), |guard| {
+            self.state().check_precondition(guard.precondition, node)
+        })
     }
 
     /// Returns the deadline for a request that starts waiting for node locks now.
@@ -342,6 +341,10 @@ impl Cluster {
             // attach.
             id.0 = format!("{id}-detach").into();
         }
+        let request = match call.guard {
+            Some(guard) => NodeRequest::Guarded(Box::new((guard, request))),
+            None => request,
+        };
         Ok(self.nodes.request(node.id, id, request).await?)
     }
 }

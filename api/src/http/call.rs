@@ -7,12 +7,13 @@ use super::identity::{Identity, forwarded_user};
 use super::policy::{Access, Policy};
 use super::query::{Arguments, Query, parse_json};
 use super::route::Table;
-use super::version::{TooOldResponse, Version, VersionGate};
+use super::version::{MAX, TooOldResponse, Version, VersionGate};
 use crate::options::ApiOptions;
 use axum::extract::{FromRequestParts, MatchedPath, RawPathParams};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
-use baton_model::ids::RequestId;
+use baton_model::ids::{NodeId, RequestId};
+use baton_model::rollout::Guard;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -42,16 +43,43 @@ pub(crate) struct Call {
     pub(crate) path: String,
     /// The body; see [`Call::is_body_deferred`].
     pub(crate) body: Bytes,
-    source: Arc<RequestBody>,
+    source: Option<Arc<RequestBody>>,
     /// The user name, if known.
     pub(crate) user: Option<Box<str>>,
     /// The caller's permissions.
     pub(crate) access: Access,
+    /// Set if the request is part of a fleet operation, and has a precondition.
+    pub(crate) guard: Option<Guard>,
     request_id: HeaderValue,
     params: Vec<String>,
 }
 
 impl Call {
+    /// Creates the context of a request that a fleet operation makes for `node`. It has the newest
+    /// microversion and no body.
+    pub(crate) fn of_operation(
+        method: Method,
+        access: Access,
+        user: Option<Box<str>>,
+        node: NodeId,
+        request_id: HeaderValue,
+    ) -> Self {
+        Self {
+            method,
+            version: Version(MAX),
+            base: "".into(),
+            query: Query::parse(None),
+            path: String::new(),
+            body: Bytes::new(),
+            source: None,
+            user,
+            access,
+            guard: None,
+            request_id,
+            params: vec![node.to_string()],
+        }
+    }
+
     /// Returns a decoded variable segment of the path, by position. A missing segment is a bug in
     /// the route table; it is returned as an empty name, which matches no resource.
     pub(crate) fn segment(&self, at: usize) -> &str {
@@ -90,13 +118,15 @@ impl Call {
     /// Whether reading the body is deferred because the body can be large. If so, `body` is empty
     /// until [`Call::read_body`] is called.
     pub(crate) fn is_body_deferred(&self) -> bool {
-        self.source.is_deferred()
+        self.source.as_ref().is_some_and(|body| body.is_deferred())
     }
 
     /// Reads a deferred body.
     pub(crate) async fn read_body(&mut self) -> Result<(), ApiError> {
-        self.source.read().await?;
-        self.body = self.source.text();
+        if let Some(source) = &self.source {
+            source.read().await?;
+            self.body = source.text();
+        }
         Ok(())
     }
 
@@ -140,7 +170,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
             query: Query::parse(parts.uri.query()),
             path: parts.uri.path().to_owned(),
             body: arrival.body.text(),
-            source: arrival.body,
+            source: Some(arrival.body),
+            guard: None,
             user,
             access: access.of_compute(is_compute),
             request_id: arrival.request_id,

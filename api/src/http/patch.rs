@@ -50,8 +50,11 @@ pub(crate) struct Patch(Vec<Operation>);
 impl Patch {
     /// Reads a patch.
     pub(crate) fn parse(body: &[u8]) -> Result<Self, ApiError> {
+        Self::new(parse_json(body)?)
+    }
+
+    pub(crate) fn new(body: Value) -> Result<Self, ApiError> {
         let schema = |text: String| ApiError::bad(format!("Schema error for patch: {text}"));
-        let body = parse_json(body)?;
         let Value::Array(items) = body else {
             return Err(schema(format!("{} is not of type 'array'", shown(&body))));
         };

@@ -65,7 +65,7 @@ impl Query {
 
 /// The arguments of a PUT: the members of the JSON body, plus the query parameters.
 #[derive(Debug)]
-pub(crate) struct Arguments(Map<String, Value>);
+pub(crate) struct Arguments(pub(crate) Map<String, Value>);
 
 impl Arguments {
     /// Collects `known` arguments; anything else is refused.

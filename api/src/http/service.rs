@@ -22,7 +22,6 @@ use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use baton_model::env::Entropy;
-use baton_model::ids::RequestId;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use std::error::Error;
@@ -101,6 +100,26 @@ impl PublicApi {
         self.0.options.get()
     }
 
+    /// Returns the options as they change with each reload.
+    pub(crate) fn live_options(&self) -> LiveOptions {
+        self.0.options.clone()
+    }
+
+    /// Returns the permissions of a caller for a route, by its pattern below `/v1`.
+    pub(crate) fn access(
+        &self,
+        identity: &Identity,
+        method: &Method,
+        pattern: &str,
+    ) -> Result<Access, ApiError> {
+        let row = self
+            .0
+            .table
+            .find(method, pattern)
+            .ok_or_else(ApiError::no_method)?;
+        Access::new(&self.0.policy, identity, row.action)
+    }
+
     /// Registers the API's metrics.
     pub fn register_metrics(&self, registry: &mut Registry) {
         self.0.metrics.register(registry);
@@ -132,10 +151,7 @@ impl PublicApi {
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
         let started = Instant::now();
-        // Only code in this process can choose the id, because no header becomes an extension.
-        let chosen = request.extensions().get::<RequestId>();
-        let chosen = chosen.and_then(|id| HeaderValue::from_str(&id.0).ok());
-        let id = chosen.unwrap_or_else(|| request_id::generate(&*self.0.entropy));
+        let id = request_id::generate(&*self.0.entropy);
         let (mut parts, body) = request.into_parts();
         let body = Unread(Body::new(body));
         // As in Ironic, the health check needs neither a login nor a version.

@@ -74,18 +74,31 @@ pub(crate) async fn create<T: Editable>(
     resource: &'static Resource<T>,
 ) -> Result<Reply, ApiError> {
     call.query.only(&["dry_run"])?;
-    let draft = draft(cluster, call, resource).await?;
+    let Some(ident) = insert(cluster, call, resource, call.json()?).await? else {
+        return Ok(Reply::done(None));
+    };
+    // If the item was deleted in the meantime, the response is 404.
+    let item = find(cluster, call, resource, &ident)?;
+    Ok(created(call, resource, &item))
+}
+
+/// Creates an item, and returns its identifier; `None` after a dry run.
+pub(crate) async fn insert<T: Editable>(
+    cluster: &Cluster,
+    call: &Call,
+    resource: &'static Resource<T>,
+    body: Value,
+) -> Result<Option<String>, ApiError> {
+    let draft = draft(cluster, call, resource, body).await?;
     let (ident, mut change) = T::create(cluster, call, draft)?;
     check_nodes(cluster, call, resource, &change)?;
     authorize(cluster, call, &mut change)?;
     if call.query.flag("dry_run")? == Some(true) {
-        return Ok(Reply::done(None));
+        return Ok(None);
     }
     let what = format!("{} {ident}", resource.word);
     cluster.propose(what, &change).await?;
-    // If the item was deleted in the meantime, the response is 404.
-    let item = find(cluster, call, resource, &ident)?;
-    Ok(created(call, resource, &item))
+    Ok(Some(ident))
 }
 
 /// Validates the request body and builds a draft: the new item before it is proposed to Raft.
@@ -93,8 +106,9 @@ pub(crate) async fn draft<T: Editable>(
     cluster: &Cluster,
     call: &Call,
     resource: &'static Resource<T>,
+    body: Value,
 ) -> Result<T::Draft, ApiError> {
-    let Value::Object(mut given) = call.json()? else {
+    let Value::Object(mut given) = body else {
         return Err(resource.schema("the body is not of type 'object'"));
     };
     let mut too_new = false;
@@ -165,7 +179,18 @@ pub(crate) async fn update<T: Editable>(
     resource: &'static Resource<T>,
 ) -> Result<Reply, ApiError> {
     call.query.only(T::PATCH_PARAMETERS)?;
-    let patch = Patch::parse(&call.body)?;
+    let new = apply_patch(cluster, call, resource, Patch::parse(&call.body)?).await?;
+    let document = Selection::full(call, resource).document(call, &new);
+    Ok(Reply::json(document))
+}
+
+/// Patches the item that the first segment of the path names, and returns it.
+pub(crate) async fn apply_patch<T: Editable>(
+    cluster: &Cluster,
+    call: &Call,
+    resource: &'static Resource<T>,
+    patch: Patch,
+) -> Result<T, ApiError> {
     for operation in patch.operations() {
         match resource.field(operation.root()).filter(|field| field.patch) {
             Some(field) if !call.version.has(field.since) => return Err(ApiError::not_acceptable()),
@@ -188,8 +213,7 @@ pub(crate) async fn update<T: Editable>(
         .await?;
     let new = find(cluster, call, resource, &ident)?;
     new.publish(cluster, call, &patch).await?;
-    let document = Selection::full(call, resource).document(call, &new);
-    Ok(Reply::json(document))
+    Ok(new)
 }
 
 /// The owner field of resources that belong to a project directly, not through their node.

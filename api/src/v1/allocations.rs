@@ -139,7 +139,7 @@ fn backfilled(
 /// next read shows the result. A backfilled allocation shows its node immediately.
 pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
-    let mut draft = draft(&cluster, &call, &ALLOCATIONS).await?;
+    let mut draft = draft(&cluster, &call, &ALLOCATIONS, call.json()?).await?;
     let node = draft.body.remove("node");
     let backfill = match node.as_ref().and_then(Value::as_str) {
         Some(_) if !call.version.has(58) => {

@@ -13,7 +13,7 @@ pub(crate) mod nodes;
 mod object;
 pub(crate) mod payloads;
 mod portgroups;
-mod ports;
+pub(crate) mod ports;
 mod root;
 pub(crate) mod routes;
 mod runbooks;

@@ -37,6 +37,8 @@ use std::time::Duration;
 struct Reports(StateView);
 
 impl PowerReports for Reports {
+    fn set_operations(&self, _: baton_model::port::power::ListOperations) {}
+
     fn corrected(&self) -> u64 {
         7
     }
@@ -78,6 +80,7 @@ impl PowerReports for Reports {
             .into_iter()
             .collect();
         let report = PowerReport {
+            operations: Vec::new(),
             freshness: self.here(worst),
             pool: PoolReport {
                 limit: 32,

@@ -1,15 +1,16 @@
 //! The bulk action `deploy`, from each state in which it can find a node.
 
-use crate::admin::admin;
+use crate::admin::{admin, admin_request, get};
 use crate::bulk::{fleet, names, post};
 use crate::world::{ME, World};
 use axum::body::{Body, Bytes};
-use axum::http::Request;
+use axum::http::{Method, Request};
 use baton_api::handle_admin_request;
 use baton_model::command::{ActOnNode, Command, DeleteNode, EditNode, Fence, NodeChange, Reply};
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::level::LEVEL;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
@@ -199,6 +200,133 @@ async fn a_machine_with_a_disallowed_boot_mode_is_not_erased() {
     world.enroll("a").await;
     let last = deploy(&world, "a", json!({"image": "https://h/one"})).await;
     assert!(last.to_string().contains("mode is not allowed"), "{last}");
+    assert_eq!(verbs(&world), []);
+}
+
+#[tokio::test]
+async fn overwrite_erases_only_the_instances_of_the_preview() {
+    let (world, _) = fleet(LEVEL).await;
+    world.node_after("a", &["manage", "adopt"]).await;
+    world.node_after("b", &["manage"]).await;
+    let preview = get(&admin(&world), "/admin/v1/bulk/deploy?select=a+b").await;
+    let adopted = world
+        .put("/v1/nodes/b/states/provision", json!({"target": "adopt"}))
+        .await;
+    adopted.expect(202);
+    verbs(&world);
+    let wanted = json!({"image": "https://h/one", "ssh_keys": [KEY], "overwrite": true});
+    let body = json!({"select": "a b", "digest": preview["digest"], "as_of": preview["as_of"], "deploy": wanted});
+    let (_, lines) = post(&world, "deploy", None, body).await;
+    let cause = r#""cause":"the node has got an instance after this action began","nodes":["b"]"#;
+    assert!(
+        lines.contains(cause) && lines.contains(r#""done":1"#),
+        "{lines}"
+    );
+    assert_eq!(
+        verbs(&world)
+            .iter()
+            .filter(|verb| **verb == Verb::Delete)
+            .count(),
+        1
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_canary_stops_a_detached_deployment_and_a_skipped_machine_does_not() {
+    let (world, _) = fleet(LEVEL).await;
+    world
+        .put("/v1/nodes/n1/maintenance", json!({}))
+        .await
+        .expect(202);
+    let wrong = json!([{"op": "add", "path": "/deploy_interface", "value": "ramdisk"}]);
+    world.patch("/v1/nodes/n2", wrong).await.expect(200);
+    let wanted = json!({"image": "https://me:hunter2@h/one?sig=hunter2", "ssh_keys": [KEY], "detach": true, "canary": true});
+    let (_, line) = post(
+        &world,
+        "deploy",
+        None,
+        json!({"select": "*", "deploy": wanted, "failures": 0}),
+    )
+    .await;
+    assert!(line.contains(r#""rollout":1"#), "{line}");
+    let api = admin(&world);
+    let drive = async || {
+        drop(
+            timeout(
+                Duration::from_secs(60),
+                api.drive_rollouts(world.api.clone()),
+            )
+            .await,
+        );
+        get(&api, "/admin/v1/rollouts/1").await
+    };
+    let shown = drive().await;
+    assert!(
+        shown["status"] == "stopped" && shown["waiting"] == 7,
+        "{shown}"
+    );
+    assert!(!shown.to_string().contains("hunter2"), "{shown}");
+    assert_eq!(verbs(&world), []);
+    assert!(
+        get(&api, "/admin/v1/attention")
+            .await
+            .to_string()
+            .contains("rollout stopped")
+    );
+    let (_, metrics) = admin_request(&api, Method::GET, "/metrics", None).await;
+    assert!(String::from_utf8_lossy(&metrics).contains("baton_rollouts_stopped 1"));
+    admin_request(
+        &api,
+        Method::POST,
+        "/admin/v1/rollouts/1/resume",
+        Some(json!({})),
+    )
+    .await;
+    assert_eq!(drive().await["done"], 7);
+    assert_eq!(names(&world, "state!=active").await, "n1 n2");
+}
+
+#[tokio::test]
+async fn a_dry_run_stores_no_rollout_and_a_mixed_cluster_refuses_one() {
+    for (level, options, status) in [
+        (LEVEL, ["detach", "dry_run"], 200),
+        (3, ["detach"; 2], 409),
+        (LEVEL, ["canary"; 2], 400),
+    ] {
+        let (world, _) = fleet(level).await;
+        let wanted = json!({"image": "https://h/one", "ssh_keys": [KEY], options[0]: true, options[1]: true});
+        let (found, text) = post(
+            &world,
+            "deploy",
+            None,
+            json!({"select": "*", "deploy": wanted}),
+        )
+        .await;
+        assert_eq!((found, verbs(&world)), (status, vec![]), "{text}");
+        assert_eq!(world.cluster.state.read().rollouts().iter().count(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_newer_power_off_also_wins_in_a_mixed_cluster() {
+    let (world, node) = with_cleaning_node().await;
+    let mut lines = waiting_deployment(&world).await;
+    let mut changes = Vec::from(
+        [Verb::Resume, Verb::Done].map(|verb| NodeChange::Provision { verb, target: None }),
+    );
+    changes.push(NodeChange::Power {
+        state: Some(PowerState::Off),
+        cause: PowerCause::User,
+        notify: false,
+    });
+    verbs(&world);
+    world.cluster.act(node, changes);
+    assert!(
+        next(&mut lines, "error", AT_ONCE)
+            .await
+            .to_string()
+            .contains("switched the machine off")
+    );
     assert_eq!(verbs(&world), []);
 }
 

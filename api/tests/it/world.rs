@@ -229,6 +229,7 @@ impl NodeGateway for Owner {
         request: NodeRequest,
     ) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
         Box::pin(async move {
+            let request = request.unguarded().clone();
             self.requests
                 .lock()
                 .expect("not poisoned")
@@ -298,9 +299,10 @@ impl NodeGateway for Owner {
                 NodeRequest::Console(ConsoleRequest::Viewer) => Ok(NodeResponse::Console(
                     ConsoleResponse::Viewer(Ok("https://bmc/".into())),
                 )),
-                NodeRequest::Console(_) | NodeRequest::Probe(_) | NodeRequest::Event(_) => {
-                    Err(NodeError::NotOwner(None))
-                }
+                NodeRequest::Console(_)
+                | NodeRequest::Probe(_)
+                | NodeRequest::Event(_)
+                | NodeRequest::Guarded(_) => Err(NodeError::NotOwner(None)),
                 NodeRequest::Inspect => Ok(NodeResponse::Live(NodeLive {
                     confirmed_at: Some(WallMs(1_700_000_000_000)),
                     confirmed_age_ms: Some(1500),

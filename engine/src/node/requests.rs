@@ -23,6 +23,7 @@ use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
+use baton_model::rollout::Guard;
 use baton_model::timeline::Entry;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -43,6 +44,7 @@ pub(super) struct QueuedRequest {
     caller: CallerId,
     id: RequestId,
     request: NodeRequest,
+    guard: Option<Box<Guard>>,
     since: Mono,
     /// When the request times out with 409.
     pub(super) deadline: Mono,
@@ -60,7 +62,17 @@ impl NodeCore {
         request: NodeRequest,
         out: &mut Vec<Effect>,
     ) {
+        let (guard, request) = match request {
+            NodeRequest::Guarded(guarded) => (Some(Box::new(guarded.0)), guarded.1),
+            other => (None, other),
+        };
         match request {
+            NodeRequest::Guarded(_) => {
+                out.push(Effect::refuse(
+                    caller,
+                    Refused::new(400, "A request has at most one guard."),
+                ));
+            }
             NodeRequest::Inspect => {
                 let mut live = self.live(context.now);
                 // An older conductor that asks could not decode this.
@@ -149,6 +161,7 @@ impl NodeCore {
                         caller,
                         id,
                         request,
+                        guard,
                         since: context.now,
                         deadline: context.now + context.settings.lock_wait,
                         retries_login: true,
@@ -298,6 +311,7 @@ impl NodeCore {
             self.login = LoginStatus::RetryAllowed;
         }
         let mut changes = vec![self.record_request_id(context, &id)];
+        changes.extend(waiting.guard.map(NodeChange::Guard));
         let mut then = AfterCommit::Respond { caller };
         if let Some(queued) = self.paced(context, &request) {
             changes.extend([NodeChange::Queue(Some(queued)), NodeChange::LastError(None)]);

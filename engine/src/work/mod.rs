@@ -250,6 +250,7 @@ pub(super) fn of_request(
         | NodeRequest::Probe(_)
         | NodeRequest::Event(_)
         | NodeRequest::IgnoreUpdate
+        | NodeRequest::Guarded(_)
         | NodeRequest::Console(_)
         | NodeRequest::Ask(_)
         | NodeRequest::Heartbeat(_)

@@ -1,6 +1,7 @@
 //! Records an emergency power-off that a conductor has made without a majority.
 
 use super::Entry;
+use super::guard::guard_of;
 use crate::command::{EmergencyOff, NodeChange, Refusal, Reply, Session};
 use crate::ids::Incarnation;
 use crate::level::Feature;
@@ -11,23 +12,37 @@ use crate::node::queued::Queued;
 use crate::node::record::NodeRecord;
 
 impl Entry<'_> {
-    /// Sets `power_requested_at` if `changes` accept a power request or a provision request.
+    /// Records the power request or provision request that `changes` accept, if any.
     pub(super) fn note_power_request(&self, record: &mut NodeRecord, changes: &[NodeChange]) {
         let is_request = |change: &NodeChange| matches!(change, NodeChange::Asked { .. });
-        let decides_power = |change: &NodeChange| match change {
-            NodeChange::Queue(queued) => queued.is_some(),
-            NodeChange::OpenIntent(intent) => matches!(
-                intent.kind,
-                IntentKind::Power { .. } | IntentKind::Provision { .. }
-            ),
-            _ => false,
-        };
-        if self.state.has(Feature::EmergencyOff)
-            && changes.iter().any(is_request)
-            && changes.iter().any(decides_power)
-        {
-            record.power_requested_at = self.at;
+        if !self.state.has(Feature::EmergencyOff) || !changes.iter().any(is_request) {
+            return;
         }
+        let work = changes.iter().find_map(|change| match change {
+            NodeChange::Queue(Some(queued)) => Some(queued.work()),
+            NodeChange::OpenIntent(intent) => Some(intent.kind.clone()),
+            _ => None,
+        });
+        match work {
+            Some(IntentKind::Power {
+                request, caller, ..
+            }) => {
+                if request.target() == PowerState::Off && caller != Some(Caller::Relative) {
+                    record.interventions.power_off = self.position.serial();
+                }
+            }
+            Some(IntentKind::Provision { .. }) => {}
+            _ => return,
+        }
+        // The request of a fleet operation is as old as its confirmation.
+        record.power_requested_at = match guard_of(changes) {
+            Some(guard) => guard
+                .precondition
+                .confirmed
+                .at
+                .max(record.power_requested_at),
+            None => self.at,
+        };
     }
 
     /// Removes everything from the record that would start the machine.
@@ -67,6 +82,7 @@ impl Entry<'_> {
             });
         }
         record.power_requested_at = off.at;
+        record.interventions.power_off = self.position.serial();
         record.updated_at = Some(self.at);
         Ok(self.put(record))
     }

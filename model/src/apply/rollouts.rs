@@ -1,13 +1,12 @@
 //! The part of `apply` (which executes Raft log entries) that changes rollouts.
 
 use super::Entry;
-use crate::command::{NodeChange, Refusal, Reply};
+use crate::command::{Refusal, Reply};
 use crate::ids::{NodeId, Revision};
 use crate::node::edit::Refused;
-use crate::node::record::NodeRecord;
 use crate::rollout::{
     KEPT_MACHINES_MAX, KEPT_MAX, Machine, MachineId, Order, Rollout, RolloutCommand, Selected,
-    Settings, Stage, Status, decide,
+    Settings, Stage, Status,
 };
 use crate::state::Change;
 use std::collections::BTreeSet;
@@ -51,34 +50,6 @@ impl Entry<'_> {
             }
         }
         Ok(self.done())
-    }
-
-    /// If `changes` accept a provision request of a rollout, returns the machine and the stage that
-    /// it enters with them. The request is refused unless the machine is in the stage for which the
-    /// request was made, so it takes effect at most once.
-    pub(super) fn check_rollout_request(
-        &self,
-        node: &NodeRecord,
-        changes: &[NodeChange],
-    ) -> Result<Option<(MachineId, Stage)>, Refusal> {
-        let found = changes.iter().find_map(|change| match change {
-            NodeChange::Asked { id, .. } => Some((id, MachineId::of_request(id)?)),
-            _ => None,
-        });
-        let Some((request, id)) = found else {
-            return Ok(None);
-        };
-        let outdated = || conflict("The rollout no longer needs this request.");
-        let machine = self.state.rollouts().machine(id);
-        let machine = machine.filter(|machine| id.request(machine.stage) == *request);
-        let machine = machine.ok_or_else(outdated)?;
-        decide::check(self.state, self.rollout(id.rollout)?, machine, node).map_err(conflict)?;
-        match machine.stage {
-            Stage::Managing => Ok(Some((id, Stage::Starting))),
-            Stage::Starting => Ok(Some((id, Stage::Running))),
-            Stage::Returning => Ok(Some((id, Stage::Providing))),
-            _ => Err(outdated()),
-        }
     }
 
     pub(super) fn advance(&mut self, id: MachineId, stage: Stage, error: Option<Box<str>>) {
@@ -207,7 +178,7 @@ impl Entry<'_> {
                 let machines = rollouts.machines(id);
                 let waiting = machines.filter(|one| one.stage == Stage::Waiting);
                 self.check_unreserved(id, &waiting.map(|one| one.selected.node).collect())?;
-                rollout.accepted_failures = rollouts.counts(id).failed;
+                rollout.accepted_failures = rollouts.counts(id).counted;
             }
             _ => {}
         }

@@ -2,6 +2,7 @@
 //! them from the text.
 
 use super::texts;
+use crate::level::Feature;
 use crate::node::edit::RefusalKind;
 use crate::port::node::{NodeError, NodeRequest};
 
@@ -9,7 +10,7 @@ use crate::port::node::{NodeError, NodeRequest};
 #[must_use]
 pub fn outgoing_request(request: NodeRequest, level: u32) -> NodeRequest {
     match request {
-        NodeRequest::Observed(entry) if !texts::has_kinds(level) => {
+        NodeRequest::Observed(entry) if !Feature::MessageKinds.is_in(level) => {
             NodeRequest::Seen(entry.text().into())
         }
         request => request,
@@ -20,7 +21,7 @@ pub fn outgoing_request(request: NodeRequest, level: u32) -> NodeRequest {
 #[must_use]
 pub fn outgoing_error(mut error: NodeError, level: u32) -> NodeError {
     if let NodeError::Refused(refused) = &mut error
-        && !texts::has_kinds(level)
+        && !Feature::MessageKinds.is_in(level)
     {
         refused.kind = RefusalKind::Other;
     }

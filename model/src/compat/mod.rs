@@ -2,4 +2,5 @@
 
 pub(crate) mod broken_lock;
 pub mod forwarding;
+pub(crate) mod rollout_request;
 pub mod texts;

@@ -1,5 +1,5 @@
 //! Recognises messages that have no kind: conductors up to 0.3.0 send and store only the text, and
-//! so do later ones until the cluster [`has_kinds`]. No other module may search baton's own
+//! so do later ones until feature level 4. No other module may search baton's own
 //! messages, which `xtask tidy` checks.
 //!
 //! The texts are those of the released versions, so they never change.
@@ -19,12 +19,6 @@ pub(crate) const RESTORED: &str = "The power state of this free machine differs 
 
 /// Why a disk with the RAID configuration of another controller is unfit for a volume.
 pub(crate) const FOREIGN_DISK: &str = "has a foreign configuration";
-
-/// Whether a cluster of this feature level sends and stores the kinds of messages.
-#[must_use]
-pub const fn has_kinds(level: u32) -> bool {
-    level >= 4
-}
 
 pub(crate) fn is_fenced(maintenance_reason: Option<&str>) -> bool {
     maintenance_reason == Some(FENCED)

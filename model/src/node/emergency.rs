@@ -7,7 +7,6 @@ use crate::compat::texts;
 pub use crate::compat::texts::FENCED;
 use crate::machine::Flow;
 
-
 /// Whether a cluster manager such as Pacemaker relies on the machine staying off.
 #[must_use]
 pub fn is_fenced(node: &NodeRecord) -> bool {

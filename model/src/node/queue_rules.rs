@@ -3,7 +3,7 @@
 use super::error_info::ErrorKind;
 use super::queued::Queued;
 use super::record::NodeRecord;
-use crate::compat::texts;
+use crate::level::Feature;
 
 impl NodeRecord {
     /// Queues a change. It sets `target_power_state`, so clients see it as in progress.
@@ -28,7 +28,9 @@ impl NodeRecord {
             .filter(|_| self.maintenance && !old.maintenance)
         {
             let text = queued.failure("the node was set to maintenance before its turn");
-            let info = texts::has_kinds(level).then(|| ErrorKind::Power.into());
+            let info = Feature::MessageKinds
+                .is_in(level)
+                .then(|| ErrorKind::Power.into());
             self.set_last_error(Some(&text), info);
             self.cancel_queued();
         }

@@ -33,6 +33,30 @@ fn block_of(address: IpAddr) -> String {
     }
 }
 
+/// Maximum length of a rack name; the same as that of a label in DNS or Kubernetes.
+pub const NAME_BYTES_MAX: usize = 63;
+
+/// Whether `name` is a valid rack name. It must be usable in a selector, so it must not contain
+/// characters that have a special meaning there.
+#[must_use]
+pub fn is_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/".contains(&byte);
+    (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
+/// Returns the name for a rack as people write it in a list: `Rack 12` becomes `rack-12`.
+pub fn name_for(text: &str) -> Result<Box<str>, String> {
+    let words = text.split(|letter: char| !letter.is_alphanumeric() && !"-_.:/".contains(letter));
+    let words: Vec<&str> = words.filter(|word| !matches!(*word, "" | "-")).collect();
+    let name = words.join("-").to_lowercase();
+    if !is_name(&name) {
+        return Err(format!(
+            "the name of a rack has 1 to {NAME_BYTES_MAX} letters from A to Z, digits and `-_.:/`"
+        ));
+    }
+    Ok(name.into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -54,5 +78,18 @@ mod tests {
         }
         node.rack_name = Some("r12".into());
         assert_eq!(&*node.rack(), "r12");
+    }
+
+    #[test]
+    fn a_rack_gets_a_name_that_selectors_take() {
+        for (text, name) in [
+            ("Rack 12", Some("rack-12")),
+            (" Hall A - Rack #3 ", Some("hall-a-rack-3")),
+            ("dc1/R04", Some("dc1/r04")),
+            ("Süd 1", None),
+            ("?", None),
+        ] {
+            assert_eq!(name_for(text).ok().as_deref(), name, "{text}");
+        }
     }
 }

@@ -131,6 +131,19 @@ pub struct Onsets {
     pub health: Option<WallMs>,
 }
 
+/// The log positions of the last changes of a node that stop older fleet operations; 0 for none.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Interventions {
+    /// A user's request to switch the machine off.
+    pub power_off: u64,
+    /// A reservation, deployment, rebuild or adoption.
+    pub instance: u64,
+    /// The start of a maintenance, or a new reason for it.
+    pub maintenance: u64,
+    /// The start of a protection.
+    pub protection: u64,
+}
+
 /// The record of one managed machine, which is the same on every conductor. [`crate::level`]
 /// explains how to add a field.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -206,6 +219,9 @@ pub struct NodeRecord {
     /// power-off that is committed late does not override a newer request.
     #[serde(default, with = "Since::<4>")]
     pub power_requested_at: WallMs,
+    /// See [`crate::precondition`].
+    #[serde(default, with = "Since::<4>")]
+    pub interventions: Interventions,
 
     /// `name`
     pub name: Option<Box<str>>,
@@ -303,6 +319,13 @@ pub struct NodeRecord {
 }
 
 impl NodeRecord {
+    /// Returns the name, or else the UUID.
+    #[must_use]
+    pub fn label(&self) -> Box<str> {
+        let name = self.name.clone();
+        name.unwrap_or_else(|| self.id.to_string().into())
+    }
+
     /// Returns `login_reason`, or [`LogIndex`] 0 while the BMC is recorded as refusing the login.
     #[must_use]
     pub const fn reason_to_log_in(&self) -> LogIndex {

@@ -15,6 +15,7 @@ use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
 use crate::node::ramdisk::Heartbeat;
 use crate::node::record::RefusedLogin;
+use crate::rollout::Guard;
 use crate::timeline::Entry;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -77,6 +78,20 @@ pub enum NodeRequest {
     /// recent entry of the timeline with the same subject.
     #[serde(serialize_with = "Since::<4>::variant")]
     Observed(Entry),
+    /// A power request or provision request of a fleet operation.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Guarded(Box<(Guard, Self)>),
+}
+
+impl NodeRequest {
+    /// Returns the request without its guard.
+    #[must_use]
+    pub fn unguarded(&self) -> &Self {
+        match self {
+            Self::Guarded(guarded) => &guarded.1,
+            other => other,
+        }
+    }
 }
 
 /// The owner's response to a request.

@@ -6,6 +6,7 @@ use super::freshness::FreshnessReport;
 use crate::ids::{ConductorId, NodeId, WallMs};
 use crate::level::Since;
 use crate::machine::{SensorCounts, SensorDigest};
+use crate::rollout::Counts;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -22,7 +23,26 @@ pub struct PowerReport {
     /// Whether it has switched machines off without a majority, and has not committed that yet.
     #[serde(with = "Since::<4>")]
     pub has_pending_offs: bool,
+    /// The fleet operations that it runs for clients.
+    #[serde(with = "Since::<4>")]
+    pub operations: Vec<OperationReport>,
 }
+
+/// A fleet operation that runs for a client.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct OperationReport {
+    /// Its name in the admin API.
+    pub kind: Box<str>,
+    /// Who has started it, if known.
+    pub user: Option<Box<str>>,
+    /// When it began.
+    pub since: WallMs,
+    /// Its progress.
+    pub counts: Counts,
+}
+
+/// Lists the operations of this conductor.
+pub type ListOperations = Box<dyn Fn() -> Vec<OperationReport> + Send + Sync>;
 
 /// A problem that only the conductor of a node knows, with its cause and what to check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -104,6 +124,9 @@ pub trait PowerReports: Send + Sync {
 
     /// Returns the counters of sensor reads since this process started.
     fn sensor_counts(&self) -> SensorCounts;
+
+    /// Sets the source of [`PowerReport::operations`]; only the first call has an effect.
+    fn set_operations(&self, list: ListOperations);
 
     /// Returns the reports of all conductors that are not down, each with its `worst` stalest
     /// nodes. A conductor that does not respond within a few seconds gets an error instead.

@@ -6,7 +6,6 @@
 
 mod conductors;
 
-use super::bulk::lines;
 use super::fleet::name;
 use super::staleness::reports;
 use super::trouble::NodeProblem;
@@ -15,6 +14,7 @@ use super::{Admin, AdminState};
 use crate::http::out::time;
 use axum::extract::State;
 use baton_admin_types::Problem;
+use baton_fleet::bulk;
 use baton_model::ids::WallMs;
 use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
@@ -89,9 +89,9 @@ fn error_pattern(kind: NodeProblem, node: &NodeRecord) -> String {
     pattern(error)
 }
 
-/// Returns the [`lines::pattern`] of an error as one short line.
+/// Returns the [`bulk::pattern`] of an error as one short line.
 fn pattern(error: &str) -> String {
-    one_line(&lines::pattern(error, None), GIST_CHARS_MAX)
+    one_line(&bulk::pattern(error, None), GIST_CHARS_MAX)
 }
 
 fn known_rack(node: &NodeRecord) -> Option<String> {
@@ -147,6 +147,18 @@ fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
         count: 1,
         since: time(hold.since),
         help: "Power sync switches no machine. `baton corrections resume` ends the hold.".into(),
+        ..Problem::default()
+    })
+}
+
+fn stopped_rollouts(state: &ClusterState) -> Option<Problem> {
+    let stopped = || state.rollouts().stopped();
+    let since = stopped().map(|one| one.updated_at).min()?;
+    Some(Problem {
+        what: "rollout stopped by failures".to_owned(),
+        count: stopped().count() as u64,
+        since: time(since),
+        help: "`baton rollout` lists them. Correct the cause, then resume or cancel each.".into(),
         ..Problem::default()
     })
 }
@@ -311,6 +323,7 @@ pub(super) async fn list(State(admin): AdminState) -> JsonReply<Vec<Problem>> {
         .await;
     let mut problems = conductors::problems(&admin.ports.cluster.report(), &state.read());
     problems.extend(hold(&admin, now));
+    problems.extend(stopped_rollouts(&state.read()));
     problems.extend_from_slice(&recorded.general);
     let outage = silent(&admin).await;
     let live = live(&admin, outage.is_some()).await;

@@ -1,103 +1,65 @@
-//! `/admin/v1/bulk/{action}`: runs one action on all nodes that match a selector (a filter
-//! expression). Used by the dashboard, `baton power` and `baton deploy`.
+//! `/admin/v1/bulk/{action}`: runs one action on all nodes that match a selector.
 //!
 //! `GET` previews the affected nodes. `POST` runs the action, and reports the result for each node
 //! in a line of JSON. When the client disconnects, the action is not started on any further node;
 //! only an emergency power-off and fencing continue.
 
 mod deploy;
-mod emergency;
-mod fence;
-mod first_boot;
-pub(super) mod forward;
-pub(super) mod lines;
 pub(super) mod passwords;
-mod power;
-pub(super) mod wait;
 mod without_majority;
 
-pub(crate) use forward::Forwarder;
-
-use super::error::{AdminError, AdminResult};
-use super::fleet::{SelectQuery, name, selected_in};
-use super::{Admin, AdminState};
+use super::caller::Caller;
+use super::error::AdminError;
+use super::fleet::{name, selected_in};
+use super::{Admin, AdminState, operations};
+use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
-use crate::http::reply::Reply;
-use crate::options::ApiOptions;
-use axum::Extension;
 use axum::extract::{Path, Query, State};
-use axum::http::{Method, StatusCode};
-use axum::response::Response;
-use baton_model::ids::NodeId;
-use baton_model::node::power::{PowerRequest, PowerState};
+use axum::http::StatusCode;
+use baton_admin_types::{BulkLine, BulkPreview, BulkRequest, SelectQuery};
+use baton_fleet::bulk::{Item, Limits};
+use baton_fleet::kinds::{ACTIONS, Action, Arguments};
+use baton_model::level::Feature;
+use baton_model::node::power::PowerState;
+use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
-use baton_model::port::node::NodeRequest;
+use baton_model::precondition::Confirmation;
 use baton_model::state::ClusterState;
-use bytes::Bytes;
 use data_encoding::HEXLOWER;
-use lines::{AT_ONCE_MAX, Item, Limits};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use deploy::{Checked, Prepared};
 use sha2::{Digest as _, Sha256};
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
 use without_majority::{NO_MAJORITY, has_majority, until_lost};
 
-/// Maximum number of bulk actions that a conductor runs at once. It suffices for a few operators
-/// whose scripts run one `baton power` per machine of a rack. An emergency power-off is never
-/// refused.
-pub(super) const RUNNING_MAX: usize = 1024;
+/// How long an action waits for the newest records: an election. With older ones, it takes a recent
+/// intervention for a newer one, and leaves that machine alone.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Action {
-    Power(PowerRequest),
-    EmergencyOff,
-    Fence,
-    Unfence,
-    SetMaintenance,
-    EndMaintenance,
-    Sync,
-    Deploy,
+/// Returns the records in which an action selects its nodes.
+async fn records(admin: &Admin, action: Action) -> ClusterState {
+    if action == Action::EmergencyOff {
+        return admin.ports.records.newest().await;
+    }
+    drop(timeout(BARRIER_TIMEOUT, admin.ports.proposer.barrier()).await);
+    admin.ports.state.copy()
 }
 
-const ACTIONS: [(&str, Action); 12] = [
-    ("on", Action::Power(PowerRequest::On)),
-    ("off", Action::Power(PowerRequest::Off)),
-    ("reboot", Action::Power(PowerRequest::Reboot)),
-    ("soft-off", Action::Power(PowerRequest::SoftOff)),
-    ("soft-reboot", Action::Power(PowerRequest::SoftReboot)),
-    ("emergency-off", Action::EmergencyOff),
-    ("fence", Action::Fence),
-    ("unfence", Action::Unfence),
-    ("set-maintenance", Action::SetMaintenance),
-    ("end-maintenance", Action::EndMaintenance),
-    ("sync", Action::Sync),
-    ("deploy", Action::Deploy),
-];
-
-impl Action {
-    /// Returns the records in which the action selects its nodes.
-    async fn records(self, admin: &Admin) -> ClusterState {
-        match self {
-            Self::EmergencyOff => admin.ports.records.newest().await,
-            _ => admin.ports.state.copy(),
-        }
-    }
-
-    fn parse(word: &str) -> Result<Self, AdminError> {
-        let found = ACTIONS.iter().find(|(name, _)| *name == word);
-        found.map(|(_, action)| *action).ok_or_else(|| {
-            let names = ACTIONS.map(|(name, _)| name).join(", ");
-            let text = format!("There is no action '{word}'; use one of {names}.");
-            AdminError::not_found(text)
-        })
-    }
+fn parse(word: &str) -> Result<Action, AdminError> {
+    let found = ACTIONS.iter().find(|(name, _)| *name == word);
+    found.map(|(_, action)| *action).ok_or_else(|| {
+        let names = ACTIONS.map(|(name, _)| name).join(", ");
+        let text = format!("There is no action '{word}'; use one of {names}.");
+        AdminError::not_found(text)
+    })
 }
 
-/// Whether `path` names a bulk action that is forwarded to the Bare Metal API, which then checks
-/// the caller's permission for each node. That is every action except `Sync`.
+/// Whether `path` names a bulk action for which the caller's permission is checked for each node.
+/// That is every action except `Sync`.
 pub(super) fn is_authorized_by_api(path: &str) -> bool {
-    let action = path.strip_prefix("/admin/v1/bulk/").map(Action::parse);
+    let action = path.strip_prefix("/admin/v1/bulk/").map(parse);
     matches!(action, Some(Ok(action)) if !matches!(action, Action::Sync))
 }
 
@@ -107,6 +69,7 @@ struct Plan {
     /// Nodes in maintenance that are left out.
     skipped: usize,
     warning: Option<String>,
+    confirmed: Confirmation,
 }
 
 impl Plan {
@@ -127,6 +90,7 @@ impl Plan {
         }
         Ok(Self {
             skipped: all - nodes.len(),
+            confirmed: records.confirm(nodes.iter().map(Arc::as_ref), admin.ports.env.clock.wall()),
             nodes,
             warning,
         })
@@ -147,9 +111,9 @@ pub(super) async fn preview(
     State(admin): AdminState,
     Path(action): Path<String>,
     Query(query): Query<SelectQuery>,
-) -> AdminResult {
-    let action = Action::parse(&action)?;
-    let records = action.records(&admin).await;
+) -> JsonResult<BulkPreview> {
+    let action = parse(&action)?;
+    let records = records(&admin, action).await;
     blocking(|| describe(&admin, &records, action, &query))
 }
 
@@ -158,135 +122,39 @@ fn describe(
     records: &ClusterState,
     action: Action,
     query: &SelectQuery,
-) -> AdminResult {
+) -> JsonResult<BulkPreview> {
     let plan = Plan::new(admin, records, action, &query.select)?;
     let listed = plan.nodes.iter().take(query.limit.unwrap_or(usize::MAX));
     let is_active: fn(&NodeRecord) -> bool = match action {
-        Action::Deploy => deploy::has_instance,
-        _ => |node| node.provision_state.as_str() == "active",
+        Action::Deploy => NodeRecord::has_instance,
+        _ => |node| node.provision_state == ProvisionState::Active,
     };
     let count = |is: fn(&NodeRecord) -> bool| plan.nodes.iter().filter(|node| is(node)).count();
-    Ok(Reply::of(&json!({
-        "names": listed.map(|node| name(node)).collect::<Vec<_>>(),
-        "matching": plan.nodes.len(),
-        "active": count(is_active),
-        "powered_on": count(|node| node.power_state == Some(PowerState::On)),
-        "protected": count(|node| node.protected),
-        "in_maintenance": count(|node| node.maintenance),
-        "locked": count(NodeRecord::is_locked),
-        "skipped": plan.skipped,
-        "digest": plan.digest(),
-        "warning": plan.warning,
-    })))
-}
-
-/// The body of a `POST`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct BulkRequest {
-    select: String,
-    /// The hash of the set of nodes, from the preview that a person has confirmed. The action is
-    /// refused if the selector now matches other nodes.
-    digest: Option<String>,
-    /// For `set-maintenance`.
-    reason: Option<String>,
-    /// For `emergency-off`: if no majority responds, use the records of this conductor.
-    #[serde(default)]
-    without_majority: bool,
-    /// For `deploy`.
-    deploy: Option<deploy::Request>,
-    #[serde(default = "default_at_once")]
-    at_once: usize,
-    /// Number of tolerated failures. After more failures than this, the action is not started on
-    /// any further node.
-    #[serde(default = "default_failures")]
-    failures: usize,
-}
-
-const fn default_at_once() -> usize {
-    50
-}
-
-const fn default_failures() -> usize {
-    5
-}
-
-/// A running action that needs one request for each node.
-struct Run {
-    admin: Arc<Admin>,
-    api: Forwarder,
-    action: Action,
-    reason: Option<String>,
-}
-
-impl Run {
-    async fn maintenance(&self, method: Method, node: NodeId, body: Value) -> Result<(), String> {
-        let sent = self.api.send(method, node, "maintenance", body).await;
-        sent.map(drop).map_err(|refusal| refusal.text)
-    }
-
-    async fn one(&self, node: &NodeRecord) -> Result<(), String> {
-        match self.action {
-            Action::Power(request) => power::switch(&self.admin, &self.api, node, request).await,
-            Action::EmergencyOff => {
-                let result = tokio::select! {
-                    result = emergency::switch_off(&self.admin, &self.api, node.id) => result,
-                    () = until_lost(&self.admin) => Err(NO_MAJORITY.to_owned()),
-                };
-                result.inspect_err(|error| {
-                    let node = name(node);
-                    tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
-                })
-            }
-            Action::Fence => fence::fence(&self.admin, &self.api, node.id).await,
-            Action::Unfence => fence::unfence(&self.admin, &self.api, node.id).await,
-            Action::SetMaintenance => {
-                let body = json!({"reason": self.reason});
-                self.maintenance(Method::PUT, node.id, body).await
-            }
-            Action::EndMaintenance => self.maintenance(Method::DELETE, node.id, Value::Null).await,
-            Action::Sync => {
-                let sent = self.admin.request(node.id, NodeRequest::SyncNow).await;
-                sent.map(drop).map_err(|error| error.to_string())
-            }
-            Action::Deploy => unreachable!("`deploy::start` runs it"),
-        }
-    }
-}
-
-/// Returns the machines of a request, if they are still those of its preview.
-fn items(
-    admin: &Admin,
-    records: &ClusterState,
-    action: Action,
-    request: &BulkRequest,
-) -> Result<Vec<Item<Arc<NodeRecord>>>, AdminError> {
-    let plan = Plan::new(admin, records, action, &request.select)?;
-    if let Some(digest) = &request.digest
-        && *digest != plan.digest()
-    {
-        let text = "The selector matches other nodes than in the preview; nothing was changed.";
-        return Err(AdminError::conflict(text));
-    }
-    let items = plan.nodes.into_iter().map(|node| Item {
-        name: name(&node),
-        place: None,
-        value: node,
-    });
-    Ok(items.collect())
+    Ok(JsonReply::of(&BulkPreview {
+        names: listed.map(|node| name(node)).collect(),
+        matching: plan.nodes.len(),
+        active: count(is_active),
+        powered_on: count(|node| node.power_state == Some(PowerState::On)),
+        protected: count(|node| node.protected),
+        in_maintenance: count(|node| node.maintenance),
+        locked: count(NodeRecord::is_locked),
+        skipped: plan.skipped,
+        digest: plan.digest(),
+        warning: plan.warning,
+        as_of: records
+            .has(Feature::Preconditions)
+            .then_some(plan.confirmed.as_of),
+    }))
 }
 
 /// `POST /admin/v1/bulk/{action}`
 pub(super) async fn run(
-    State(admin): AdminState,
-    Path(action): Path<String>,
-    api: Option<Extension<Forwarder>>,
-    options: Option<Extension<Arc<ApiOptions>>>,
-    body: Bytes,
-) -> Result<Response, AdminError> {
-    let request: BulkRequest = AdminError::parse(&body, r#"{"select": "<selector>"}"#)?;
-    let action = Action::parse(&action)?;
-    let Extension(api) = api.ok_or_else(AdminError::no_api)?;
+    Path(word): Path<String>,
+    caller: Caller,
+    body: JsonBody<BulkRequest>,
+) -> Result<Lines<BulkLine>, AdminError> {
+    let request = body.parse(r#"{"select": "<selector>"}"#)?;
+    let (action, admin) = (parse(&word)?, Arc::clone(&caller.admin));
     if request.without_majority && action != Action::EmergencyOff {
         let text = "Only emergency-off works without a majority.";
         return Err(AdminError::bad(text));
@@ -298,30 +166,53 @@ pub(super) async fn run(
             NO_MAJORITY,
         ));
     }
-    let records = action.records(&admin).await;
-    let items = blocking(|| items(&admin, &records, action, &request))?;
+    let records = records(&admin, action).await;
+    let mut plan = blocking(|| Plan::new(&admin, &records, action, &request.select))?;
+    if request
+        .digest
+        .as_ref()
+        .is_some_and(|digest| *digest != blocking(|| plan.digest()))
+    {
+        let text = "The selector matches other nodes than in the preview; nothing was changed.";
+        return Err(AdminError::conflict(text));
+    }
+    if lacks_majority {
+        return blocking(|| without_majority::start(caller, records, plan.nodes));
+    }
+    plan.confirmed.as_of = plan.confirmed.as_of.min(request.as_of.unwrap_or(u64::MAX));
     let limits = match action {
-        Action::EmergencyOff | Action::Fence => Limits {
-            is_emergency: true,
-            ..Limits::new(AT_ONCE_MAX, usize::MAX)
-        },
+        Action::EmergencyOff | Action::Fence => Limits::EMERGENCY,
         _ => Limits::new(request.at_once, request.failures),
     };
-    if lacks_majority {
-        return blocking(|| without_majority::start(&admin, api, limits, records, items));
-    }
-    if action == Action::Deploy {
-        let provided = options.map(|options| options.provided).unwrap_or_default();
-        return deploy::start(&admin, api, provided, limits, items, request.deploy);
-    }
-    let run = Arc::new(Run {
-        admin: Arc::clone(&admin),
-        api,
-        action,
-        reason: request.reason,
+    let checked = (action == Action::Deploy)
+        .then(|| blocking(|| Checked::new(&caller, &plan.nodes, plan.confirmed, &request)));
+    let checked = checked.transpose()?;
+    let items = blocking(|| {
+        plan.nodes
+            .iter()
+            .map(|node| Item::of(node, node.id))
+            .collect()
     });
-    lines::stream(&admin, limits, items, move |node, _| {
-        let run = Arc::clone(&run);
-        async move { Ok(run.one(&node).await?) }
-    })
+    let (operation, response) = operations::begin(&caller, &word, plan.confirmed, limits, items)?;
+    tokio::spawn(async move {
+        let mut deploy = None;
+        if let Some(checked) = checked {
+            match checked.prepare(&caller, || operation.is_cancelled()).await {
+                Ok(Prepared::ForClient(kind)) => deploy = Some(kind),
+                Ok(Prepared::Rollout(id)) => return operation.detach(id),
+                Err(error) => return operation.fail(&error.into()),
+            }
+        }
+        let (admin, reason) = (&*admin, request.reason);
+        let arguments = &Arguments { reason, deploy };
+        let each = operation.run_each(|node, runner| async move {
+            tokio::select! {
+                biased;
+                result = action.run(runner, node, arguments) => result,
+                () = until_lost(admin), if action == Action::EmergencyOff => Err(NO_MAJORITY.into()),
+            }
+        });
+        each.await;
+    });
+    Ok(response)
 }

@@ -2,13 +2,16 @@
 //! available then, so this module checks the policy and writes the audit log for each node.
 
 use super::Admin;
-use super::forward::Forwarder;
-use super::lines::{self, Item, Limits};
+use crate::admin::caller::{Caller, SET_POWER};
 use crate::admin::error::AdminError;
+use crate::admin::operations;
+use crate::admin::typed::Lines;
 use axum::http::StatusCode;
-use axum::response::Response;
+use baton_admin_types::BulkLine;
+use baton_fleet::bulk::{Item, Limits};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::{MemberReport, MemberRole};
+use baton_model::precondition::Confirmation;
 use baton_model::state::ClusterState;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,8 +21,6 @@ use tokio::time::{sleep, timeout};
 pub(super) const NO_MAJORITY: &str = "This conductor cannot reach a majority of the conductors. To \
     switch the machines off from its local records, run `baton power off --emergency \
     --without-majority SELECTOR` on its host.";
-
-const POLICY: &str = "baremetal:node:set_power_state";
 
 /// The pause between two checks for a majority: about the time of an election.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -61,53 +62,48 @@ pub(super) async fn until_lost(admin: &Admin) {
     }
 }
 
-/// Switches off those of `items` that the caller may switch.
+/// Switches off those of `nodes` that the caller may switch.
 pub(super) fn start(
-    admin: &Admin,
-    api: Forwarder,
-    limits: Limits,
+    caller: Caller,
     records: ClusterState,
-    items: Vec<Item<Arc<NodeRecord>>>,
-) -> Result<Response, AdminError> {
-    let (allowed, forbidden): (Vec<_>, Vec<_>) = items
-        .into_iter()
-        .partition(|item| api.may(&admin.ports.policy, POLICY, &item.value));
-    let nodes: Vec<_> = allowed.iter().map(|item| item.value.id).collect();
-    let mut results = admin.ports.power_off.start(records, &nodes).into_iter();
-    let user = api.identity().user();
+    nodes: Vec<Arc<NodeRecord>>,
+) -> Result<Lines<BulkLine>, AdminError> {
+    let may_switch = |node: &Arc<NodeRecord>| caller.check(SET_POWER, node).is_ok();
+    let (allowed, forbidden): (Vec<_>, Vec<_>) = nodes.into_iter().partition(may_switch);
+    let nodes: Vec<_> = allowed.iter().map(|node| node.id).collect();
+    let mut results = caller
+        .admin
+        .ports
+        .power_off
+        .start(records, &nodes)
+        .into_iter();
+    let user = caller.login();
     for node in nodes {
         tracing::warn!(%node, user = user.as_deref(), "a user requested a power-off without a majority");
     }
-    let items = allowed.into_iter().chain(forbidden).map(|item| Item {
-        name: item.name,
-        place: None,
-        value: (item.value.id, results.next()),
-    });
-    lines::stream(
-        admin,
-        limits,
-        items.collect(),
-        move |(node, result), progress| {
-            let api = api.clone();
-            async move {
-                let Some(result) = result else {
-                    api.audit(node, StatusCode::FORBIDDEN);
-                    return Err(format!("\"{POLICY}\" is disallowed by policy").into());
-                };
-                let warning = result.await.inspect_err(|error| {
-                api.audit(node, StatusCode::CONFLICT);
-                tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
-            })?;
-                api.audit(node, StatusCode::OK);
-                let warning = warning.map(|text| format!(", but {text}"));
-                progress.report(&format!(
-                    "off without a majority{}",
-                    warning.unwrap_or_default()
-                ));
-                Ok(())
-            }
-        },
-    )
+    let items = allowed
+        .iter()
+        .chain(&forbidden)
+        .map(|node| Item::of(node, (node.id, results.next())));
+    let (confirmed, limits) = (Confirmation::default(), Limits::EMERGENCY);
+    let (operation, response) =
+        operations::begin(&caller, "emergency-off", confirmed, limits, items.collect())?;
+    tokio::spawn(operation.run_each(move |(node, result), runner| {
+        let caller = caller.clone();
+        async move {
+            let audit = |status| caller.audit_local_off(node, status);
+            let Some(result) = result else {
+                audit(StatusCode::FORBIDDEN);
+                return Err(format!("\"{SET_POWER}\" is disallowed by policy").into());
+            };
+            let warning = result.await.inspect_err(|_| audit(StatusCode::CONFLICT))?;
+            audit(StatusCode::OK);
+            let warning = warning.map_or_else(String::new, |text| format!(", but {text}"));
+            runner.report(&format!("off without a majority{warning}"));
+            Ok(())
+        }
+    }));
+    Ok(response)
 }
 
 #[cfg(test)]

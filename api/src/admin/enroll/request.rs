@@ -1,19 +1,19 @@
 //! Reads the body that both requests have, and the file in it.
 
-use super::login::Trust;
-use super::matching::{Entry, entries};
-use super::row::Defaults;
+use crate::admin::caller::Caller;
 use crate::admin::error::AdminError;
-use crate::admin::{Admin, racks};
+use crate::admin::typed::JsonBody;
 use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use baton_admin_types::{EnrollHead, EnrollRequest};
+use baton_fleet::kinds::enroll::{Defaults, Entry, Planner, Trust, entries};
 use baton_inventory::{FILE_BYTES_MAX, ROWS_MAX};
 use baton_model::driver::redfish::parse_fingerprint;
 use baton_model::level::Feature;
+use baton_model::node::rack;
+use baton_model::precondition::Confirmation;
 use baton_model::secret::Secret;
-use bytes::Bytes;
-use serde::Deserialize;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -28,51 +28,35 @@ pub(in crate::admin) const READS_MAX: usize = 2;
 /// allows 20 bytes, and no known Redfish BMC more than 127.
 const CREDENTIAL_BYTES_MAX: usize = 256;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Body {
-    file: String,
-    username: Option<String>,
-    password: Option<String>,
-    rack: Option<String>,
-    #[serde(default)]
-    trust: Vec<String>,
-    #[serde(default)]
-    trust_changed: Vec<String>,
-    #[serde(default)]
-    retry_logins: bool,
-    #[serde(default)]
-    lines: bool,
-}
-
 /// A request with the rows of its file.
 pub(super) struct Request {
-    pub(super) format: &'static str,
-    pub(super) warnings: Vec<String>,
+    pub(super) head: EnrollHead,
     pub(super) entries: Vec<Entry>,
-    pub(super) trust: Trust,
-    /// Whether credentials that a BMC has refused are tried again.
-    pub(super) retries_logins: bool,
+    pub(super) planner: Planner,
+    pub(super) confirmed: Confirmation,
     /// Whether a preview is sent as lines of JSON instead of one document.
     pub(super) wants_lines: bool,
 }
 
 impl Request {
-    pub(super) async fn read(admin: &Arc<Admin>, body: Bytes) -> Result<Self, AdminError> {
-        let permit = Arc::clone(&admin.file_reads).acquire_owned().await;
-        admin.ports.proposer.barrier().await?;
-        let admin = Arc::clone(admin);
+    pub(super) async fn read(
+        caller: &Caller,
+        body: JsonBody<EnrollRequest>,
+    ) -> Result<Self, AdminError> {
+        let permit = Arc::clone(&caller.admin.file_reads).acquire_owned().await;
+        caller.admin.ports.proposer.barrier().await?;
+        let caller = caller.clone();
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            Self::parse(&admin, &body)
+            Self::parse(&caller, &body)
         });
         let failed = |_| unusable("The file could not be read.");
         read.await.map_err(failed)?
     }
 
-    fn parse(admin: &Admin, body: &[u8]) -> Result<Self, AdminError> {
+    fn parse(Caller { admin, api, .. }: &Caller, body: &[u8]) -> Result<Self, AdminError> {
         // The message of the parser would quote a password that is not a string.
-        let body: Body = serde_json::from_slice(body).map_err(|_| {
+        let body: EnrollRequest = serde_json::from_slice(body).map_err(|_| {
             AdminError::bad(
                 "Send `file` in base64, and optionally the texts `username`, `password` and `rack`, the lists \
                  `trust` and `trust_changed`, and the flags `retry_logins` and `lines`.",
@@ -85,7 +69,7 @@ impl Request {
             let text = format!("A user name or password has at most {CREDENTIAL_BYTES_MAX} bytes.");
             return Err(unusable(text));
         }
-        let rack = given(body.rack).map(|rack| racks::name_for(&rack).map(String::from));
+        let rack = given(body.rack).map(|rack| rack::name_for(&rack).map(String::from));
         let defaults = Defaults {
             username: given(body.username),
             password: given(body.password).map(Secret::new),
@@ -99,13 +83,25 @@ impl Request {
         let file = file.map_err(|_| unusable("`file` is not in base64."))?;
         let inventory =
             baton_inventory::read(&file).map_err(|error| unusable(error.to_string()))?;
-        let (entries, warning) = entries(&admin.ports.state.copy(), inventory.rows, &defaults);
+        let (state, options) = (admin.ports.state.copy(), api.options());
+        let (entries, warning) = entries(&state, inventory.rows, &defaults);
         Ok(Self {
-            format: inventory.format,
-            warnings: inventory.warnings.into_iter().chain(warning).collect(),
+            head: EnrollHead {
+                format: inventory.format.to_owned(),
+                warnings: inventory.warnings.into_iter().chain(warning).collect(),
+                total: entries.len(),
+            },
             entries,
-            trust,
-            retries_logins: body.retry_logins,
+            planner: Planner {
+                state: admin.ports.state.clone(),
+                detector: Arc::clone(&admin.detector),
+                provided: options.provided,
+                serves_files: options.serves_files,
+                default_resource_class: options.default_resource_class.clone(),
+                trust,
+                retries_logins: body.retry_logins,
+            },
+            confirmed: state.confirm(state.nodes().map(Arc::as_ref), admin.ports.env.clock.wall()),
             wants_lines: body.lines,
         })
     }

@@ -2,57 +2,32 @@
 //! the rollout.
 
 use super::summary;
-use crate::admin::error::{AdminError, AdminResult};
+use crate::admin::error::AdminError;
 use crate::admin::fleet::StringTable;
+use crate::admin::typed::{JsonBody, JsonReply, JsonResult};
 use crate::admin::{Admin, AdminState, baselines};
+use crate::cluster::scan::blocking;
 use crate::http::ident::parse_uuid;
 use crate::http::identity::Identity;
-use crate::http::reply::Reply;
 use axum::Extension;
 use axum::extract::State;
-use baton_model::ids::{NodeId, Revision};
+use baton_admin_types::{self as wire, RolloutRequest};
+use baton_fleet::bulk::AT_ONCE_MAX;
+use baton_model::ids::NodeId;
 use baton_model::level::Feature;
-use baton_model::node::provision::ProvisionState::{self, Active, Available, Manageable};
+use baton_model::node::provision::ProvisionState::{Active, Available, Manageable};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, runbook};
 use baton_model::rollout::{MACHINES_MAX, Rollout, RolloutCommand, Selected, Settings};
-use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum size of the body: `MACHINES_MAX` nodes with the longest names.
 pub(in crate::admin) const BODY_BYTES_MAX: usize = 8 << 20;
 
-/// The most machines in progress at a time, the same as in a bulk action.
-const AT_ONCE_MAX: usize = 1024;
-
 /// The default of `at_once` and `per_rack`: an eighth of a full rack.
 const LIMIT_DEFAULT: usize = 5;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewRollout {
-    runbook: String,
-    runbook_revision: Option<Revision>,
-    /// By name or UUID. They are started in this order, as far as the limits allow.
-    nodes: BTreeMap<String, Confirmed>,
-    at_once: Option<usize>,
-    per_rack: Option<usize>,
-    #[serde(default)]
-    failures: usize,
-}
-
-/// A node as the caller has seen it. It is skipped if it is different at its turn, so that a node
-/// which was deployed meanwhile is not restarted.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Confirmed {
-    provision_state: ProvisionState,
-    #[serde(default)]
-    protected: bool,
-}
 
 /// The part of a stored inventory that names the model. An inventory is large, and the rest of it
 /// is skipped without building a tree.
@@ -98,46 +73,41 @@ fn find_node(admin: &Admin, ident: &str) -> Result<Arc<NodeRecord>, AdminError> 
 pub(in crate::admin) async fn run(
     State(admin): AdminState,
     identity: Option<Extension<Identity>>,
-    body: Bytes,
-) -> AdminResult {
+    body: JsonBody<RolloutRequest>,
+) -> JsonResult<wire::Rollout> {
     let example = r#"{"runbook": "<name>", "nodes": {"<name>": {"provision_state": "available"}}}"#;
-    let request: NewRollout = AdminError::parse(&body, example)?;
+    let request = body.parse(example)?;
     admin.ports.proposer.barrier().await?;
     admin.needs(Feature::Rollouts, "A rollout")?;
-    let count = request.nodes.len();
-    if !(1..=MACHINES_MAX).contains(&count) {
-        let text = format!("A rollout has 1 to {MACHINES_MAX} nodes, not {count}.");
-        return Err(AdminError::bad(text));
-    }
+    check_count(request.nodes.len())?;
     let baseline = baselines::named(&admin, &request.runbook)?;
     if request
         .runbook_revision
-        .is_some_and(|seen| seen != baseline.revision)
+        .is_some_and(|seen| seen != baseline.revision.0)
     {
         let text = "The runbook has changed since the comparison; nothing was changed.";
         return Err(AdminError::conflict(text));
     }
     let traits = runbook::traits(&baseline);
-    let [mut racks, mut models] = <[StringTable; 2]>::default();
-    let mut machines = Vec::with_capacity(count);
+    let (mut nodes, mut seen) = (Vec::new(), Vec::new());
     for (ident, confirmed) in &request.nodes {
         tokio::task::coop::consume_budget().await;
         let node = find_node(&admin, ident)?;
-        if !matches!(confirmed.provision_state, Manageable | Available | Active) {
+        let mut states = [Manageable, Available, Active].into_iter();
+        let Some(state) = states.find(|state| state.as_str() == confirmed.provision_state) else {
             let text = format!("Node {ident} must be manageable, available or active.");
             return Err(AdminError::bad(text));
-        }
+        };
         if !node.traits.iter().any(|one| traits.contains(one)) {
             let text = format!("Node {ident} has no trait of {}.", request.runbook);
             return Err(AdminError::bad(text));
         }
-        machines.push(Selected {
-            node: node.id,
-            state: confirmed.provision_state,
-            protected: confirmed.protected,
-            rack: racks.index_of(&node.rack()),
-            model: models.index_of(&model(&admin, &node)),
-        });
+        nodes.push(node);
+        seen.push((state, confirmed.protected));
+    }
+    let mut machines = blocking(|| select(&admin, &nodes));
+    for (machine, seen) in machines.iter_mut().zip(seen) {
+        (machine.state, machine.protected) = seen;
     }
     let limit = |given: Option<usize>| given.unwrap_or(LIMIT_DEFAULT).clamp(1, AT_ONCE_MAX);
     let settings = Settings {
@@ -147,7 +117,42 @@ pub(in crate::admin) async fn run(
         per_rack: limit(request.per_rack),
         failures: request.failures,
         user: identity.and_then(|Extension(identity)| identity.user()),
+        confirmation: admin
+            .ports
+            .state
+            .copy()
+            .confirm(nodes.iter().map(Arc::as_ref), admin.ports.env.clock.wall()),
+        deployment: None,
     };
+    Ok(JsonReply::of(&store(&admin, settings, machines).await?))
+}
+
+pub(in crate::admin) fn check_count(count: usize) -> Result<(), AdminError> {
+    if !(1..=MACHINES_MAX).contains(&count) {
+        let text = format!("A rollout has 1 to {MACHINES_MAX} nodes, not {count}.");
+        return Err(AdminError::bad(text));
+    }
+    Ok(())
+}
+
+/// Returns the nodes as they are, each with its rack and its model.
+pub(in crate::admin) fn select(admin: &Admin, nodes: &[Arc<NodeRecord>]) -> Vec<Selected> {
+    let [mut racks, mut models] = <[StringTable; 2]>::default();
+    let selected = nodes.iter().map(|node| Selected {
+        node: node.id,
+        state: node.provision_state,
+        protected: node.protected,
+        rack: racks.index_of(&node.rack()),
+        model: models.index_of(&model(admin, node)),
+    });
+    selected.collect()
+}
+
+pub(in crate::admin) async fn store(
+    admin: &Admin,
+    settings: Settings,
+    machines: Vec<Selected>,
+) -> Result<wire::Rollout, AdminError> {
     let first = machines.first().copied();
     let command = RolloutCommand::Create(Box::new(settings), machines);
     admin.change_rollouts(command).await?;
@@ -157,5 +162,5 @@ pub(in crate::admin) async fn run(
     let is_new = |one: &&Rollout| rollouts.machines(one.id).next().map(|one| one.selected) == first;
     let created = rollouts.iter().rev().find(is_new);
     let created = created.ok_or_else(|| AdminError::not_found("The rollout was removed."))?;
-    Ok(Reply::of(&summary(rollouts, created)))
+    Ok(summary(rollouts, created))
 }

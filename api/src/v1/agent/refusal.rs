@@ -3,8 +3,8 @@
 
 use crate::cluster::Cluster;
 use crate::http::origin::Origin;
-use baton_model::inspection::report::is_inspecting;
 use baton_model::boot_report::{BootReport, is_found_by_bmc, list_macs};
+use baton_model::inspection::report::is_inspecting;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::text::one_line;

@@ -6,7 +6,7 @@ use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use baton_model::node::edit::NodeEdit;
 
-async fn change(
+pub(crate) async fn change(
     cluster: &Cluster,
     call: &Call,
     on: bool,

@@ -329,6 +329,7 @@ impl Editable for Node {
         {
             return Err(Refused::in_transition(self.id).into());
         }
+        cluster.check_guard(call, self)?;
         self.check_owner(call, &draft.edits)?;
         Ok(edited(self, draft.edits))
     }

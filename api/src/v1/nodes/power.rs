@@ -2,11 +2,10 @@
 //! conductor carries out.
 
 use super::states_location;
-use crate::cluster::{Cluster, Emergency, Handle, Paced};
+use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use axum::Extension;
 use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, PowerAction};
 use baton_model::node::edit::Refused;
@@ -25,12 +24,7 @@ const KNOWN_REQUESTS: &str =
     "Valid power states: power on, power off, rebooting, soft power off, soft rebooting.";
 
 /// Handles `PUT …/states/power`.
-pub(crate) async fn set(
-    cluster: Handle,
-    paced: Option<Extension<Paced>>,
-    emergency: Option<Extension<Emergency>>,
-    call: Call,
-) -> Result<Reply, ApiError> {
+pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let arguments = call.arguments(&["target", "timeout"])?;
     let target = arguments.text("target")?;
     let node = cluster.node(&call).await?;
@@ -45,21 +39,44 @@ pub(crate) async fn set(
         let refused = Refused::in_state(node.id, target, show(node.power_state));
         ApiError::bad(format!("{refused} {KNOWN_REQUESTS}"))
     })?;
-    let caller = if emergency.is_some() && cluster.state().has(Feature::EmergencyOff) {
+    change(&cluster, &call, &node, request, timeout_s, Source::Api).await?;
+    Ok(Reply::accepted(Some(&states_location(&call))))
+}
+
+/// Where a power request comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    Api,
+    /// A fleet operation, whose machines are started one after another.
+    Fleet,
+    Emergency,
+}
+
+/// Has the node's conductor change the power state.
+pub(crate) async fn change(
+    cluster: &Cluster,
+    call: &Call,
+    node: &NodeRecord,
+    request: PowerRequest,
+    timeout_s: Option<u32>,
+    source: Source,
+) -> Result<(), ApiError> {
+    let caller = if source == Source::Emergency && cluster.state().has(Feature::EmergencyOff) {
         Caller::Emergency
     } else if call.access.is_compute()
-        || node.held.is_some() && paced.is_none() && may_be_compute(&call)
+        || node.held.is_some() && source == Source::Api && may_be_compute(call)
     {
         if call.access.is_compute() || request.target() == PowerState::Off {
-            check_race(&cluster, &node, request)?;
+            check_race(cluster, node, request)?;
         }
-        hold_rules::check_compute(&node, request, !is_known_to_compute(&cluster, &node))?;
+        hold_rules::check_compute(node, request, !is_known_to_compute(cluster, node))?;
         Caller::Compute
     } else {
         Caller::Operator
     };
-    let is_paced =
-        paced.is_some() && caller == Caller::Operator && cluster.state().has(Feature::PacedPower);
+    let is_paced = source != Source::Api
+        && caller == Caller::Operator
+        && cluster.state().has(Feature::PacedPower);
     let work = if is_paced {
         NodeRequest::PacedPower((request, timeout_s))
     } else {
@@ -69,8 +86,7 @@ pub(crate) async fn set(
             caller,
         }
     };
-    cluster.work(&call, &node, work).await?;
-    Ok(Reply::accepted(Some(&states_location(&call))))
+    cluster.work(call, node, work).await
 }
 
 /// Sends the machine a diagnostic interrupt.

@@ -12,6 +12,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::random_uuid;
+use crate::http::query::Arguments;
 use crate::http::reply::Reply;
 use crate::resource::item::Item as _;
 use crate::v1::object::ObjectItem;
@@ -57,12 +58,23 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
     let Some(Value::String(word)) = arguments.take("target") else {
         return Err(ApiError::missing("target"));
     };
-    let mut node = cluster.node(&call).await?;
-    check_choice(&call, &node, &arguments)?;
-    let verb = Verb::parse_target(&word).ok_or_else(|| illegal(&node, &word))?;
-    call.require_version(since(verb, &word))?;
+    change(&cluster, &call, &word, arguments).await?;
+    Ok(Reply::accepted(Some(&states_location(&call))))
+}
+
+/// Has the node's conductor begin a verb. `word` is the verb as the caller wrote it.
+pub(crate) async fn change(
+    cluster: &Cluster,
+    call: &Call,
+    word: &str,
+    arguments: Arguments,
+) -> Result<(), ApiError> {
+    let mut node = cluster.node(call).await?;
+    check_choice(call, &node, &arguments)?;
+    let verb = Verb::parse_target(word).ok_or_else(|| illegal(&node, word))?;
+    call.require_version(since(verb, word))?;
     let deadline = cluster.lock_deadline();
-    while let Err(error) = check_move(&call, &node, verb, &word) {
+    while let Err(error) = check_move(call, &node, verb, word) {
         if node.lock_against_edits(cluster.state().level()).is_none() {
             return Err(error);
         }
@@ -70,9 +82,9 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
         // machine, so wait for that. If the deadline passes first, the error says that the node is
         // locked.
         cluster.until_moved(&node, deadline).await?;
-        node = cluster.node(&call).await?;
+        node = cluster.node(call).await?;
     }
-    check_arguments(&call, verb, &arguments)?;
+    check_arguments(call, verb, &arguments)?;
     if let Some(drive) = arguments.get("configdrive") {
         let checked = cluster.drives.check(drive.clone()).await;
         checked.map_err(|reason| ApiError::bad(reason.into_string()))?;
@@ -83,9 +95,9 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
             .map_err(ApiError::bad)?;
     }
     let mut arguments = arguments.into_map();
-    let chooser = expand(&cluster, &call, &node, verb, &mut arguments)?;
+    let chooser = expand(cluster, call, &node, verb, &mut arguments)?;
     check_allowed(&cluster.options(), &arguments)?;
-    check_children(&cluster, &call, &node, &arguments, chooser)?;
+    check_children(cluster, call, &node, &arguments, chooser)?;
     if let Some(Value::String(password)) = arguments.remove("rescue_password") {
         let hash = hash(&password, &*cluster.env.entropy)?;
         arguments.insert(HASHED_PASSWORD.to_owned(), hash.into());
@@ -102,14 +114,13 @@ pub(crate) async fn set(cluster: Handle, mut call: Call) -> Result<Reply, ApiErr
             let edit = record_inspection_author(node, is_by_project);
             Ok(Vec::from_iter(edit))
         };
-        cluster.edit(&call, note).await?;
+        cluster.edit(call, note).await?;
     }
     let work = NodeRequest::Provision {
         verb,
         arguments: Json::from_map(&arguments),
     };
-    cluster.work(&call, &node, work).await?;
-    Ok(Reply::accepted(Some(&states_location(&call))))
+    cluster.work(call, &node, work).await
 }
 
 /// Hashes a rescue password for the machine. baton never stores the password itself.

@@ -44,6 +44,11 @@ pub(crate) fn wanted(call: &Call) -> Result<Vec<Box<str>>, ApiError> {
         Some(_) => return Err(ApiError::bad("traits must be a list")),
         None => return Err(ApiError::missing("traits")),
     };
+    parse(items)
+}
+
+/// Checks each trait of a list.
+pub(crate) fn parse(items: &[Value]) -> Result<Vec<Box<str>>, ApiError> {
     let mut wanted = Vec::new();
     for item in items {
         let name = item
@@ -55,7 +60,11 @@ pub(crate) fn wanted(call: &Call) -> Result<Vec<Box<str>>, ApiError> {
     Ok(wanted)
 }
 
-async fn store(cluster: &Cluster, call: &Call, edit: TraitEdit<'_>) -> Result<(), ApiError> {
+pub(crate) async fn store(
+    cluster: &Cluster,
+    call: &Call,
+    edit: TraitEdit<'_>,
+) -> Result<(), ApiError> {
     cluster
         .edit(call, |node| {
             let mut traits = node.traits.clone();

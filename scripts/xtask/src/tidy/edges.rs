@@ -17,6 +17,10 @@ const EDGES: &[(&str, &[&str])] = &[
     ("baton-admin-types", &[]),
     ("baton-inventory", &["baton-model"]),
     (
+        "baton-fleet",
+        &["baton-model", "baton-inventory", "baton-admin-types"],
+    ),
+    (
         "baton-bmc",
         &["baton-model", "baton-config", "baton-bmc-sim"],
     ),
@@ -59,6 +63,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "baton-http",
             "baton-inventory",
             "baton-admin-types",
+            "baton-fleet",
             "baton-cli",
         ],
     ),

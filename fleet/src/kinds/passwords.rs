@@ -1,33 +1,149 @@
 //! Changes the passwords of the nodes of one BMC account (ADR 46). The nodes take turns, so that a
 //! successful login follows each refused one.
+//!
+//! That order spans several nodes, so this file runs two kinds in sequence: [`Store`] and [`Work`].
 
-use super::plan::{Credentials, Login, Member};
-use crate::admin::Admin;
-use crate::admin::bulk::forward::{Forwarder, Refusal};
-use crate::admin::bulk::lines::Progress;
-use crate::admin::bulk::wait::{current, retrying, until};
-use crate::admin::fleet::name;
-use axum::http::Method;
+mod plan;
+
+pub use plan::Plan;
+
+use crate::backend::Request;
+use crate::bulk::Item;
+use crate::kind::{Failure, Kind, Next, Step, View};
+use crate::retry::Retries;
+use crate::runner::Runner;
 use baton_model::driver::passwords::{LOGIN_KEYS, is_same_target};
 use baton_model::ids::NodeId;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::record::NodeRecord;
-use baton_model::port::node::{NodeError, NodeRequest};
-use serde_json::{Value, json};
+use plan::{Credentials, Login, Member};
+use serde_json::json;
 use std::sync::Arc;
-use std::time::Duration;
+use tokio::sync::OnceCell;
 
 /// How long a node's conductor may work on a password: the time limit of its lock, and as much
 /// again for a conductor that takes over.
-const WORK_LIMIT: Duration = Duration::from_secs(1200);
+const WORK_MINUTES_MAX: u64 = 20;
 
 /// The record after a step.
 type Stored = Result<Arc<NodeRecord>, String>;
 
-pub(super) struct Change {
-    pub(super) admin: Arc<Admin>,
-    pub(super) api: Forwarder,
+/// Stores credentials in `driver_info`.
+struct Store<'a> {
+    planned: &'a NodeRecord,
+    wanted: &'a Credentials,
 }
+
+impl Kind for Store<'_> {
+    type Stage = bool;
+    const FIRST: bool = false;
+    const RETRIES: Retries = Retries::RESTART;
+    const OUTLASTS_CLIENT: bool = true;
+
+    fn next(&self, is_sent: &bool, view: &View<'_>) -> Next<bool> {
+        let changes = self.wanted.changes(view.node)?;
+        if *is_sent || changes.is_empty() {
+            return Ok(Step::Done);
+        }
+        check_target(self.planned, view.node)?;
+        let add = |(key, value)| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": value});
+        Ok(Step::Send(
+            Request::Patch(changes.into_iter().map(add).collect()),
+            true,
+        ))
+    }
+}
+
+/// Has the node's conductor check or change the password.
+struct Work(PasswordWork);
+
+/// A request that was accepted.
+struct Sent {
+    error_before: Option<Box<str>>,
+}
+
+impl Kind for Work {
+    type Stage = Option<Sent>;
+    const FIRST: Self::Stage = None;
+    const RETRIES: Retries = Retries::RESTART;
+    const OUTLASTS_CLIENT: bool = true;
+
+    fn next(&self, stage: &Self::Stage, view: &View<'_>) -> Next<Self::Stage> {
+        let node = view.node;
+        let Some(sent) = stage else {
+            let error_before = node.last_error.clone();
+            return Ok(Step::Send(
+                Request::Password(self.0),
+                Some(Sent { error_before }),
+            ));
+        };
+        match node.last_error.as_deref() {
+            _ if node.has_password_lock() => view.wait_minutes(WORK_MINUTES_MAX),
+            // A lock that an operator has broken leaves another message.
+            Some(error) if node.has_password_error() || node.last_error != sent.error_before => {
+                Err(error.into())
+            }
+            _ => Ok(Step::Done),
+        }
+    }
+}
+
+/// The nodes of one BMC account. The first one to start changes all of them.
+struct Group {
+    members: Vec<Member>,
+    results: OnceCell<Vec<Result<(), String>>>,
+}
+
+/// A node with its position in its group, or the reason to leave it alone.
+pub struct Target(Result<(Arc<Group>, usize), String>);
+
+impl Plan {
+    /// Returns the machines of the operation.
+    #[must_use]
+    pub fn into_items(self) -> Vec<Item<Target>> {
+        let rejected = self.rejected.into_iter().map(|one| Item {
+            name: one.node,
+            place: one.place,
+            value: Target(Err(one.error)),
+        });
+        let mut items: Vec<_> = rejected.collect();
+        for members in self.accounts.into_values() {
+            let results = OnceCell::new();
+            let group = Arc::new(Group { members, results });
+            for (index, member) in group.members.iter().enumerate() {
+                items.push(Item::of(
+                    &member.node,
+                    Target(Ok((Arc::clone(&group), index))),
+                ));
+            }
+        }
+        items
+    }
+}
+
+impl Target {
+    /// Gives the BMC its new password if `rotates`. Otherwise only stores and tests it.
+    ///
+    /// # Errors
+    /// Why the machine has failed.
+    pub async fn run(self, runner: Runner, rotates: bool) -> Result<(), Failure> {
+        let (group, index) = self.0.map_err(Failure::skipped)?;
+        let (change, members) = (Change(runner), &group.members);
+        let results = group.results.get_or_init(|| async {
+            if rotates {
+                return vec![change.rotate(members).await; members.len()];
+            }
+            let mut results = Vec::new();
+            for member in members {
+                results.push(change.set(member).await);
+            }
+            results
+        });
+        Ok(results.await[index].clone()?)
+    }
+}
+
+struct Change(Runner);
 
 /// Checks that the record has this password, and that the BMC does not have an earlier one.
 fn check_accepted(node: &NodeRecord, wanted: &Credentials) -> Result<(), String> {
@@ -55,38 +171,32 @@ fn check_target(planned: &NodeRecord, node: &NodeRecord) -> Result<(), String> {
     Err("somebody else has changed the BMC or its user in driver_info".to_owned())
 }
 
+fn credentials(member: &Member) -> Result<&Credentials, &'static str> {
+    member
+        .wanted
+        .as_ref()
+        .ok_or("the file has no password for this node")
+}
+
 impl Change {
-    /// Checks the caller's rights first, because logins do not go through the Bare Metal API.
-    fn credentials<'a>(&self, member: &'a Member) -> Result<&'a Credentials, String> {
-        let (policy, action) = (
-            &self.admin.ports.policy,
-            "baremetal:node:update:driver_info",
-        );
-        if !self.api.may(policy, action, &member.node) {
-            return Err(format!("the policy does not allow {action}"));
-        }
-        let wanted = member.wanted.as_ref();
-        wanted.ok_or_else(|| "the file has no password for this node".to_owned())
+    async fn current(&self, node: NodeId) -> Stored {
+        self.0.current(node).await.map_err(|failure| failure.text)
     }
 
-    /// Stores the credentials in `driver_info`, and returns the record.
+    async fn after(&self, node: NodeId, kind: impl Kind) -> Stored {
+        let result = self.0.run(node, &kind).await;
+        result
+            .and_then(|()| self.0.record(node))
+            .map_err(|failure| failure.text)
+    }
+
     async fn store(&self, member: &Member, wanted: &Credentials) -> Stored {
-        let node = member.node.id;
-        let path = &format!("/v1/nodes/{node}");
-        let add = |(key, value)| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": value});
-        let attempt = || async move {
-            let record = current(&self.admin, node).await?;
-            let changes = wanted.changes(&record)?;
-            if changes.is_empty() {
-                return Ok(record);
-            }
-            check_target(&member.node, &record)?;
-            let patch: Value = changes.into_iter().map::<Value, _>(add).collect();
-            self.api.request(Method::PATCH, path, patch).await?;
-            Ok(current(&self.admin, node).await?)
-        };
-        let stored = retrying(Refusal::is_temporary, attempt).await;
-        stored.map_err(|refusal| refusal.text)
+        let planned = &member.node;
+        self.after(planned.id, Store { planned, wanted }).await
+    }
+
+    async fn run(&self, node: NodeId, work: PasswordWork) -> Stored {
+        self.after(node, Work(work)).await
     }
 
     /// Like `store`, if the BMC's password is not known. Storing drops the new password of an
@@ -98,9 +208,9 @@ impl Change {
                 && record.login_refused.is_none()
                 && check_stored(record, wanted).is_err()
         };
-        if is_at_risk(&*current(&self.admin, node).await?)
+        if is_at_risk(&*self.current(node).await?)
             && let Err(error) = self.run(node, PasswordWork::Check).await
-            && is_at_risk(&*current(&self.admin, node).await?)
+            && is_at_risk(&*self.current(node).await?)
         {
             return Err(format!(
                 "not stored, because the BMC may have the password of an unfinished change. {error}"
@@ -109,30 +219,9 @@ impl Change {
         self.store(member, wanted).await
     }
 
-    /// Has the node's conductor do the work, and returns the record after it.
-    async fn run(&self, node: NodeId, work: PasswordWork) -> Stored {
-        let admin = &*self.admin;
-        let before = current(admin, node).await?;
-        let is_temporary = |error: &NodeError| match error {
-            NodeError::Refused(refused) => refused.text.contains("is locked by"),
-            NodeError::NotOwner(_) | NodeError::Unavailable { .. } => true,
-        };
-        let send = || admin.request(node, NodeRequest::Password(work));
-        let sent = retrying(is_temporary, send).await;
-        sent.map_err(|error| error.to_string())?;
-        let after = until(admin, node, WORK_LIMIT, |now| !now.has_password_lock()).await?;
-        match after.last_error.as_deref() {
-            // A lock that an operator has broken leaves another message.
-            Some(error) if after.has_password_error() || after.last_error != before.last_error => {
-                Err(error.to_owned())
-            }
-            _ => Ok(after),
-        }
-    }
-
     /// Stores a password that was changed elsewhere, and tests it.
-    pub(super) async fn set(&self, member: &Member) -> Result<(), String> {
-        let (node, wanted) = (member.node.id, self.credentials(member)?);
+    async fn set(&self, member: &Member) -> Result<(), String> {
+        let (node, wanted) = (member.node.id, credentials(member)?);
         self.replace(member, wanted).await?;
         let checked = self.run(node, PasswordWork::Check).await;
         let checked = checked.map_err(|error| format!("the password is stored. {error}"))?;
@@ -140,24 +229,18 @@ impl Change {
     }
 
     /// Gives the BMC and all nodes of its account the new password.
-    pub(super) async fn rotate(
-        &self,
-        members: &[Member],
-        progress: &Progress,
-    ) -> Result<(), String> {
+    async fn rotate(&self, members: &[Member]) -> Result<(), String> {
         let Some((last, others)) = members.split_last() else {
             return Ok(());
         };
-        let wanted = self.credentials(last)?;
-        for member in others {
-            self.credentials(member)?;
-        }
+        let wanted = credentials(last)?;
         let of = |member: &Member, error| match others {
             [] => error,
-            _ => format!("node {} of this BMC account: {error}", name(&member.node)),
+            _ => format!("node {} of this BMC account: {error}", member.node.label()),
         };
-        // Nothing changes unless every node can log in. The login also settles an unfinished
-        // change: afterwards the record knows which of its two passwords it must not lose.
+        // Nothing changes unless the caller may change every node, and each can log in. The login
+        // also settles an unfinished change: afterwards the record knows which of its two
+        // passwords it must not lose.
         let mut is_done = true;
         for member in members {
             let checked = self.run(member.node.id, PasswordWork::Check).await;
@@ -167,7 +250,7 @@ impl Change {
         if is_done {
             return Ok(());
         }
-        progress.report("changing the password");
+        self.0.report("changing the password");
         for member in others {
             let stored = async {
                 self.replace(member, wanted).await?;
@@ -177,7 +260,7 @@ impl Change {
         }
         // Another rotation of the account, also by another conductor, can replace the password.
         for member in others {
-            let node = current(&self.admin, member.node.id).await?;
+            let node = self.current(member.node.id).await?;
             check_stored(&node, wanted).map_err(|error| of(member, error))?;
         }
         if let Err(error) = self.send(last, wanted).await {
@@ -214,7 +297,7 @@ impl Change {
         wanted: &Credentials,
     ) -> Result<(), String> {
         let planned = &sender.node;
-        let sender = current(&self.admin, planned.id).await?;
+        let sender = self.current(planned.id).await?;
         check_target(planned, &sender)?;
         let (username, password) = (None, Login::of(&sender)?.password);
         if password != wanted.password && sender.previous_password().is_none() {

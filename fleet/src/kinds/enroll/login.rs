@@ -3,21 +3,22 @@
 
 use super::matching::{Address, has_other_credentials, is_verified};
 use super::row::{Info, Wanted, protocol_of, target, word};
-use crate::admin::Admin;
 use baton_inventory::Protocol;
 use baton_model::driver::passwords::is_same_target;
 use baton_model::driver::redfish::CERTIFICATE_KEY;
 use baton_model::hardware::bmc_target;
 use baton_model::node::record::NodeRecord;
-use baton_model::port::machine::{Certificate, Service};
+use baton_model::port::machine::{Certificate, Machines, Service};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesOrdered;
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// Maximum number of BMCs that a conductor detects at once, with two sockets each. Detection
 /// bypasses the sync pool; this is an eighth of the calls that the pool allows.
-pub(in crate::admin) const DETECTIONS_MAX: usize = 256;
+const DETECTIONS_MAX: usize = 256;
 
 /// How long a BMC may take to show its protocol. A slow one needs seconds for a TLS handshake.
 const DETECTION_LIMIT: Duration = Duration::from_secs(10);
@@ -27,13 +28,27 @@ pub(super) const AUTH_TYPE: &str = "redfish_auth_type";
 
 const NO_CREDENTIALS: &str = "the row has no user name or no password; add them to the file, or give defaults (`--username`)";
 
+/// Detects the protocols of BMCs, for all enrollments of a conductor.
+pub struct Detector {
+    machines: Arc<dyn Machines>,
+    permits: Semaphore,
+}
+
+impl Detector {
+    /// Creates the detector of a conductor.
+    pub fn new(machines: Arc<dyn Machines>) -> Self {
+        let permits = Semaphore::new(DETECTIONS_MAX);
+        Self { machines, permits }
+    }
+}
+
 /// The certificates that the user has accepted, by their SHA-256.
 #[derive(Default)]
-pub(super) struct Trust {
+pub struct Trust {
     /// For BMCs that baton has not trusted before.
-    pub(super) first: HashSet<Box<str>>,
+    pub first: HashSet<Box<str>>,
     /// For BMCs that had another certificate.
-    pub(super) changed: HashSet<Box<str>>,
+    pub changed: HashSet<Box<str>>,
 }
 
 /// What is known about the BMC of a row, even if the row fails.
@@ -57,22 +72,24 @@ pub(super) struct Login {
 
 impl Login {
     pub(super) async fn new(
-        admin: &Admin,
+        detector: &Detector,
         wanted: &Wanted,
         node: Option<&NodeRecord>,
         trust: &Trust,
         found: &mut Found,
     ) -> Result<Self, String> {
         match node {
-            Some(node) if is_verified(node) => Self::kept(admin, wanted, node, trust, found).await,
-            _ => Self::from_row(admin, wanted, node, trust, found).await,
+            Some(node) if is_verified(node) => {
+                Self::kept(detector, wanted, node, trust, found).await
+            }
+            _ => Self::from_row(detector, wanted, node, trust, found).await,
         }
     }
 
     /// Keeps the login of a verified node, whose password may have been rotated since the file was
     /// written. Only its certificate can change.
     async fn kept(
-        admin: &Admin,
+        detector: &Detector,
         wanted: &Wanted,
         node: &NodeRecord,
         trust: &Trust,
@@ -84,7 +101,7 @@ impl Login {
         found.protocol = Some(protocol);
         // Power sync reports a BMC that does not respond; the node is enrolled all the same.
         if protocol == Protocol::Redfish
-            && let Ok((_, _, service)) = detect(admin, vec![(protocol, info.clone())]).await
+            && let Ok((_, _, service)) = detect(detector, vec![(protocol, info.clone())]).await
         {
             found.certificate = service.certificate;
         }
@@ -106,7 +123,7 @@ impl Login {
     }
 
     async fn from_row(
-        admin: &Admin,
+        detector: &Detector,
         wanted: &Wanted,
         node: Option<&NodeRecord>,
         trust: &Trust,
@@ -135,7 +152,7 @@ impl Login {
             info.extend(wanted.info(protocol));
             (protocol, info)
         });
-        let (protocol, mut info, service) = detect(admin, candidates.collect()).await?;
+        let (protocol, mut info, service) = detect(detector, candidates.collect()).await?;
         (found.protocol, found.certificate) = (Some(protocol), service.certificate);
 
         let mut unaccepted = None;
@@ -195,15 +212,15 @@ fn check_changed(sha256: &str, trust: &Trust) -> Result<(), String> {
 
 /// Tries the candidates at once, and returns the first of them whose protocol the BMC has.
 async fn detect(
-    admin: &Admin,
+    detector: &Detector,
     candidates: Vec<(Protocol, Info)>,
 ) -> Result<(Protocol, Info, Service), String> {
-    let _permit = admin.detections.acquire().await;
+    let _permit = detector.permits.acquire().await;
     let mut results = FuturesOrdered::new();
     for (protocol, info) in candidates {
         let target = target(protocol, &info)?;
         results.push_back(async move {
-            let result = admin.ports.machines.detect(&target, DETECTION_LIMIT).await;
+            let result = detector.machines.detect(&target, DETECTION_LIMIT).await;
             (protocol, info, result)
         });
     }

@@ -5,12 +5,11 @@
 //! can correct the address.
 
 use super::row::{Defaults, Wanted, authority, default_name, protocol_of, target, word};
-use crate::admin::fleet::name;
-use crate::http::ident::parse_uuid;
+use crate::bulk::Item;
 use baton_inventory::{Place, Row};
 use baton_model::driver::BmcTarget;
 use baton_model::hardware::bmc_target;
-use baton_model::ids::NodeId;
+use baton_model::ids::{NodeId, parse_uuid};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
@@ -24,7 +23,7 @@ use std::sync::Arc;
 const DEFAULT_PORTS: [u16; 3] = [623, 443, 80];
 
 /// A row of the file, and its node.
-pub(super) struct Entry {
+pub struct Entry {
     pub(super) place: Place,
     /// The name of the node; for a row that has none, its place.
     pub(super) name: String,
@@ -33,6 +32,16 @@ pub(super) struct Entry {
     pub(super) wanted: Result<Wanted, String>,
     /// The node, if it exists.
     pub(super) node: Option<NodeId>,
+}
+
+impl From<Entry> for Item<Entry> {
+    fn from(entry: Entry) -> Self {
+        Self {
+            name: entry.name.as_str().into(),
+            place: Some(entry.place.to_string()),
+            value: entry,
+        }
+    }
 }
 
 /// Identifies a BMC, whatever the protocol.
@@ -105,7 +114,8 @@ struct Matcher {
 }
 
 /// Returns an entry for each row, and a warning. Takes seconds for a large file.
-pub(super) fn entries(
+#[must_use]
+pub fn entries(
     state: &ClusterState,
     rows: Vec<Row>,
     defaults: &Defaults,
@@ -201,7 +211,7 @@ impl Matcher {
         let node = node.or_else(|| others.find(|node| !is_verified(node)));
         for (what, other) in named {
             if let Some(other) = other.filter(|other| node.is_none_or(|own| own.id != other.id)) {
-                let other = name(other);
+                let other = other.label();
                 return Err(format!(
                     "the {what} belongs to node {other}, which has another BMC"
                 ));

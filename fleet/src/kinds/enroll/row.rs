@@ -1,10 +1,9 @@
 //! A row of the file with the defaults of the request, in the terms of a node.
 
-use crate::admin::racks;
-use crate::http::ident::is_name;
 use baton_inventory::{Bmc, Machine, Protocol, StaticAddress};
 use baton_model::driver::{BmcTarget, ipmi, redfish};
-use baton_model::ids::NodeId;
+use baton_model::ids::{NodeId, is_name};
+use baton_model::node::rack;
 use baton_model::secret::Secret;
 use serde_json::{Map, Value, json};
 
@@ -13,10 +12,13 @@ pub(super) type Info = Map<String, Value>;
 
 /// The values for rows that lack their own.
 #[derive(Default)]
-pub(super) struct Defaults {
-    pub(super) username: Option<String>,
-    pub(super) password: Option<Secret<String>>,
-    pub(super) rack: Option<String>,
+pub struct Defaults {
+    /// The user of the BMC.
+    pub username: Option<String>,
+    /// Its password.
+    pub password: Option<Secret<String>>,
+    /// The name of a rack.
+    pub rack: Option<String>,
 }
 
 /// What the file wants a node to be.
@@ -46,7 +48,7 @@ impl Wanted {
             bmc,
             username: machine.username.or_else(|| defaults.username.clone()),
             password: machine.password.or_else(|| defaults.password.clone()),
-            rack: rack.map(|rack| racks::name_for(rack)).transpose()?,
+            rack: rack.map(|rack| rack::name_for(rack)).transpose()?,
             ports: machine.ports,
             static_address: machine.address.as_ref().map(static_address),
             fields: Secret::new(machine.fields.expose().clone().into()),

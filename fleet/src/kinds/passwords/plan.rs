@@ -1,8 +1,6 @@
 //! Finds the nodes of a password change, their new passwords, and which of them share an account.
 
-use crate::admin::Admin;
-use crate::admin::error::AdminError;
-use crate::admin::fleet::{name, selected};
+use baton_admin_types::{BmcAccount, PasswordPreview, RejectedNode};
 use baton_inventory::{Bmc, Machine, Row};
 use baton_model::driver::{BmcTarget, ipmi, redfish};
 use baton_model::hardware::bmc_target;
@@ -10,6 +8,7 @@ use baton_model::ids::NodeId;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::secret::Secret;
+use baton_model::state::ClusterState;
 use baton_model::url::Url;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -148,17 +147,14 @@ pub(super) struct Member {
     pub(super) wanted: Option<Credentials>,
 }
 
-/// A node or a row that is left alone.
-pub(super) struct Rejected {
-    pub(super) name: Box<str>,
-    pub(super) place: Option<String>,
-    pub(super) error: String,
-}
-
 impl Member {
-    fn rejected(self, error: String) -> Rejected {
-        let (name, place) = (name(&self.node), self.place);
-        Rejected { name, place, error }
+    fn rejected(self, error: String) -> RejectedNode {
+        let (name, place) = (self.node.label(), self.place);
+        RejectedNode {
+            node: name,
+            place,
+            error,
+        }
     }
 
     /// Checks that the BMC can be given the password without the risk of losing the present one.
@@ -191,20 +187,20 @@ impl Member {
     }
 }
 
+/// The nodes of a change, by their BMC account.
 #[derive(Default)]
-pub(super) struct Plan {
+pub struct Plan {
     pub(super) accounts: BTreeMap<Account, Vec<Member>>,
-    pub(super) rejected: Vec<Rejected>,
-    pub(super) warnings: Vec<String>,
+    pub(super) rejected: Vec<RejectedNode>,
 }
 
 /// All nodes that have a BMC, by its address.
 struct Bmcs(HashMap<Address, Vec<(Login, Arc<NodeRecord>)>>);
 
 impl Bmcs {
-    fn new(admin: &Admin) -> Self {
+    fn new(state: &ClusterState) -> Self {
         let mut all = HashMap::<_, Vec<_>>::new();
-        for node in admin.ports.state.copy().nodes() {
+        for node in state.nodes() {
             if let Ok(login) = Login::of(node) {
                 let nodes = all.entry(login.account.address.clone()).or_default();
                 nodes.push((login, Arc::clone(node)));
@@ -218,10 +214,13 @@ impl Bmcs {
     }
 
     /// Returns the nodes that a row means: the one with its name, or else all of its BMC.
-    fn of_row(&self, admin: &Admin, machine: &Machine) -> Result<Vec<Arc<NodeRecord>>, String> {
+    fn of_row(
+        &self,
+        state: &ClusterState,
+        machine: &Machine,
+    ) -> Result<Vec<Arc<NodeRecord>>, String> {
         let address = |bmc: &Bmc| Address::new(&bmc.host, bmc.port);
         let named = machine.name.as_deref().and_then(|name| {
-            let state = admin.ports.state.read();
             let id = name.parse().ok().map(NodeId);
             let node = id.map_or_else(|| state.node_by_name(name), |id| state.node(id));
             node.cloned()
@@ -266,9 +265,10 @@ impl Bmcs {
 
 impl Plan {
     /// Plans to store the passwords of a file. Takes seconds in a large cluster.
-    pub(super) fn to_set(admin: &Admin, rows: Vec<Row>) -> Self {
+    #[must_use]
+    pub fn to_set(state: &ClusterState, rows: Vec<Row>) -> Self {
         let mut plan = Self::default();
-        let members = plan.match_rows(admin, &Bmcs::new(admin), rows);
+        let members = plan.match_rows(state, &Bmcs::new(state), rows);
         for member in members.into_values() {
             plan.add(member, |_, _| Ok(()));
         }
@@ -276,15 +276,14 @@ impl Plan {
     }
 
     /// Plans to give the BMCs of the selected nodes the passwords of a file.
-    pub(super) fn to_rotate(
-        admin: &Admin,
-        select: &str,
+    #[must_use]
+    pub fn to_rotate(
+        state: &ClusterState,
+        nodes: Vec<Arc<NodeRecord>>,
         rows: Option<Vec<Row>>,
-    ) -> Result<Self, AdminError> {
-        let (nodes, warning) = selected(admin, select)?;
-        let (mut plan, bmcs, has_file) = (Self::default(), Bmcs::new(admin), rows.is_some());
-        plan.warnings.extend(warning);
-        let mut listed = plan.match_rows(admin, &bmcs, rows.unwrap_or_default());
+    ) -> Self {
+        let (mut plan, bmcs, has_file) = (Self::default(), Bmcs::new(state), rows.is_some());
+        let mut listed = plan.match_rows(state, &bmcs, rows.unwrap_or_default());
         for node in nodes {
             let member = listed.remove(&node.id).unwrap_or(Member {
                 node,
@@ -304,7 +303,25 @@ impl Plan {
                 }
             }
         }
-        Ok(plan)
+        plan
+    }
+
+    /// Returns what the change would do.
+    #[must_use]
+    pub fn preview(self, warnings: Vec<String>) -> PasswordPreview {
+        let accounts = self
+            .accounts
+            .into_iter()
+            .map(|(account, members)| BmcAccount {
+                bmc: account.address.to_string(),
+                username: account.username,
+                nodes: members.iter().map(|member| member.node.label()).collect(),
+            });
+        PasswordPreview {
+            accounts: accounts.collect(),
+            rejected: self.rejected,
+            warnings,
+        }
     }
 
     fn add(&mut self, member: Member, check: impl Fn(&Member, &Login) -> Result<(), &'static str>) {
@@ -324,7 +341,7 @@ impl Plan {
     /// Returns the nodes of the rows. A node for which two rows disagree gets neither password.
     fn match_rows(
         &mut self,
-        admin: &Admin,
+        state: &ClusterState,
         bmcs: &Bmcs,
         rows: Vec<Row>,
     ) -> BTreeMap<NodeId, Member> {
@@ -333,7 +350,7 @@ impl Plan {
             let place = Some(row.place.to_string());
             let own = row.machine.as_ref().ok().and_then(|one| one.name.clone());
             let found = row.machine.and_then(|machine| {
-                let nodes = bmcs.of_row(admin, &machine)?;
+                let nodes = bmcs.of_row(state, &machine)?;
                 let password = machine.password.ok_or("the row has no password")?;
                 let wanted = Credentials {
                     username: machine.username,
@@ -345,7 +362,11 @@ impl Plan {
                 Ok(found) => found,
                 Err(error) => {
                     let name = own.unwrap_or_default().into();
-                    self.rejected.push(Rejected { name, place, error });
+                    self.rejected.push(RejectedNode {
+                        node: name,
+                        place,
+                        error,
+                    });
                     continue;
                 }
             };
@@ -385,7 +406,7 @@ fn check_shared(bmcs: &Bmcs, account: &Account, members: &[Member]) -> Result<()
     if let Some((_, node)) = left {
         return Err(format!(
             "node {} uses the same BMC account, and is not part of this rotation",
-            name(node)
+            node.label()
         ));
     }
     let first = members.first().and_then(password_of);

@@ -6,30 +6,21 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use baton_admin_types::FirstBoot;
 use baton_model::node::record::NodeRecord;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// The program in the image that reads the config drive.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Tool {
-    CloudInit,
-    Ignition,
-}
-
-impl Tool {
-    /// Chooses by the names that the distributions with Ignition give their files.
-    pub(super) fn of_image(url: &str) -> Self {
-        let path = url.split('?').next().unwrap_or_default().to_lowercase();
-        let file = path.rsplit('/').next().unwrap_or_default();
-        let names = ["coreos", "fcos", "rhcos", "scos-", "flatcar"];
-        if names.iter().any(|name| file.contains(name)) {
-            Self::Ignition
-        } else {
-            Self::CloudInit
-        }
+/// Chooses by the names that the distributions with Ignition give their files.
+pub(super) fn of_image(url: &str) -> FirstBoot {
+    let path = url.split('?').next().unwrap_or_default().to_lowercase();
+    let file = path.rsplit('/').next().unwrap_or_default();
+    let names = ["coreos", "fcos", "rhcos", "scos-", "flatcar"];
+    if names.iter().any(|name| file.contains(name)) {
+        FirstBoot::Ignition
+    } else {
+        FirstBoot::CloudInit
     }
 }
 
@@ -222,7 +213,7 @@ pub(super) fn config_drive(
     node: &NodeRecord,
     macs: &[String],
     keys: &[String],
-    tool: Tool,
+    tool: FirstBoot,
 ) -> Result<Value, String> {
     let field = |name| serde_json::from_str::<Value>(node.kept.get(name)?).ok();
     let mut extra = field("extra").unwrap_or_default();
@@ -239,13 +230,13 @@ pub(super) fn config_drive(
     let mut drive =
         json!({"meta_data": {"hostname": name, "public_keys": labelled.collect::<Map<_, _>>()}});
     match tool {
-        Tool::CloudInit => {
+        FirstBoot::CloudInit => {
             let data = network.map(|network| network.for_cloud_init());
             if let Some(data) = data.or_else(|| field("network_data")) {
                 drive["network_data"] = data;
             }
         }
-        Tool::Ignition => drive["user_data"] = ignition(&name, keys, network.as_ref()),
+        FirstBoot::Ignition => drive["user_data"] = ignition(&name, keys, network.as_ref()),
     }
     Ok(drive)
 }
@@ -282,7 +273,7 @@ mod tests {
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE test";
     const MAC: &str = "00:00:5e:00:53:01";
 
-    fn drive(address: &Value, tool: Tool) -> Result<Value, String> {
+    fn drive(address: &Value, tool: FirstBoot) -> Result<Value, String> {
         let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
         node.name = Some("Web_01".into());
         let extra = json!({"static_address": address});
@@ -320,15 +311,15 @@ mod tests {
                 "services": [{"type": "dns", "address": "192.0.2.2"}],
             },
         });
-        assert_eq!(drive(&address, Tool::CloudInit), Ok(expected));
-        let without = drive(&Value::Null, Tool::CloudInit).unwrap();
+        assert_eq!(drive(&address, FirstBoot::CloudInit), Ok(expected));
+        let without = drive(&Value::Null, FirstBoot::CloudInit).unwrap();
         assert_eq!(without.get("network_data"), None);
     }
 
     #[test]
     fn ignition_gets_name_key_and_address() {
         let address = json!({"address": "2001:db8::7/64", "gateway": "2001:db8::1", "vlan": 12});
-        let config = drive(&address, Tool::Ignition).unwrap()["user_data"].take();
+        let config = drive(&address, FirstBoot::Ignition).unwrap()["user_data"].take();
         assert_eq!(config["passwd"]["users"][0]["sshAuthorizedKeys"][0], KEY);
         let text = |number: usize| {
             let source = &config["storage"]["files"][number]["contents"]["source"];
@@ -353,7 +344,7 @@ mod tests {
             (json!({"address": "192.0.2.1/8", "mac": "\n[x]"}), "no port"),
             (json!("192.0.2.1/8"), "invalid type"),
         ] {
-            let error = drive(&address, Tool::CloudInit).unwrap_err();
+            let error = drive(&address, FirstBoot::CloudInit).unwrap_err();
             assert!(error.contains(expected), "{error}");
         }
     }
@@ -361,8 +352,8 @@ mod tests {
     #[test]
     fn the_name_of_the_file_chooses_the_tool() {
         let coreos = "https://h/fedora-coreos-43-openstack.x86_64.qcow2.xz?sig=a/b";
-        assert_eq!(Tool::of_image(coreos), Tool::Ignition);
-        assert_eq!(Tool::of_image("https://coreos/debian.raw"), Tool::CloudInit);
+        assert_eq!(of_image(coreos), FirstBoot::Ignition);
+        assert_eq!(of_image("https://coreos/debian.raw"), FirstBoot::CloudInit);
     }
 
     proptest! {

@@ -1,22 +1,30 @@
 //! Runs rollouts with the real `apply` and a fake conductor of the nodes, and interrupts the driver
 //! at each of its effects.
 
-use super::decide::{self, Action, Comparison, STAGE_HOURS_MAX, START_MS_MAX};
 use super::*;
-use crate::apply::apply;
-use crate::command::{
+use crate::backend::{Comparison, Request, Response};
+use crate::kind::{BLOCKED_AFTER, Kind as _, Step, View};
+use crate::kinds::baseline::STAGE_HOURS_MAX;
+use baton_model::apply::apply;
+use baton_model::command::{
     ActOnNode, Command, ConductorUp, EditNode, Fence, NodeChange, Proposal, ProposalId, Refusal,
     Reply, Session, by,
 };
-use crate::ids::{ConductorId, Incarnation, LogIndex, StartCount};
-use crate::level::Feature;
-use crate::node::edit::NodeEdit;
-use crate::node::provision::ProvisionState::{Active, Available, Manageable};
-use crate::node::provision::Verb;
-use crate::node::record::NodeRecord;
-use crate::object::{Kind, Object, ObjectCommand};
-use crate::state::{ClusterState, Stored};
+use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount};
+use baton_model::ids::{NodeId, Revision, WallMs};
+use baton_model::level::{Feature, LEVEL};
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::provision::ProvisionState::{Active, Available, Manageable};
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use baton_model::object::{Kind, Object, ObjectCommand};
+use baton_model::rollout::{
+    Guard, KEPT_MAX, MACHINES_MAX, Order, Selected, Settings, Status, Transition,
+};
+use baton_model::state::{ClusterState, Stored};
 use std::collections::BTreeSet;
+use uuid::Uuid;
 
 const SESSION: Session = Session {
     conductor: ConductorId(1),
@@ -38,7 +46,7 @@ enum Hardware {
 #[derive(Clone, Debug)]
 enum Effect {
     Propose(RolloutCommand),
-    Request(Machine, RequestId, Verb),
+    Request(Machine, Guard, Verb),
 }
 
 /// What happens to the effect at which the driver is interrupted.
@@ -49,6 +57,10 @@ enum Interruption {
     ResponseLost,
     /// It arrives after this number of rounds, and again in each later one.
     Delayed(usize),
+}
+
+fn failed(machine: &Machine, error: &str) -> RolloutCommand {
+    advance(machine, &Err(error.into()))
 }
 
 #[derive(Clone)]
@@ -72,7 +84,13 @@ impl World {
             hardware: BTreeMap::new(),
             runs: Vec::new(),
         };
-        world.run(Command::RaiseLevel(Feature::Rollouts.level()));
+        // Even seeds run as in a cluster with conductors of baton 0.3.0.
+        let level = if seed % 2 == 1 {
+            LEVEL
+        } else {
+            Feature::Rollouts.level()
+        };
+        world.run(Command::RaiseLevel(level));
         world.run(Command::ConductorUp(ConductorUp {
             session: SESSION,
             host: "one".into(),
@@ -137,7 +155,7 @@ impl World {
             at_once,
             per_rack: 2,
             failures,
-            user: None,
+            ..Settings::default()
         };
         self.refusal(RolloutCommand::Create(settings.into(), machines.to_vec()))
     }
@@ -177,26 +195,50 @@ impl World {
     /// Returns what a driver sends in the present state.
     fn effects(&self) -> Vec<Effect> {
         let rollouts = self.state.rollouts();
-        let next = |one: &Machine| decide::next(&self.state, one.id, WallMs(self.index));
-        let actions = rollouts.machines(1).filter_map(next);
-        let effects = actions.filter_map(|(machine, action)| match action {
-            Action::Wait => None,
-            Action::Propose(command) => Some(Effect::Propose(command)),
-            Action::Compare { read } => {
-                let comparison = match self.hardware[&machine.selected.node] {
+        let running = rollouts
+            .machines(1)
+            .filter(|one| one.stage.is_in_progress());
+        let effects = running.filter_map(|machine| self.effect(machine, None));
+        let start = pace::start(rollouts, rollouts.get(1).unwrap());
+        effects.chain(start.map(Effect::Propose)).collect()
+    }
+
+    fn effect(&self, machine: &Machine, response: Option<&Response>) -> Option<Effect> {
+        let (rollout, node) = (self.state.rollouts().get(1).unwrap(), machine.selected.node);
+        let view = View {
+            state: &self.state,
+            node: self.state.node(node).unwrap(),
+            elapsed: Duration::from_millis(self.index - machine.since.0),
+            response,
+            is_halted: self.status() != Status::Running,
+        };
+        let result = match (Baseline { rollout, machine }).next(&machine.stage, &view) {
+            Ok(Step::Wait(_)) => return None,
+            Ok(Step::Read(Request::Compare { read, .. })) => {
+                let comparison = match self.hardware[&node] {
                     Hardware::MatchesAlready => Comparison::Matching,
                     Hardware::Good if read => Comparison::Matching,
                     _ => Comparison::Differing,
                 };
-                Some(Effect::Propose(decide::compared(&machine, comparison)))
+                return self.effect(machine, Some(&Response::Compared(comparison)));
             }
-            Action::Request(id, body) => {
-                let verb = Verb::parse_target(body["target"].as_str().unwrap());
-                Some(Effect::Request(machine, id, verb.unwrap()))
+            Ok(Step::Send(ref request @ Request::Provision(verb, _), to)) => {
+                let guard = Guard {
+                    precondition: request.precondition(rollout.settings.confirmation).unwrap(),
+                    transition: Some(Transition {
+                        machine: machine.id,
+                        from: machine.stage,
+                        to,
+                    }),
+                };
+                return Some(Effect::Request(machine.clone(), guard, verb));
             }
-        });
-        let start = decide::start(rollouts, rollouts.get(1).unwrap());
-        effects.chain(start.map(Effect::Propose)).collect()
+            Ok(Step::Enter(stage)) => Ok(Some(stage)),
+            Ok(Step::Done) => Ok(None),
+            Ok(_) => panic!("a baseline has no such step"),
+            Err(failure) => Err(failure),
+        };
+        Some(Effect::Propose(advance(machine, &result)))
     }
 
     /// Delivers an effect. Unlike the real conductor of a node, this one does not recognise a
@@ -206,16 +248,20 @@ impl World {
         let is_running = self.status() == Status::Running;
         match effect {
             Effect::Propose(command) => drop(self.refusal(command)),
-            Effect::Request(machine, id, verb) => {
+            Effect::Request(machine, guard, verb) => {
+                let id = machine.id.request(machine.stage);
                 let node = machine.selected.node;
                 let is_runbook = matches!(verb, Verb::Clean | Verb::Service);
                 let target = (verb == Verb::Clean).then_some(Manageable);
-                let changes = vec![
+                let mut changes = vec![
                     NodeChange::Asked { id, alone: true },
                     NodeChange::Provision { verb, target },
                 ];
+                if self.state.has(Feature::Preconditions) {
+                    changes.push(NodeChange::Guard(guard.into()));
+                }
                 if is_runbook && self.hardware[&node] == Hardware::RefusesRunbook {
-                    self.refusal(decide::failed(&machine, "no such step"));
+                    self.refusal(failed(&machine, "no such step"));
                 } else if self.act(node, changes) && is_runbook {
                     self.runs.push(node);
                 }
@@ -286,7 +332,7 @@ impl World {
                     Some((_, Interruption::ResponseLost)) => {
                         self.deliver(effect.clone());
                         if let Effect::Request(machine, ..) = effect {
-                            self.refusal(decide::failed(&machine, "no response"));
+                            self.refusal(failed(&machine, "no response"));
                         }
                         // The next driver has only what is stored.
                         self.state = ClusterState::restore(self.state.all_stored());
@@ -445,10 +491,9 @@ fn a_runbook_that_never_ends_or_that_ran_during_a_backup_is_a_failure() {
     while world.runs.is_empty() {
         world.deliver(world.effects().remove(0));
     }
-    let late = WallMs(STAGE_HOURS_MAX * 3_600_000 + 1000);
-    let (machine, action) = decide::next(&world.state, world.machines()[0].id, late).unwrap();
-    let failure = decide::failed(&machine, "timed out after 24 hours: servicing");
-    assert_eq!(action, Action::Propose(failure));
+    world.index += STAGE_HOURS_MAX * 3_600_000 + 1000;
+    let failure = failed(&world.machines()[0], "timed out after 24 hours: servicing");
+    assert!(matches!(&world.effects()[0], Effect::Propose(command) if *command == failure));
 
     world.state = ClusterState::restore(world.state.all_stored().map(|record| match record {
         Stored::Rollout(rollout) => Stored::Rollout(rollout.after_restore()),
@@ -483,7 +528,11 @@ fn old_rollouts_are_removed_and_running_ones_are_not() {
         let rollouts = world.state.rollouts();
         let ids: BTreeSet<u32> = rollouts.iter().map(|rollout| rollout.id).collect();
         assert!(ids.len() == count && ids.contains(&1) && !ids.contains(&2));
-        assert_eq!(rollouts.machines.len(), size * count);
+        let stored = world
+            .state
+            .all_stored()
+            .filter(|one| matches!(one, Stored::RolloutMachine(_)));
+        assert_eq!(stored.count(), size * count);
     }
     assert!(world.create(&[template; 2], 1, 0).contains("listed twice"));
 }
@@ -496,7 +545,7 @@ fn a_blocked_machine_does_not_begin_after_a_pause_and_stays_with_its_technician(
         world.deliver(world.effects().remove(0));
     }
     world.order(Order::Pause);
-    world.index += START_MS_MAX + 1;
+    world.index += BLOCKED_AFTER.as_secs() * 1000 + 1;
     world.deliver(world.effects().remove(0));
     let node = world.selected[0].node;
     let edits = vec![NodeEdit::Maintenance {
@@ -525,4 +574,38 @@ fn a_node_that_was_deployed_again_is_not_serviced() {
     assert!(world.act(node, vec![by(Verb::Rebuild), by(Verb::Done)]));
     world.drive(None);
     assert_eq!((world.state_of(node), world.runs.len()), (Active, 0));
+}
+
+#[test]
+fn a_power_off_that_overtakes_a_request_wins_in_each_stage() {
+    let node = NodeId(Uuid::from_u128(1));
+    for stage in [Stage::Managing, Stage::Starting, Stage::Returning] {
+        let mut world = World::new(1, &[(Available, Hardware::Good)]);
+        world.create_for_all(1, 0);
+        while world.machines()[0].stage != stage {
+            world.work();
+            world
+                .effects()
+                .into_iter()
+                .for_each(|effect| world.deliver(effect));
+        }
+        let (request, before) = (world.effects().remove(0), world.state_of(node));
+        let expect = world.state.node(node).unwrap().revision;
+        let off = baton_model::command::EmergencyOff {
+            node,
+            expect,
+            at: WallMs(world.index),
+            changes: Vec::new(),
+            repeats: false,
+        };
+        assert!(matches!(
+            world.run(Command::EmergencyOff(off)),
+            Reply::Done { .. }
+        ));
+        world.deliver(request);
+        assert_eq!(
+            (world.machines()[0].stage, world.state_of(node)),
+            (stage, before)
+        );
+    }
 }

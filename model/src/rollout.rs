@@ -1,18 +1,16 @@
-//! Rollouts: the stored state of running a baseline (a runbook with wanted BIOS settings and
-//! firmware versions) on many machines. [`decide`] says what happens next, and one conductor, the
-//! *driver*, carries that out. ADR 44 has the reasons for the design.
+//! Rollouts: fleet operations that the cluster stores, so that they outlast their client and their
+//! conductor. One conductor, the *driver*, runs them (`baton-fleet`, ADR 44).
 //!
 //! Each machine has a record of its own, so that a change writes only two small records.
 
-pub mod decide;
-#[cfg(test)]
-mod tests;
-
 use crate::ids::{NodeId, RequestId, Revision, WallMs};
+use crate::level::Since;
 use crate::node::provision::ProvisionState;
+use crate::precondition::{Confirmation, Precondition};
 use crate::shared_map::SharedMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// The most machines in one rollout. One proposal lists them all, with 37 bytes for each, and a
@@ -21,13 +19,13 @@ pub const MACHINES_MAX: usize = 20_000;
 
 /// The most rollouts that are kept. It suffices for scripts that start one for each machine of a
 /// few racks.
-pub(crate) const KEPT_MAX: usize = 256;
+pub const KEPT_MAX: usize = 256;
 
 /// The most machines in all kept rollouts together: the size of the largest fleet.
 pub(crate) const KEPT_MACHINES_MAX: usize = 100_000;
 
 /// The start of the id of each provision request that a rollout sends.
-const REQUEST_PREFIX: &str = "req-rollout-";
+pub(crate) const REQUEST_PREFIX: &str = "req-rollout-";
 
 /// Identifies a machine in a rollout.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -45,22 +43,49 @@ impl MachineId {
         let (rollout, index, stage) = (self.rollout, self.index, stage.as_str());
         RequestId(format!("{REQUEST_PREFIX}{rollout}-{index}-{stage}").into())
     }
+}
 
-    /// Returns the machine that a request is for; `None` unless a rollout has sent the request.
-    pub(crate) fn of_request(request: &RequestId) -> Option<Self> {
-        let mut parts = request.0.strip_prefix(REQUEST_PREFIX)?.split('-');
-        let mut number = || parts.next()?.parse().ok();
-        Some(Self {
-            rollout: number()?,
-            index: number()?,
-        })
-    }
+/// What `apply` checks and records in the log entry that accepts a request of a fleet operation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Guard {
+    /// The request is refused unless this holds.
+    pub precondition: Precondition,
+    /// Set if the operation is a rollout.
+    pub transition: Option<Transition>,
+}
+
+/// The move of a machine to its next stage.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Transition {
+    /// The machine.
+    pub machine: MachineId,
+    /// The request is refused in any other stage, so it takes effect at most once.
+    pub from: Stage,
+    /// The stage after the request.
+    pub to: Stage,
+}
+
+/// What a deployment of many machines installs.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Deployment {
+    /// The URL of the image, which can contain a password.
+    pub image: Box<str>,
+    /// The checksum of the image.
+    pub checksum: Option<Box<str>>,
+    /// Public keys.
+    pub ssh_keys: Vec<String>,
+    /// Whether Ignition configures the image, and not cloud-init.
+    pub has_ignition: bool,
+    /// Whether the instances that the operator has seen are erased.
+    pub overwrite: bool,
+    /// Whether the rollout begins with one machine of each model.
+    pub canary: bool,
 }
 
 /// What the operator has confirmed, apart from the machines.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Settings {
-    /// The name of the runbook.
+    /// The name of the runbook; empty for a deployment.
     pub runbook: Box<str>,
     /// The UUID and the revision of the runbook. No other revision is run.
     pub confirmed: (Uuid, Revision),
@@ -72,6 +97,12 @@ pub struct Settings {
     pub failures: usize,
     /// The user who has started the rollout, if known.
     pub user: Option<Box<str>>,
+    /// The default for a rollout of baton 0.3.0, which is older than all recorded interventions.
+    #[serde(default, with = "Since::<4>")]
+    pub confirmation: Confirmation,
+    /// Set if the rollout deploys, and runs no baseline.
+    #[serde(default, with = "Since::<4>")]
+    pub deployment: Option<Arc<Deployment>>,
 }
 
 /// A machine as it was when the operator confirmed the rollout.
@@ -79,7 +110,7 @@ pub struct Settings {
 pub struct Selected {
     /// Its node.
     pub node: NodeId,
-    /// `manageable`, `available` or `active`. The node returns to this state.
+    /// After a baseline, the node returns to this state.
     pub state: ProvisionState,
     /// Whether the node was protected.
     pub protected: bool,
@@ -89,12 +120,43 @@ pub struct Selected {
     pub model: u32,
 }
 
-/// How far a machine has got. A machine only moves down this list. Persisted: append variants only.
+impl Selected {
+    /// Returns the provision state of the node right before and after a runbook runs.
+    #[must_use]
+    pub const fn state_around_runbook(self) -> ProvisionState {
+        match self.state {
+            ProvisionState::Available => ProvisionState::Manageable,
+            other => other,
+        }
+    }
+}
+
+/// The last request that a deployment has sent for a machine, in the order of the requests.
+/// Persisted: append variants only.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum DeployStage {
+    /// None: it has waited for work that was running already.
+    Busy,
+    /// `undeploy`
+    Undeploying,
+    /// `manage`
+    Verifying,
+    /// `inspect`
+    Inspecting,
+    /// `provide`
+    Cleaning,
+    /// The image is in `instance_info`.
+    Prepared,
+    /// `deploy`
+    Deploying,
+}
+
+/// How far a machine has got. It enters no stage twice. Persisted: append variants only.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Stage {
     /// Not started.
     Waiting,
-    /// Its recorded values are compared with the baseline.
+    /// Its record is compared with what is wanted.
     Comparing,
     /// `manage` is requested, because the node is `available`.
     Managing,
@@ -106,12 +168,18 @@ pub enum Stage {
     Returning,
     /// Automated cleaning runs.
     Providing,
-    /// It matched the baseline already, so nothing was run.
+    /// It was as wanted already.
     Unchanged,
-    /// The runbook has run, the machine matches, and the node is in its former state.
+    /// It has been changed, and is as wanted.
     Succeeded,
     /// See [`Machine::error`].
     Failed,
+    /// A deployment has left it alone; see [`Machine::error`]. This stops no rollout.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    Skipped,
+    /// It is being deployed.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Deploy(DeployStage),
 }
 
 impl Stage {
@@ -129,6 +197,14 @@ impl Stage {
             Self::Unchanged => "unchanged",
             Self::Succeeded => "succeeded",
             Self::Failed => "failed",
+            Self::Skipped => "skipped",
+            Self::Deploy(DeployStage::Busy) => "busy",
+            Self::Deploy(DeployStage::Undeploying) => "undeploying",
+            Self::Deploy(DeployStage::Verifying) => "verifying",
+            Self::Deploy(DeployStage::Inspecting) => "inspecting",
+            Self::Deploy(DeployStage::Cleaning) => "cleaning",
+            Self::Deploy(DeployStage::Prepared) => "prepared",
+            Self::Deploy(DeployStage::Deploying) => "deploying",
         }
     }
 
@@ -137,7 +213,7 @@ impl Stage {
     pub const fn is_in_progress(self) -> bool {
         !matches!(
             self,
-            Self::Waiting | Self::Unchanged | Self::Succeeded | Self::Failed
+            Self::Waiting | Self::Unchanged | Self::Succeeded | Self::Failed | Self::Skipped
         )
     }
 }
@@ -226,8 +302,8 @@ pub enum Status {
     Finished,
 }
 
-/// The number of machines of a rollout, by their progress.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+/// The number of machines of a fleet operation, by their progress.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Counts {
     /// All machines.
     pub total: usize,
@@ -239,6 +315,8 @@ pub struct Counts {
     pub done: usize,
     /// Those with an error, even if they are still in progress.
     pub failed: usize,
+    /// Those of the failed ones that count towards the failure limit.
+    pub counted: usize,
 }
 
 impl Counts {
@@ -251,6 +329,10 @@ impl Counts {
             (&mut self.running, machine.stage.is_in_progress()),
             (&mut self.done, is_done),
             (&mut self.failed, machine.error.is_some()),
+            (
+                &mut self.counted,
+                machine.error.is_some() && machine.stage != Stage::Skipped,
+            ),
         ];
         all.into_iter()
             .filter_map(|(count, includes)| includes.then_some(count))
@@ -330,7 +412,7 @@ impl Rollouts {
     #[must_use]
     pub fn status(&self, rollout: &Rollout) -> Status {
         let counts = self.counts(rollout.id);
-        let failed = counts.failed.saturating_sub(rollout.accepted_failures);
+        let failed = counts.counted.saturating_sub(rollout.accepted_failures);
         match rollout.order {
             _ if counts.waiting + counts.running == 0 => Status::Finished,
             Order::Cancel => Status::Cancelled,
@@ -338,6 +420,12 @@ impl Rollouts {
             Order::Pause => Status::Paused,
             Order::Run => Status::Running,
         }
+    }
+
+    /// Returns the rollouts that wait for an operator after too many failures.
+    pub fn stopped(&self) -> impl Iterator<Item = &Rollout> {
+        self.iter()
+            .filter(|one| self.status(one) == Status::Stopped)
     }
 
     /// Returns the machines of a rollout that no other rollout may have. A stopped rollout gives up

@@ -1,19 +1,19 @@
 //! Compares a row with its node, and lists the requests that make them equal. The preview shows the
-//! result, and `run` carries it out.
+//! result, and the kind carries it out.
 
-use super::login::{Found, Login, Trust};
+use super::login::{Detector, Found, Login, Trust};
 use super::matching::{Entry, is_verified};
 use super::row::{Wanted, protocol_of, word};
-use crate::admin::Admin;
-use crate::options::ApiOptions;
-use axum::http::Method;
-use baton_model::hardware::{InspectInterface, Slot, Validation, bmc_target, validate};
+use crate::backend::Request;
+use baton_admin_types::{Certificate, EnrollAction, EnrollMachine};
+use baton_model::hardware::{InspectInterface, Provided, Slot, Validation, bmc_target, validate};
+use baton_model::ids::NodeId;
 use baton_model::machine::BmcError;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
-use baton_model::state::ClusterState;
+use baton_model::state::{ClusterState, StateView};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
@@ -21,52 +21,99 @@ use std::sync::Arc;
 const RESOURCE_CLASS: &str = "baremetal";
 
 /// What all rows of a request share.
-pub(super) struct Planner {
-    pub(super) admin: Arc<Admin>,
-    pub(super) options: Arc<ApiOptions>,
-    pub(super) trust: Trust,
-    pub(super) retries_logins: bool,
+pub struct Planner {
+    /// This conductor's copy of the records.
+    pub state: StateView,
+    /// Finds the protocols of BMCs.
+    pub detector: Arc<Detector>,
+    /// What the configuration provides for ramdisks.
+    pub provided: Provided,
+    /// Whether the conductor serves boot files.
+    pub serves_files: bool,
+    /// `[DEFAULT] default_resource_class`
+    pub default_resource_class: Option<Box<str>>,
+    /// The certificates that the user has accepted.
+    pub trust: Trust,
+    /// Whether credentials that a BMC has refused are tried again.
+    pub retries_logins: bool,
 }
 
 /// What has to be done for a row before its node is verified and inspected.
 pub(super) struct Plan {
     pub(super) login: Login,
-    pub(super) changes: Changes,
+    pub(super) node: Node,
+    pub(super) edits: Vec<Request>,
+}
+
+#[derive(Clone)]
+pub(super) enum Node {
+    Existing(NodeId),
+    /// The body that creates it.
+    New(Value),
 }
 
 impl Planner {
     /// Returns the node of a row as it is now.
     pub(super) fn node(&self, entry: &Entry) -> Option<Arc<NodeRecord>> {
-        self.admin.ports.state.read().node(entry.node?).cloned()
+        self.state.read().node(entry.node?).cloned()
     }
 
     pub(super) async fn plan(&self, entry: &Entry, found: &mut Found) -> Result<Plan, String> {
         let wanted = entry.wanted.as_ref().map_err(Clone::clone)?;
         let node = self.node(entry);
         let node = node.as_deref();
-        let login = Login::new(&self.admin, wanted, node, &self.trust, found).await?;
+        let login = Login::new(&self.detector, wanted, node, &self.trust, found).await?;
         let repeated = node.filter(|node| node.driver_info.to_map() == login.info);
         if let Some(error) = repeated.filter(|_| !self.retries_logins).and_then(refusal) {
             return Err(error);
         }
-        let state = self.admin.ports.state.read();
-        let changes = Changes::new(&state, &self.options, (&entry.name, wanted), node, &login);
-        Ok(Plan { login, changes })
+        let mut edits =
+            Vec::from_iter(node.and_then(|node| patch(node, &entry.name, wanted, &login)));
+        edits.extend(additions(&self.state.read(), wanted, node));
+        let node = match node {
+            Some(node) => Node::Existing(node.id),
+            None => Node::New(creation(self, &entry.name, wanted, &login)),
+        };
+        Ok(Plan { login, node, edits })
     }
 
-    pub(super) fn inspection(&self, node: &NodeRecord) -> Inspection {
-        Inspection::of(&self.options, node, self.has_port(node))
+    pub(super) fn inspection(&self, state: &ClusterState, node: &NodeRecord) -> Inspection {
+        Inspection::of(self, node, has_port(state, node))
     }
 
-    pub(super) fn has_port(&self, node: &NodeRecord) -> bool {
-        let state = self.admin.ports.state.read();
-        state.objects().count_of_node(node.id, Kind::Port) > 0
+    /// Returns the preview of one row.
+    pub async fn preview(self: Arc<Self>, entry: Entry) -> EnrollMachine {
+        let mut found = Found::default();
+        let plan = self.plan(&entry, &mut found).await;
+        let action = match (&plan, self.node(&entry)) {
+            (Err(_), _) => EnrollAction::Error,
+            (Ok(_), None) => EnrollAction::Create,
+            (Ok(plan), Some(node)) if plan.edits.is_empty() && self.is_done(&node) => {
+                EnrollAction::Unchanged
+            }
+            (Ok(_), Some(_)) => EnrollAction::Update,
+        };
+        let certificate = found.certificate.map(|one| Certificate {
+            sha256: one.sha256,
+            subject: one.subject,
+            trusted: one.is_trusted,
+        });
+        EnrollMachine {
+            place: entry.place.to_string(),
+            node: entry.name,
+            bmc: entry.bmc,
+            protocol: found.protocol.map(|one| word(one).to_owned()),
+            rack: entry.wanted.ok().and_then(|wanted| wanted.rack),
+            action,
+            error: plan.err(),
+            certificate,
+        }
     }
 
     /// Whether a run would neither send a provision request for the node nor wait for one.
-    pub(super) fn is_done(&self, node: &NodeRecord) -> bool {
+    fn is_done(&self, node: &NodeRecord) -> bool {
         let has_failed = node.provision_state == ProvisionState::InspectFailed && !node.maintenance;
-        let inspection = self.inspection(node);
+        let inspection = self.inspection(&self.state.read(), node);
         let is_inspected = !matches!(inspection, Inspection::InBand | Inspection::OutOfBand);
         is_verified(node) && is_inspected && !has_failed && !is_enrolling(node)
     }
@@ -80,56 +127,32 @@ pub(super) const fn is_enrolling(node: &NodeRecord) -> bool {
     )
 }
 
-/// A request that creates or edits the node.
-pub(super) struct Edit {
-    pub(super) method: Method,
-    pub(super) path: String,
-    pub(super) body: Value,
+pub(super) fn has_port(state: &ClusterState, node: &NodeRecord) -> bool {
+    state.objects().count_of_node(node.id, Kind::Port) > 0
 }
 
-/// What a node lacks.
-pub(super) struct Changes {
-    pub(super) edit: Option<Edit>,
-    pub(super) rack: Option<Box<str>>,
-    pub(super) ports: Vec<Map<String, Value>>,
-    /// All its traits, if it lacks some.
-    pub(super) traits: Option<Vec<Value>>,
-}
-
-impl Changes {
-    fn new(
-        state: &ClusterState,
-        options: &ApiOptions,
-        (name, wanted): (&str, &Wanted),
-        node: Option<&NodeRecord>,
-        login: &Login,
-    ) -> Self {
-        let edit = match node {
-            Some(node) => patch(node, name, wanted, login),
-            None => Some(creation(options, name, wanted, login)),
-        };
-        let rack = wanted.rack.clone();
-        let has_rack = node.is_some_and(|node| node.rack_name == rack);
-        let is_new = |port: &&Map<String, Value>| {
-            let mac = port.get("address").and_then(Value::as_str);
-            let known = mac.and_then(|mac| state.objects().by_address(Kind::Port, mac));
-            known.is_none_or(|known| known.node != node.map(|node| node.id))
-        };
-        let own = node.iter().flat_map(|node| &node.traits);
-        let own: Vec<Value> = own.map(|name| json!(name)).collect();
-        let new = wanted.field("traits").as_array().into_iter().flatten();
-        let new: Vec<Value> = new.filter(|name| !own.contains(name)).cloned().collect();
-        Self {
-            edit,
-            rack: rack.filter(|_| !has_rack),
-            ports: wanted.ports.iter().filter(is_new).cloned().collect(),
-            traits: (!new.is_empty()).then(|| [own, new].concat()),
-        }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.edit.is_none() && self.rack.is_none() && self.ports.is_empty() && self.traits.is_none()
-    }
+/// Returns the requests for the rack, the ports and the traits that a node lacks.
+fn additions(state: &ClusterState, wanted: &Wanted, node: Option<&NodeRecord>) -> Vec<Request> {
+    let rack = wanted.rack.clone();
+    let has_rack = node.is_some_and(|node| node.rack_name == rack);
+    let is_new = |port: &&Map<String, Value>| {
+        let mac = port.get("address").and_then(Value::as_str);
+        let known = mac.and_then(|mac| state.objects().by_address(Kind::Port, mac));
+        known.is_none_or(|known| known.node != node.map(|node| node.id))
+    };
+    let own = node.iter().flat_map(|node| &node.traits);
+    let own: Vec<Value> = own.map(|name| json!(name)).collect();
+    let new = wanted.field("traits").as_array().into_iter().flatten();
+    let new: Vec<Value> = new.filter(|name| !own.contains(name)).cloned().collect();
+    let rack = rack.filter(|_| !has_rack).map(Request::SetRack);
+    let ports = wanted
+        .ports
+        .iter()
+        .filter(is_new)
+        .cloned()
+        .map(Request::CreatePort);
+    let traits = (!new.is_empty()).then(|| Request::SetTraits([own, new].concat()));
+    rack.into_iter().chain(ports).chain(traits).collect()
 }
 
 /// Returns the driver for a node: that of the file, such as `idrac`, or that of the protocol.
@@ -138,7 +161,7 @@ fn driver<'a>(wanted: &'a Wanted, login: &Login) -> &'a str {
     named.unwrap_or(word(login.protocol))
 }
 
-fn creation(options: &ApiOptions, name: &str, wanted: &Wanted, login: &Login) -> Edit {
+fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &Login) -> Value {
     let mut body = wanted.fields.expose().clone();
     if let Some(fields) = body.as_object_mut() {
         fields.remove("traits");
@@ -155,14 +178,10 @@ fn creation(options: &ApiOptions, name: &str, wanted: &Wanted, login: &Login) ->
         body["extra"] = extra.unwrap_or_default().into();
         body["extra"]["static_address"] = address.clone();
     }
-    Edit {
-        method: Method::POST,
-        path: "/v1/nodes".to_owned(),
-        body,
-    }
+    body
 }
 
-fn patch(node: &NodeRecord, name: &str, wanted: &Wanted, login: &Login) -> Option<Edit> {
+fn patch(node: &NodeRecord, name: &str, wanted: &Wanted, login: &Login) -> Option<Request> {
     let add = |path: &str, value: &Value| json!({"op": "add", "path": path, "value": value});
     let path_of = |key: &str| format!("/driver_info/{}", key.replace('~', "~0").replace('/', "~1"));
     let (stored, mut patch) = (node.driver_info.to_map(), Vec::new());
@@ -191,17 +210,12 @@ fn patch(node: &NodeRecord, name: &str, wanted: &Wanted, login: &Login) -> Optio
     if let Some(address) = address.filter(|address| extra["static_address"] != **address) {
         patch.push(add("/extra/static_address", address));
     }
-    let mut path = format!("/v1/nodes/{}", node.id);
     let own = bmc_target(node).ok();
     if own.as_ref().and_then(protocol_of) != Some(login.protocol) {
-        path.push_str("?reset_interfaces=true");
         patch.push(add("/driver", &driver(wanted, login).into()));
+        return Some(Request::ChangeDriver(patch.into()));
     }
-    (!patch.is_empty()).then(|| Edit {
-        method: Method::PATCH,
-        path,
-        body: patch.into(),
-    })
+    (!patch.is_empty()).then(|| Request::Patch(patch.into()))
 }
 
 /// Returns the error for an unverified node whose credentials the BMC has refused. To try them
@@ -235,7 +249,7 @@ pub(super) const IS_RUNNING: &str =
     "the machine is running, and is not restarted; `baton deploy` will find them";
 
 impl Inspection {
-    fn of(options: &ApiOptions, node: &NodeRecord, has_port: bool) -> Self {
+    fn of(options: &Planner, node: &NodeRecord, has_port: bool) -> Self {
         let is_free = matches!(
             node.provision_state,
             ProvisionState::Manageable | ProvisionState::InspectFailed

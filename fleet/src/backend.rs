@@ -1,0 +1,156 @@
+//! What fleet operations need from their conductor.
+
+use baton_model::hardware::Provided;
+use baton_model::ids::{NodeId, RequestId, WallMs};
+use baton_model::machine::CallResponse;
+use baton_model::node::edit::Refused;
+use baton_model::node::intent::PasswordWork;
+use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::provision::Verb;
+use baton_model::port::BoxFuture;
+use baton_model::precondition::{Confirmation, Precondition};
+use baton_model::rollout::Guard;
+use baton_model::state::StateView;
+use serde_json::{Map, Value};
+use tokio::sync::watch;
+
+/// A request for one node. Its JSON values are those of the Bare Metal API, and can have passwords.
+#[derive(Clone)]
+pub enum Request {
+    /// A power change. A start waits for its turn in the rack.
+    Power(PowerRequest),
+    /// A provision verb with its arguments.
+    Provision(Verb, Map<String, Value>),
+    /// A JSON patch of `instance_info`.
+    SetInstance(Value),
+    /// Ends the maintenance.
+    EndMaintenance,
+    /// Sets maintenance, with a reason.
+    SetMaintenance(Option<String>),
+    /// A hard power-off that waits for no update.
+    EmergencyOff,
+    /// Breaks the lock if `kinds::emergency::may_break` holds for the same revision of the record.
+    BreakLock,
+    /// Makes a running power-off stop waiting for an update.
+    IgnoreUpdate,
+    /// Creates a node. The response is [`Response::Created`].
+    Create(Value),
+    /// A JSON patch that has no effect on the machine.
+    Patch(Value),
+    /// A JSON patch that changes the driver, and resets the interfaces.
+    ChangeDriver(Value),
+    /// Creates a port of the node.
+    CreatePort(Map<String, Value>),
+    /// Replaces the traits.
+    SetTraits(Vec<Value>),
+    /// Sets the rack.
+    SetRack(Box<str>),
+    /// Checks or changes the password of the BMC.
+    Password(PasswordWork),
+    /// Runs power sync now.
+    Sync,
+    /// Asks the BMC for the power state.
+    ReadPower,
+    /// Asks the node's conductor what it waits for.
+    ReadLive,
+    /// Compares the machine with a baseline.
+    Compare {
+        /// The name of the baseline.
+        runbook: Box<str>,
+        /// Whether to read the values from the BMC first.
+        read: bool,
+    },
+}
+
+impl Request {
+    pub(crate) fn verb(verb: Verb) -> Self {
+        Self::Provision(verb, Map::new())
+    }
+
+    pub(crate) fn verb_with(verb: Verb, key: &str, value: Value) -> Self {
+        Self::Provision(verb, Map::from_iter([(key.to_owned(), value)]))
+    }
+
+    /// Returns the precondition if the request can lead to a change of a machine's power or disks.
+    /// Only the emergency power-off is exempt. No kind can choose otherwise.
+    pub(crate) fn precondition(&self, confirmed: Confirmation) -> Option<Precondition> {
+        let is_power_off = match self {
+            Self::Power(request) => request.target() == PowerState::Off,
+            Self::Provision(..) | Self::SetInstance(_) | Self::EndMaintenance => false,
+            Self::SetMaintenance(_)
+            | Self::EmergencyOff
+            | Self::BreakLock
+            | Self::IgnoreUpdate
+            | Self::Create(_)
+            | Self::Patch(_)
+            | Self::ChangeDriver(_)
+            | Self::CreatePort(_)
+            | Self::SetTraits(_)
+            | Self::SetRack(_)
+            | Self::Password(_)
+            | Self::Sync
+            | Self::ReadPower
+            | Self::ReadLive
+            | Self::Compare { .. } => return None,
+        };
+        Some(Precondition {
+            confirmed,
+            is_power_off,
+        })
+    }
+}
+
+/// The response to a [`Request`].
+pub enum Response {
+    /// The request was accepted.
+    Done,
+    /// The new node.
+    Created(NodeId),
+    /// What the BMC has responded.
+    Machine(Box<CallResponse>),
+    /// For [`Request::ReadLive`].
+    WaitingFor(Option<Box<str>>),
+    /// For [`Request::Compare`].
+    Compared(Comparison),
+}
+
+/// The result of comparing a machine with a baseline.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Comparison {
+    /// The machine has all wanted values.
+    Matching,
+    /// At least one value differs.
+    Differing,
+    /// A wanted value is not recorded, or the baseline does not apply to the node.
+    Unknown,
+}
+
+/// A conductor, as one caller may use it.
+pub trait Backend: Send + Sync {
+    /// This conductor's copy of the records.
+    fn state(&self) -> &StateView;
+
+    /// The wall clock of the cluster.
+    fn now(&self) -> WallMs;
+
+    /// What the configuration provides for deployments.
+    fn provided(&self) -> Provided;
+
+    /// Generates the id for a request.
+    fn request_id(&self) -> RequestId;
+
+    /// Waits until [`Self::state`] has all changes that were committed before this call.
+    fn barrier(&self) -> BoxFuture<'_, Result<(), Refused>>;
+
+    /// Returns a channel that signals at least each change of this node.
+    fn watch(&self, node: NodeId) -> watch::Receiver<()>;
+
+    /// Checks the caller's permission, carries out the request, and writes the audit log.
+    fn send(
+        &self,
+        node: NodeId,
+        id: RequestId,
+        guard: Option<Guard>,
+        request: Request,
+    ) -> BoxFuture<'_, Result<Response, Refused>>;
+}

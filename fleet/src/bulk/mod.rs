@@ -1,0 +1,206 @@
+//! Runs a fleet operation for a client, and reports it in lines: progress, one result for each
+//! machine, and a summary. Nothing of it is stored, so it can have passwords.
+
+mod summary;
+
+pub use summary::pattern;
+
+use crate::backend::Backend;
+use crate::kind::Failure;
+use crate::runner::{BACKLOG_MAX, Origin, Runner};
+use baton_admin_types::{BulkLine, MachineResult};
+use baton_model::level::Feature;
+use baton_model::node::record::NodeRecord;
+use baton_model::precondition::Confirmation;
+use baton_model::rollout::Counts;
+use baton_model::state::ClusterState;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use std::sync::Arc;
+use summary::Summary;
+use tokio::sync::{mpsc, watch};
+
+/// Maximum number of machines that one operation works on at once: half of the concurrent BMC calls
+/// that the sync pool allows.
+pub const AT_ONCE_MAX: usize = 1024;
+
+/// How an operation is paced.
+#[derive(Clone, Copy)]
+pub struct Limits {
+    at_once: usize,
+    failures: usize,
+    /// The operation starts even if the conductor is busy, and outlasts its client.
+    pub is_emergency: bool,
+}
+
+impl Limits {
+    /// As many machines at once as possible, whatever fails.
+    pub const NONE: Self = Self::new(AT_ONCE_MAX, usize::MAX);
+
+    /// For the emergency power-off.
+    pub const EMERGENCY: Self = Self {
+        is_emergency: true,
+        ..Self::NONE
+    };
+
+    /// Allows `at_once` machines in progress, and starts none after more than `failures` failures.
+    #[must_use]
+    pub const fn new(at_once: usize, failures: usize) -> Self {
+        Self {
+            at_once,
+            failures,
+            is_emergency: false,
+        }
+    }
+}
+
+/// A machine of an operation.
+pub struct Item<T> {
+    /// `node` in its lines.
+    pub name: Box<str>,
+    /// `place` in its result, if it comes from a file.
+    pub place: Option<String>,
+    /// What the work gets.
+    pub value: T,
+}
+
+impl<T> Item<T> {
+    /// Creates the item of an existing node.
+    pub fn of(node: &NodeRecord, value: T) -> Self {
+        Self {
+            name: node.label(),
+            place: None,
+            value,
+        }
+    }
+}
+
+/// An operation that is confirmed, and has not begun.
+pub struct Operation<T> {
+    backend: Arc<dyn Backend>,
+    confirmed: Confirmation,
+    records: Option<Arc<ClusterState>>,
+    limits: Limits,
+    items: Vec<Item<T>>,
+    lines: mpsc::Sender<BulkLine>,
+    counts: watch::Sender<Counts>,
+}
+
+impl<T> Operation<T> {
+    /// Returns the operation and its lines. It starts no further machine once those are dropped.
+    pub fn new(
+        backend: Arc<dyn Backend>,
+        confirmed: Confirmation,
+        limits: Limits,
+        items: Vec<Item<T>>,
+    ) -> (Self, mpsc::Receiver<BulkLine>) {
+        let total = items.len();
+        let (lines, receiver) = mpsc::channel(BACKLOG_MAX + total + 1);
+        let counts = watch::Sender::new(Counts {
+            total,
+            waiting: total,
+            ..Counts::default()
+        });
+        let records = backend.state().copy();
+        let records = (!records.has(Feature::Preconditions)).then(|| Arc::new(records));
+        (
+            Self {
+                backend,
+                confirmed,
+                records,
+                limits,
+                items,
+                lines,
+                counts,
+            },
+            receiver,
+        )
+    }
+
+    /// Returns its progress. The channel closes when the operation ends.
+    #[must_use]
+    pub fn counts(&self) -> watch::Receiver<Counts> {
+        self.counts.subscribe()
+    }
+
+    /// Whether its client has disconnected.
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        self.lines.is_closed()
+    }
+
+    /// Fails all machines for one cause.
+    pub fn fail(self, failure: &Failure) {
+        let (total, mut summary) = (self.items.len(), Summary::default());
+        for item in self.items {
+            summary.fail(item.name, failure);
+        }
+        drop(
+            self.lines
+                .try_send(BulkLine::Summary(summary.line(total, false))),
+        );
+    }
+
+    /// Reports that the operation goes on as this rollout.
+    pub fn detach(self, rollout: u32) {
+        let mut line = Summary::default().line(self.items.len(), false);
+        line.rollout = Some(rollout);
+        drop(self.lines.try_send(BulkLine::Summary(line)));
+    }
+
+    /// Runs `work` for each machine.
+    pub async fn run_each<W: Future<Output = Result<(), Failure>>>(
+        self,
+        work: impl Fn(T, Runner) -> W,
+    ) {
+        let (total, limits, mut summary) = (self.items.len(), self.limits, Summary::default());
+        let (mut rest, mut running) = (self.items.into_iter(), FuturesUnordered::new());
+        loop {
+            while running.len() < limits.at_once.clamp(1, AT_ONCE_MAX)
+                && summary.counted <= limits.failures
+                && (limits.is_emergency || !self.lines.is_closed())
+                && let Some(Item { name, place, value }) = rest.next()
+            {
+                let runner = Runner {
+                    backend: Arc::clone(&self.backend),
+                    confirmed: self.confirmed,
+                    origin: Origin::Client {
+                        name: name.clone(),
+                        lines: self.lines.clone(),
+                        records: self.records.clone(),
+                    },
+                };
+                let result = Box::pin(work(value, runner));
+                running.push(async move { (name, place, result.await) });
+            }
+            self.counts.send_modify(|counts| {
+                (counts.waiting, counts.running) = (rest.len(), running.len());
+                (counts.done, counts.failed) = (summary.done, summary.failed);
+            });
+            let Some((node, place, result)) = running.next().await else {
+                break;
+            };
+            summary.done += usize::from(result.is_ok());
+            let cause = result
+                .as_ref()
+                .err()
+                .map(|failure| summary.fail(node.clone(), failure));
+            let error = result.err().map(|failure| failure.text);
+            if let Some(error) = error.as_ref().filter(|_| limits.is_emergency) {
+                tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
+            }
+            let result = MachineResult {
+                node,
+                place,
+                error,
+                cause,
+            };
+            drop(self.lines.try_send(BulkLine::Result(result)));
+        }
+        let is_stopped = summary.counted > limits.failures;
+        drop(
+            self.lines
+                .try_send(BulkLine::Summary(summary.line(total, is_stopped))),
+        );
+    }
+}

@@ -1,0 +1,310 @@
+//! Takes a machine from any state to `active`, with the requests that an operator would send.
+//!
+//! Each request is chosen from the node's record, so a second run continues an interrupted one.
+//! `instance_info` has a digest of what was asked for. It tells a deployment of this operation from
+//! the instance of somebody else.
+
+mod first_boot;
+
+use crate::backend::Request;
+use crate::kind::{Failure, Kind, Next, Step, View};
+use crate::retry::Retries;
+use baton_admin_types::{DeployRequest, FirstBoot};
+use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
+use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
+use baton_model::json::Json;
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::record::NodeRecord;
+use baton_model::object;
+use baton_model::rollout::DeployStage::{
+    self, Busy, Cleaning, Deploying, Inspecting, Prepared, Undeploying, Verifying,
+};
+use baton_model::rollout::{Deployment, Stage};
+use data_encoding::HEXLOWER;
+use serde_json::{Map, Value, json};
+use sha2::{Digest as _, Sha256};
+use std::sync::Arc;
+
+/// The key of the digest in `instance_info`, which an undeployment clears.
+const DIGEST: &str = "baton_deploy_digest";
+
+/// Keys of `instance_info` that describe an image, and are wrong for any other.
+const OF_IMAGE: [&str; 7] = [
+    "image_checksum",
+    "image_os_hash_algo",
+    "image_os_hash_value",
+    "image_disk_format",
+    "image_type",
+    "kernel",
+    "ramdisk",
+];
+
+const NO_PORT: &str =
+    "it has no port: add its MAC address, and check that no other node is the same machine";
+
+const CHANGED: &str = "somebody else has changed the node meanwhile";
+
+/// The kind.
+pub struct Deploy {
+    wanted: Arc<Deployment>,
+    /// The new keys of `instance_info`.
+    info: Map<String, Value>,
+    provided: Provided,
+    is_dry_run: bool,
+}
+
+/// Checks a request.
+///
+/// # Errors
+/// What is wrong with its keys.
+pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
+    let image = request.image.trim();
+    let tool = request
+        .first_boot
+        .unwrap_or_else(|| first_boot::of_image(image));
+    let checksum = request.checksum.as_deref();
+    Ok(Deployment {
+        image: image.into(),
+        checksum: checksum
+            .filter(|text| !text.trim().is_empty())
+            .map(Into::into),
+        ssh_keys: first_boot::ssh_keys(&request.ssh_keys)?,
+        has_ignition: tool == FirstBoot::Ignition,
+        overwrite: request.overwrite,
+        canary: request.canary,
+    })
+}
+
+/// Returns the keys of `instance_info` for a deployment.
+#[must_use]
+pub fn instance_info(wanted: &Deployment) -> Map<String, Value> {
+    let digest =
+        Sha256::digest(json!([wanted.image, wanted.ssh_keys, wanted.has_ignition]).to_string());
+    let mut info = Map::new();
+    info.insert("image_source".to_owned(), json!(wanted.image));
+    info.insert(DIGEST.to_owned(), HEXLOWER.encode(&digest[..16]).into());
+    if let Some(checksum) = &wanted.checksum {
+        info.insert("image_checksum".to_owned(), json!(checksum));
+    }
+    info
+}
+
+impl Kind for Deploy {
+    type Stage = Stage;
+    const FIRST: Stage = Stage::Comparing;
+    /// `max_concurrent_deploy` refuses a request until another deployment has ended, which takes
+    /// less than an hour.
+    const RETRIES: Retries = Retries {
+        unavailable_s: 3600,
+        locked_s: 3600,
+        ..Retries::RESTART
+    };
+
+    fn next(&self, stage: &Stage, view: &View<'_>) -> Next<Stage> {
+        let (node, last) = match stage {
+            Stage::Comparing => (view.node, None),
+            Stage::Deploy(last) => (view.node, Some(*last)),
+            _ => return Ok(Step::Done),
+        };
+        let has_deployed = last == Some(Deploying);
+        if let Some(activity) = view.activity() {
+            let is_deploying =
+                matches!(node.provision_state, State::Deploying | State::WaitCallBack);
+            return match last {
+                _ if self.is_dry_run => Err(Failure::skipped(format!("it is {activity}"))),
+                // An earlier run has begun it.
+                _ if is_deploying && !has_deployed && self.is_set_in(node) => {
+                    Ok(Step::Enter(Stage::Deploy(Deploying)))
+                }
+                None => Ok(Step::Enter(Stage::Deploy(Busy))),
+                Some(_) => view.wait_for(activity),
+            };
+        }
+        if node.provision_state == State::Active && self.is_set_in(node) {
+            if has_deployed {
+                return Ok(Step::Report("active".to_owned(), Stage::Succeeded));
+            } else if !self.wanted.overwrite {
+                return Ok(Step::Report(
+                    "already deployed".to_owned(),
+                    Stage::Unchanged,
+                ));
+            }
+        }
+        let macs = macs(view);
+        let (verb, next) = self.choose(node, !macs.is_empty(), last)?;
+        if Some(next) <= last {
+            return Err(CHANGED.into());
+        }
+        // What can fail without the machine fails before the machine is erased.
+        let is_first = last <= Some(Busy);
+        if is_first && view.is_too_late() {
+            return Err(Failure::skipped(
+                "the rollout was halted before this machine could begin",
+            ));
+        } else if is_first && !self.wanted.overwrite && has_relative_in_use(view) {
+            let text = "its parent or child node has an instance, so it needs --overwrite";
+            return Err(Failure::skipped(text));
+        }
+        self.check_interfaces(node)?;
+        let tool = if self.wanted.has_ignition {
+            FirstBoot::Ignition
+        } else {
+            FirstBoot::CloudInit
+        };
+        let drive = first_boot::config_drive(node, &macs, &self.wanted.ssh_keys, tool)?;
+        let request = match verb {
+            _ if self.is_dry_run => {
+                return Ok(Step::Report(
+                    "would be erased and deployed".to_owned(),
+                    Stage::Unchanged,
+                ));
+            }
+            None => Request::SetInstance(self.patch(node)),
+            Some(Verb::Deploy) => Request::verb_with(Verb::Deploy, "configdrive", drive),
+            Some(verb) => Request::verb(verb),
+        };
+        Ok(Step::Send(request, Stage::Deploy(next)))
+    }
+
+    fn stored(stage: &Stage) -> Option<Stage> {
+        Some(*stage)
+    }
+}
+
+impl Deploy {
+    /// Creates the kind. A dry run checks the nodes, and changes nothing.
+    #[must_use]
+    pub fn new(wanted: Arc<Deployment>, provided: Provided, is_dry_run: bool) -> Self {
+        Self {
+            info: instance_info(&wanted),
+            wanted,
+            provided,
+            is_dry_run,
+        }
+    }
+
+    fn is_set_in(&self, node: &NodeRecord) -> bool {
+        let info = node.instance_info.to_map();
+        let is_same = |key| info.get(key) == self.info.get(key);
+        is_same(DIGEST) && is_same("image_source")
+    }
+
+    /// Checks what the deployment will check, which comes too late for the disks.
+    fn check_interfaces(&self, node: &NodeRecord) -> Result<(), String> {
+        let interface = &node.interfaces.deploy;
+        if !matches!(interface, Direct | Autodetect | Fake) {
+            let name = Slot::Deploy.implementation(&node.interfaces);
+            return Err(format!(
+                "its deploy interface `{name}` writes no disk image"
+            ));
+        }
+        let mut node = node.clone();
+        // An undeployment clears `instance_info`, which can have a boot mode.
+        if node.has_instance() {
+            node.instance_info = Json::EMPTY;
+        }
+        self.provided.check_boot_mode(&node)?;
+        node.instance_info = Json::from_map(&self.info);
+        for slot in [Slot::Power, Slot::Boot, Slot::Deploy] {
+            if let Validation::Bad(reason) = validate(&node, slot, self.provided) {
+                return Err(reason.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the next verb, or `None` to set the image, and the stage after it.
+    fn choose(
+        &self,
+        node: &NodeRecord,
+        has_port: bool,
+        last: Option<DeployStage>,
+    ) -> Result<(Option<Verb>, DeployStage), Failure> {
+        let state = node.provision_state;
+        let overwrites = self.wanted.overwrite && last != Some(Deploying);
+        // A failure from before the operation is a reason to try again.
+        let has_waited = last.is_some_and(|last| last != Prepared);
+        if has_waited && (state.is_failed() || state == State::Enroll) {
+            let error = node.last_error.as_deref();
+            return Err(error.unwrap_or(state.as_str()).into());
+        }
+        let is_retry =
+            state == State::DeployFailed && node.instance_uuid.is_none() && self.is_set_in(node);
+        let has_instance = node.has_instance() && !is_retry;
+        let obstacle = if has_instance && !overwrites {
+            Some("it has an instance, which only --overwrite replaces".to_owned())
+        } else if node.protected {
+            Some("it is protected".to_owned())
+        } else if node.retired {
+            Some("it is retired".to_owned())
+        } else if node.maintenance {
+            let reason = node.maintenance_reason.as_deref().unwrap_or("no reason");
+            Some(format!("it is in maintenance: {reason}"))
+        } else {
+            None
+        };
+        if let Some(obstacle) = obstacle {
+            return Err(Failure::skipped(obstacle));
+        }
+        let needs_inspection = !has_port
+            && last < Some(Inspecting)
+            && node.interfaces.inspect != InspectInterface::NoInspect;
+        // Its card may be a port of another node, which is then the same machine.
+        if !has_port && !needs_inspection && PowerDriver::of(node).has_bmc() {
+            return Err(NO_PORT.into());
+        }
+        Ok(match state {
+            _ if has_instance && state.after(Verb::Delete).is_some() => {
+                (Some(Verb::Delete), Undeploying)
+            }
+            _ if has_instance => {
+                let text = format!("it is {state} and belongs to an instance or an allocation");
+                return Err(Failure::skipped(text));
+            }
+            State::Manageable | State::InspectFailed if needs_inspection => {
+                (Some(Verb::Inspect), Inspecting)
+            }
+            State::Enroll | State::InspectFailed | State::CleanFailed => {
+                (Some(Verb::Manage), Verifying)
+            }
+            State::Available if needs_inspection => (Some(Verb::Manage), Verifying),
+            State::Manageable => (Some(Verb::Provide), Cleaning),
+            State::Available | State::DeployFailed
+                if last == Some(Prepared) && self.is_set_in(node) =>
+            {
+                (Some(Verb::Deploy), Deploying)
+            }
+            State::Available | State::DeployFailed => (None, Prepared),
+            _ => return Err(Failure::skipped(format!("it is in the state {state}"))),
+        })
+    }
+
+    fn patch(&self, node: &NodeRecord) -> Value {
+        let old = node.instance_info.to_map();
+        let path = |key: &str| format!("/instance_info/{key}");
+        let stale = OF_IMAGE.into_iter().filter(|key| old.contains_key(*key));
+        let removed = stale.map(|key| json!({"op": "remove", "path": path(key)}));
+        let added = self.info.iter();
+        let added =
+            added.map(|(key, value)| json!({"op": "add", "path": path(key), "value": value}));
+        removed.chain(added).collect()
+    }
+}
+
+/// Whether the parent or a child of a node has an instance, whose power can depend on it.
+fn has_relative_in_use(View { state, node, .. }: &View<'_>) -> bool {
+    let parent = node.parent_node.and_then(|parent| state.node(parent));
+    let mut relatives = state.children_of(node.id).chain(parent);
+    relatives.any(|relative| relative.has_instance())
+}
+
+/// Returns the MAC addresses of a node, those for network boot first, and among equals the
+/// lowest, which usually is the first card. The order of the ports' UUIDs is random.
+fn macs(View { state, node, .. }: &View<'_>) -> Vec<String> {
+    let ports = state.objects().of_node(node.id, object::Kind::Port, None);
+    let mut ports: Vec<_> = ports.map(|port| port.body.to_map()).collect();
+    let address = |port: &Map<String, Value>| Some(port.get("address")?.as_str()?.to_owned());
+    ports.sort_by_key(address);
+    ports.sort_by_key(|port| port.get("pxe_enabled") == Some(&Value::Bool(false)));
+    ports.iter().filter_map(address).collect()
+}

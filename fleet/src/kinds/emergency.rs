@@ -1,0 +1,72 @@
+//! The emergency power-off: breaks the node's lock, then powers the machine off.
+//!
+//! The power-off also cancels a queued power-on, and the power change that a pending clean-up would
+//! make. Older fleet operations then leave the machine alone, and power sync keeps it off.
+
+use super::power::result;
+use crate::backend::Request;
+use crate::kind::{Kind, Next, Step, View};
+use crate::retry::Retries;
+use baton_model::level::Feature;
+use baton_model::node::emergency::obstacle;
+use baton_model::node::intent::IntentKind;
+use baton_model::node::power::PowerRequest;
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::record::NodeRecord;
+use baton_model::state::ClusterState;
+
+/// The reason given in `last_error` of the interrupted work.
+pub const REASON: &str = "emergency power-off";
+
+pub(super) struct EmergencyOff;
+
+/// Whether the node is locked by other work than a hard power-off, and may be switched off. A
+/// firmware job can begin at any moment, so this holds only for one revision of the record.
+#[must_use]
+pub fn may_break(node: &NodeRecord) -> bool {
+    let is_off = |kind: &IntentKind| matches!(kind, IntentKind::Power { request, .. } if *request == PowerRequest::Off);
+    node.intent
+        .as_ref()
+        .is_some_and(|intent| !is_off(&intent.kind))
+        && obstacle(node).is_none()
+}
+
+impl Kind for EmergencyOff {
+    type Stage = bool;
+    const FIRST: bool = false;
+    /// An attempt can wait seconds for a conductor or a lock, and a minute allows ten of those.
+    /// Other refusals come at once, and last while work ends.
+    const RETRIES: Retries = Retries {
+        unavailable_s: 60,
+        locked_s: 60,
+        failed_s: 10,
+        invalid_s: 10,
+    };
+    const OUTLASTS_CLIENT: bool = true;
+
+    fn next(&self, is_sent: &bool, view: &View<'_>) -> Next<bool> {
+        match obstacle(view.node) {
+            _ if *is_sent => result(PowerRequest::Off, view),
+            Some(obstacle) => Err(obstacle.into()),
+            None => Ok(Step::Send(Request::EmergencyOff, true)),
+        }
+    }
+
+    /// The clean-up after interrupted work can take the lock again.
+    fn unblock(state: &ClusterState, node: &NodeRecord) -> Option<Request> {
+        if obstacle(node).is_some() {
+            None
+        } else if may_break(node) {
+            Some(Request::BreakLock)
+        } else if node.is_locked() {
+            // An ordinary power-off keeps its lock, because ending its BMC session could take
+            // longer than it does.
+            state
+                .has(Feature::UpdateWait)
+                .then_some(Request::IgnoreUpdate)
+        } else {
+            // That state refuses power requests.
+            (node.provision_state == ProvisionState::CleanWait).then(|| Request::verb(Verb::Abort))
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Enrolls the machine of one row. Each step is chosen from the node as it is, so a later run
+//! continues an interrupted one, and finds nothing to do after a complete one.
+
+mod login;
+mod matching;
+mod plan;
+mod row;
+
+pub use login::{Detector, Trust};
+pub use matching::{Entry, entries};
+pub use plan::Planner;
+pub use row::Defaults;
+
+use crate::backend::{Request, Response};
+use crate::bulk::Operation;
+use crate::kind::{Failure, Kind, Next, Step, View};
+use crate::retry::Retries;
+use crate::runner::Runner;
+use baton_model::machine::{CallResponse, PowerReading};
+use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
+use baton_model::node::provision::Verb;
+use baton_model::node::record::NodeRecord;
+use login::{AUTH_TYPE, Found};
+use plan::{IS_RUNNING, Inspection, Node, Plan, has_port, is_enrolling, refusal};
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+/// Maximum number of machines that one run has booted for an inspection: the default of the other
+/// operations.
+const BOOTS_MAX: usize = 50;
+
+impl Planner {
+    /// Enrolls all rows.
+    pub async fn run(self, operation: Operation<Entry>) {
+        let boots = Semaphore::new(BOOTS_MAX);
+        operation
+            .run_each(|entry, runner| self.enroll(entry, runner, &boots))
+            .await;
+    }
+
+    async fn enroll(&self, entry: Entry, runner: Runner, boots: &Semaphore) -> Result<(), Failure> {
+        if let Some(node) = self.node(&entry).filter(|node| is_enrolling(node)) {
+            runner.run(node.id, &Resume).await?;
+        }
+        let plan = self.plan(&entry, &mut Found::default()).await?;
+        if let Some(sha256) = &plan.login.unaccepted {
+            let text = "no known CA has issued the certificate of the BMC";
+            return Err(format!("{text}; accept it with `--trust {sha256}`").into());
+        }
+        let node = match plan.node.clone() {
+            Node::Existing(node) => node,
+            Node::New(body) => runner.create(body).await?,
+        };
+        runner.run(node, &Verify(self, plan)).await?;
+        let record = runner.record(node)?;
+        let inspection = self.inspection(&self.state.read(), &record);
+        let _permit = match inspection {
+            Inspection::InBand => Some(boots.acquire().await),
+            _ => None,
+        };
+        runner.run(node, &Inspect(self)).await
+    }
+
+    /// Returns why `verb` has not left the node `manageable`.
+    fn error_of(&self, verb: Verb, node: &NodeRecord) -> String {
+        // If the budget of refused logins has held a retry back, `last_error` says for how long.
+        let refusal = refusal(node).filter(|_| !self.retries_logins);
+        let error = refusal.or_else(|| node.last_error.as_deref().map(Into::into));
+        let state = node.provision_state;
+        error.unwrap_or_else(|| format!("`{verb}` has left the node in state `{state}`"))
+    }
+}
+
+/// Waits for the work of an interrupted run, whose result the plan depends on.
+struct Resume;
+
+impl Kind for Resume {
+    type Stage = ();
+    const FIRST: () = ();
+    const RETRIES: Retries = Retries::RESTART;
+
+    fn next(&self, (): &(), view: &View<'_>) -> Next<()> {
+        view.activity()
+            .map_or(Ok(Step::Done), |activity| view.wait_for(activity))
+    }
+}
+
+/// Makes the node equal to its row, and has it log in to its BMC.
+struct Verify<'a>(&'a Planner, Plan);
+
+enum Verifying {
+    /// The number of edits that are made.
+    Edit(usize),
+    Login,
+    End,
+}
+
+impl Kind for Verify<'_> {
+    type Stage = Verifying;
+    const FIRST: Verifying = Verifying::Edit(0);
+    const RETRIES: Retries = Retries::RESTART;
+
+    fn next(&self, stage: &Verifying, view: &View<'_>) -> Next<Verifying> {
+        let Self(planner, plan) = self;
+        let is_new = view.node.provision_state == Enroll;
+        Ok(match (stage, view.activity()) {
+            (Verifying::Edit(made), _) => match plan.edits.get(*made) {
+                Some(edit) => Step::Send(edit.clone(), Verifying::Edit(made + 1)),
+                None if is_new => Step::Send(Request::verb(Verb::Manage), Verifying::Login),
+                None => Step::Done,
+            },
+            (Verifying::Login, Some(activity)) => view.wait_for(activity)?,
+            (Verifying::Login, None) if is_new => {
+                return Err(planner.error_of(Verb::Manage, view.node).into());
+            }
+            (Verifying::Login, None) if plan.login.has_no_fallback => {
+                let patch = json!([{"op": "remove", "path": format!("/driver_info/{AUTH_TYPE}")}]);
+                Step::Send(Request::Patch(patch), Verifying::End)
+            }
+            _ => Step::Done,
+        })
+    }
+}
+
+/// Finds the hardware and the ports of a verified node, and leaves it `manageable`.
+struct Inspect<'a>(&'a Planner);
+
+enum Inspecting {
+    Start,
+    Result,
+    Manage,
+    End,
+}
+
+impl Kind for Inspect<'_> {
+    type Stage = Inspecting;
+    const FIRST: Inspecting = Inspecting::Start;
+    const RETRIES: Retries = Retries::RESTART;
+
+    fn next(&self, stage: &Inspecting, view: &View<'_>) -> Next<Inspecting> {
+        use Inspecting::{End, Manage, Result, Start};
+        let (node, has_failed) = (view.node, view.node.provision_state == InspectFailed);
+        let no_macs =
+            |reason| Step::Report(format!("its MAC addresses are unknown: {reason}"), Manage);
+        if let (Result, Some(activity)) = (stage, view.activity()) {
+            return view.wait_for(activity);
+        }
+        Ok(match (stage, self.0.inspection(view.state, node)) {
+            // The recorded power state can be a minute old.
+            (Start, Inspection::InBand) if view.response.is_none() => {
+                Step::Read(Request::ReadPower)
+            }
+            (Start, Inspection::InBand) if !view.response.is_some_and(is_off) => {
+                no_macs(IS_RUNNING)
+            }
+            (Start, Inspection::InBand | Inspection::OutOfBand) => {
+                Step::Send(Request::verb(Verb::Inspect), Result)
+            }
+            (Result, _) if has_failed => {
+                let error = self.0.error_of(Verb::Inspect, node);
+                if !has_port(view.state, node) {
+                    return Err(format!("{error}; or add a MAC address to the row").into());
+                }
+                Step::Report(format!("its hardware stays unknown: {error}"), Manage)
+            }
+            (Start | Result, Inspection::Impossible(reason)) => no_macs(reason),
+            (Start | Manage, _) if has_failed && !node.maintenance => {
+                Step::Send(Request::verb(Verb::Manage), End)
+            }
+            _ => Step::Done,
+        })
+    }
+}
+
+fn is_off(response: &Response) -> bool {
+    matches!(response, Response::Machine(response) if matches!(&**response, CallResponse::Power(read) if read.power == PowerReading::Off))
+}

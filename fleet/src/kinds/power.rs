@@ -1,0 +1,41 @@
+//! Changes the power state, and waits for the result.
+
+use crate::backend::Request;
+use crate::kind::{Kind, Next, Step, View};
+use crate::retry::Retries;
+use baton_model::node::power::PowerRequest;
+use serde_json::json;
+
+/// Timeout for the power change of one machine; large servers need minutes for a restart.
+const MINUTES_MAX: u64 = 15;
+
+pub(super) struct Power(pub(super) PowerRequest);
+
+impl Kind for Power {
+    type Stage = bool;
+    const FIRST: bool = false;
+    const RETRIES: Retries = Retries::TAKEOVER;
+
+    fn next(&self, is_sent: &bool, view: &View<'_>) -> Next<bool> {
+        if *is_sent {
+            return result(self.0, view);
+        }
+        Ok(Step::Send(Request::Power(self.0), true))
+    }
+}
+
+/// Waits until an accepted power request has ended.
+pub(super) fn result<S>(request: PowerRequest, view: &View<'_>) -> Next<S> {
+    let node = view.node;
+    if node.target_power_state.is_some() {
+        return view.wait_minutes(MINUTES_MAX);
+    }
+    let has_state = node.power_state == Some(request.target());
+    match node.last_error.as_deref() {
+        // When the BMC does not respond, the record keeps its old power state. So a matching
+        // state alone does not prove success.
+        Some(error) if !has_state || node.has_power_error() => Err(error.into()),
+        _ if has_state => Ok(Step::Done),
+        _ => Err(format!("the machine is in state {}", json!(node.power_state)).into()),
+    }
+}

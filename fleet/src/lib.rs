@@ -1,0 +1,18 @@
+//! Fleet operations: one thing, done to many machines (ADR 56).
+//!
+//! | module | job |
+//! |---|---|
+//! | [`kinds`] | what each operation does next with one machine, as pure functions |
+//! | [`runner`] | carries that out, with the precondition, retries and progress |
+//! | [`bulk`] | paces an operation that runs for a client, and reports to that client |
+//! | [`rollouts`] | paces the operations that the cluster stores |
+//! | [`backend`] | the requests, and the trait through which the API serves them |
+
+pub mod backend;
+pub mod bulk;
+mod compat;
+pub mod kind;
+pub mod kinds;
+pub mod retry;
+pub mod rollouts;
+pub mod runner;

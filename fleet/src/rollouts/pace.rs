@@ -1,0 +1,49 @@
+//! Chooses the machines that a rollout starts next.
+
+use baton_model::rollout::{Machine, Rollout, RolloutCommand, Rollouts, Stage, Status};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Returns the command that starts further machines, if the rollout has room for any.
+///
+/// A model is *proven* when one of its machines has succeeded. While machines of an
+/// unproven model are left, only one machine of each such model is in progress, and no other.
+pub(super) fn start(rollouts: &Rollouts, rollout: &Rollout) -> Option<RolloutCommand> {
+    let (counts, settings) = (rollouts.counts(rollout.id), &rollout.settings);
+    let room = settings.at_once.saturating_sub(counts.running);
+    if rollouts.status(rollout) != Status::Running || room.min(counts.waiting) == 0 {
+        return None;
+    }
+    let [mut proven, mut left, mut tried] = <[BTreeSet<u32>; 3]>::default();
+    let mut racks = BTreeMap::<u32, usize>::new();
+    for machine in rollouts.machines(rollout.id) {
+        let model = machine.selected.model;
+        if machine.stage.is_in_progress() {
+            *racks.entry(machine.selected.rack).or_default() += 1;
+            tried.insert(model);
+            left.insert(model);
+        } else if machine.stage == Stage::Waiting {
+            left.insert(model);
+        } else if machine.stage == Stage::Succeeded {
+            proven.insert(model);
+        }
+    }
+    let has_canary = settings.deployment.as_ref().is_none_or(|one| one.canary);
+    let is_trial = has_canary && !left.is_subset(&proven);
+    tried.extend(proven);
+    let may_start = |machine: &&Machine| {
+        let in_rack = racks.entry(machine.selected.rack).or_default();
+        let may =
+            *in_rack < settings.per_rack && (!is_trial || tried.insert(machine.selected.model));
+        *in_rack += usize::from(may);
+        may
+    };
+    let machines = rollouts.machines(rollout.id);
+    let waiting = machines.filter(|machine| machine.stage == Stage::Waiting);
+    let started = waiting.filter(may_start).take(room);
+    let indexes: Vec<u32> = started.map(|machine| machine.id.index).collect();
+    (!indexes.is_empty()).then_some(RolloutCommand::Start {
+        rollout: rollout.id,
+        expect: rollout.revision,
+        indexes,
+    })
+}

@@ -1,0 +1,318 @@
+//! Carries out the steps of a [`Kind`] for one machine. Every request of every fleet operation
+//! passes through here.
+
+use crate::backend::{Backend, Request, Response};
+use crate::compat;
+use crate::kind::{Failure, Kind, Next, Step, View};
+use crate::retry::{self, Retries, Retry};
+use baton_admin_types::{BulkLine, MachineProgress};
+use baton_model::ids::{NodeId, RequestId};
+use baton_model::level::Feature;
+use baton_model::node::edit::Refused;
+use baton_model::node::record::NodeRecord;
+use baton_model::precondition::Confirmation;
+use baton_model::rollout::{Guard, Machine, Status, Transition};
+use baton_model::state::ClusterState;
+use serde_json::Value;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep_until, timeout};
+
+/// How often a machine that stays in one state reports what it waits for. A boot takes minutes.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Progress is dropped while this many lines wait for a slow client: a few for each machine in
+/// progress. Results are never dropped.
+pub(crate) const BACKLOG_MAX: usize = 4096;
+
+/// How long the result of an accepted request is awaited without a majority. Its work goes on
+/// afterwards, so this is the time limit of a power change.
+const OUTAGE: Retries = Retries {
+    unavailable_s: 900,
+    ..Retries::TAKEOVER
+};
+
+const DELETED: &str = "the node was deleted";
+
+/// For whom a machine is run.
+pub(crate) enum Origin {
+    Client {
+        /// `node` in the machine's lines.
+        name: Box<str>,
+        lines: mpsc::Sender<BulkLine>,
+        /// The records at the confirmation, if the cluster records no interventions.
+        records: Option<Arc<ClusterState>>,
+    },
+    Rollout {
+        /// The record on which the stage is based.
+        machine: Machine,
+        is_retrying: Arc<AtomicBool>,
+    },
+}
+
+/// The runner of one machine.
+pub struct Runner {
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) confirmed: Confirmation,
+    pub(crate) origin: Origin,
+}
+
+/// The wait for one activity.
+struct Waiting {
+    activity: Option<&'static str>,
+    since: Instant,
+    minutes: u32,
+}
+
+impl Runner {
+    /// Takes a node through all stages of a kind.
+    ///
+    /// # Errors
+    /// Why the machine has failed.
+    pub async fn run<K: Kind>(&self, node: NodeId, kind: &K) -> Result<(), Failure> {
+        self.barrier(K::RETRIES).await?;
+        let mut stage = K::FIRST;
+        while let Some(next) = Box::pin(self.run_stage(node, kind, stage)).await? {
+            stage = next;
+        }
+        Ok(())
+    }
+
+    /// Runs one stage, and returns the next one; `None` if the machine has succeeded.
+    pub(crate) async fn run_stage<K: Kind>(
+        &self,
+        node: NodeId,
+        kind: &K,
+        stage: K::Stage,
+    ) -> Result<Option<K::Stage>, Failure> {
+        // All attempts have one id, so at most one of them takes effect.
+        let id = match &self.origin {
+            Origin::Client { .. } => self.backend.request_id(),
+            Origin::Rollout { machine, .. } => machine.id.request(machine.stage),
+        };
+        let (since, mut changes) = (Instant::now(), self.backend.watch(node));
+        let mut waiting = Waiting {
+            activity: None,
+            since,
+            minutes: 0,
+        };
+        let (mut retry, mut is_retry, mut response) = (Retry::new(K::RETRIES), false, None);
+        loop {
+            changes.mark_unchanged();
+            let (request, next) = match self.decide(node, kind, &stage, since, response.take())? {
+                Step::Send(request, next) => (request, Some(next)),
+                Step::Read(request) => (request, None),
+                Step::Wait(activity) => {
+                    self.wait::<K>(node, activity, &mut waiting, &mut changes)
+                        .await;
+                    continue;
+                }
+                Step::Enter(next) => return Ok(Some(next)),
+                Step::Report(text, next) => {
+                    self.report(&text);
+                    return Ok(Some(next));
+                }
+                Step::Done => return Ok(None),
+            };
+            let (guard, began) = (
+                self.guard::<K>(node, &request, next.as_ref())?,
+                Instant::now(),
+            );
+            let refused = match self.send::<K>(node, id.clone(), guard, request).await {
+                Ok(_) if next.is_some() => return self.barrier(OUTAGE).await.map(|()| next),
+                Ok(read) => {
+                    response = Some(read);
+                    continue;
+                }
+                Err(refused) => refused,
+            };
+            if let Origin::Rollout { is_retrying, .. } = &self.origin {
+                is_retrying.store(true, Relaxed);
+            }
+            let paused = retry.pause(refused.clone(), began).await;
+            // Only the response may have been lost.
+            if self.backend.barrier().await.is_ok()
+                && next.is_some()
+                && self.record(node)?.requests.contains(&id)
+            {
+                return Ok(next);
+            }
+            paused?;
+            if !std::mem::replace(&mut is_retry, true) {
+                self.report(&format!("waiting: {refused}"));
+            }
+        }
+    }
+
+    fn decide<K: Kind>(
+        &self,
+        node: NodeId,
+        kind: &K,
+        stage: &K::Stage,
+        since: Instant,
+        response: Option<Response>,
+    ) -> Next<K::Stage> {
+        let state = self.backend.state().read();
+        let mut view = View {
+            state: &state,
+            node: state.node(node).ok_or(DELETED)?,
+            elapsed: since.elapsed(),
+            response: response.as_ref(),
+            is_halted: false,
+        };
+        let is_cancelled = match &self.origin {
+            Origin::Client { lines, .. } => lines.is_closed() && !K::OUTLASTS_CLIENT,
+            Origin::Rollout { machine, .. } => {
+                let rollouts = state.rollouts();
+                let status = rollouts
+                    .get(machine.id.rollout)
+                    .map(|one| rollouts.status(one));
+                view.is_halted = status != Some(Status::Running);
+                view.elapsed =
+                    Duration::from_millis(self.backend.now().0.saturating_sub(machine.since.0));
+                // A late request or another driver has ended the stage.
+                rollouts.machine(machine.id) != Some(machine)
+            }
+        };
+        if is_cancelled {
+            return Err("cancelled".into());
+        }
+        kind.next(stage, &view)
+    }
+
+    /// Checks the precondition of a request, and returns the guard with which the cluster checks it
+    /// again when it accepts the request.
+    fn guard<K: Kind>(
+        &self,
+        node: NodeId,
+        request: &Request,
+        next: Option<&K::Stage>,
+    ) -> Result<Option<Guard>, Failure> {
+        let Some(precondition) = request.precondition(self.confirmed) else {
+            return Ok(None);
+        };
+        let state = self.backend.state().read();
+        let node = state.node(node).ok_or(DELETED)?;
+        state.check_precondition(precondition, node)?;
+        let transition = match &self.origin {
+            Origin::Client { records, .. } => {
+                if let Some(confirmed) = records.as_ref().and_then(|all| all.node(node.id)) {
+                    precondition.check(&compat::with_interventions(confirmed, node), None)?;
+                }
+                None
+            }
+            Origin::Rollout { machine, .. } => next.and_then(K::stored).map(|to| Transition {
+                machine: machine.id,
+                from: machine.stage,
+                to,
+            }),
+        };
+        let guard = Guard {
+            precondition,
+            transition,
+        };
+        Ok(state.has(Feature::Preconditions).then_some(guard))
+    }
+
+    async fn send<K: Kind>(
+        &self,
+        node: NodeId,
+        id: RequestId,
+        guard: Option<Guard>,
+        request: Request,
+    ) -> Result<Response, Refused> {
+        let mut sent = self.backend.send(node, id, guard, request);
+        loop {
+            let unblock = {
+                let state = self.backend.state().read();
+                state.node(node).and_then(|node| K::unblock(&state, node))
+            };
+            if let Some(request) = unblock {
+                drop(self.send_unguarded(node, request).await);
+            }
+            if let Ok(response) = timeout(retry::INTERVAL, &mut sent).await {
+                return response;
+            }
+        }
+    }
+
+    async fn send_unguarded(&self, node: NodeId, request: Request) -> Result<Response, Refused> {
+        let id = self.backend.request_id();
+        self.backend.send(node, id, None, request).await
+    }
+
+    /// Returns when the node changes, the client disconnects, or a report was due.
+    async fn wait<K: Kind>(
+        &self,
+        node: NodeId,
+        activity: Option<&'static str>,
+        waiting: &mut Waiting,
+        changes: &mut watch::Receiver<()>,
+    ) {
+        let Origin::Client { lines, .. } = &self.origin else {
+            return drop(timeout(REPORT_INTERVAL, changes.changed()).await);
+        };
+        if let Some(text) = activity.filter(|_| activity != waiting.activity) {
+            *waiting = Waiting {
+                activity,
+                since: Instant::now(),
+                minutes: 0,
+            };
+            self.report(text);
+        }
+        tokio::select! {
+            biased;
+            () = lines.closed(), if !K::OUTLASTS_CLIENT => return,
+            Ok(()) = changes.changed() => return,
+            () = sleep_until(waiting.since + REPORT_INTERVAL * (waiting.minutes + 1)) => waiting.minutes += 1,
+        }
+        let Some(activity) = activity else { return };
+        let reason = match self.send_unguarded(node, Request::ReadLive).await {
+            Ok(Response::WaitingFor(reason)) => reason,
+            other => other.err().map(|refused| refused.text),
+        };
+        let reason = reason.map_or_else(String::new, |reason| format!(": {reason}"));
+        self.report(&format!("{activity} for {} min{reason}", waiting.minutes));
+    }
+
+    /// Sends the client a line of progress.
+    pub fn report(&self, text: &str) {
+        if let Origin::Client { name, lines, .. } = &self.origin
+            && lines.max_capacity() - lines.capacity() < BACKLOG_MAX
+        {
+            let (node, progress) = (name.clone(), text.to_owned());
+            drop(lines.try_send(BulkLine::Progress(MachineProgress { node, progress })));
+        }
+    }
+
+    /// Creates a node. Names are unique, so a retry creates none twice.
+    pub(crate) async fn create(&self, body: Value) -> Result<NodeId, Failure> {
+        let attempt = || self.send_unguarded(NodeId::default(), Request::Create(body.clone()));
+        match Retry::new(Retries::RESTART).run(attempt).await? {
+            Response::Created(node) => Ok(node),
+            _ => Err("the API has not named the new node".into()),
+        }
+    }
+
+    /// Returns the record with all changes that were committed before this call.
+    pub(crate) async fn current(&self, node: NodeId) -> Result<Arc<NodeRecord>, Failure> {
+        self.barrier(Retries::RESTART).await?;
+        self.record(node)
+    }
+
+    pub(crate) fn record(&self, node: NodeId) -> Result<Arc<NodeRecord>, Failure> {
+        Ok(self
+            .backend
+            .state()
+            .read()
+            .node(node)
+            .cloned()
+            .ok_or(DELETED)?)
+    }
+
+    async fn barrier(&self, limits: Retries) -> Result<(), Failure> {
+        Ok(Retry::new(limits).run(|| self.backend.barrier()).await?)
+    }
+}
