@@ -31,10 +31,12 @@ pub(super) fn result<S>(request: PowerRequest, view: &View<'_>) -> Next<S> {
         return view.wait_minutes(MINUTES_MAX);
     }
     let has_state = node.power_state == Some(request.target());
+    // A reboot that was interrupted leaves the machine on too. One that succeeds clears the error.
+    let is_reboot = matches!(request, PowerRequest::Reboot | PowerRequest::SoftReboot);
     match node.last_error.as_deref() {
         // When the BMC does not respond, the record keeps its old power state. So a matching
         // state alone does not prove success.
-        Some(error) if !has_state || node.has_power_error() => Err(error.into()),
+        Some(error) if !has_state || is_reboot || node.has_power_error() => Err(error.into()),
         _ if has_state => Ok(Step::Done),
         _ => Err(format!("the machine is in state {}", json!(node.power_state)).into()),
     }
