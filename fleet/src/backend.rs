@@ -12,7 +12,7 @@ use baton_model::precondition::{Confirmation, Precondition};
 use baton_model::rollout::Guard;
 use baton_model::state::StateView;
 use serde_json::{Map, Value};
-use tokio::sync::watch;
+use tokio::sync::futures::Notified;
 
 /// A request for one node. Its JSON values are those of the Bare Metal API, and can have passwords.
 #[derive(Clone)]
@@ -142,8 +142,8 @@ pub trait Backend: Send + Sync {
     /// Waits until [`Self::state`] has all changes that were committed before this call.
     fn barrier(&self) -> BoxFuture<'_, Result<(), Refused>>;
 
-    /// Returns a channel that signals at least each change of this node.
-    fn watch(&self, node: NodeId) -> watch::Receiver<()>;
+    /// Returns a future that ends at the next change of this node after this call, or earlier.
+    fn changed(&self, node: NodeId) -> Notified<'_>;
 
     /// Checks the caller's permission, carries out the request, and writes the audit log.
     fn send(

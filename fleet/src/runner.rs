@@ -17,7 +17,8 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::futures::Notified;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// How often a machine that stays in one state reports what it waits for. A boot takes minutes.
@@ -92,7 +93,7 @@ impl Runner {
             Origin::Client { .. } => self.backend.request_id(),
             Origin::Rollout { machine, .. } => machine.id.request(machine.stage),
         };
-        let (since, mut changes) = (Instant::now(), self.backend.watch(node));
+        let since = Instant::now();
         let mut waiting = Waiting {
             activity: None,
             since,
@@ -100,13 +101,12 @@ impl Runner {
         };
         let (mut retry, mut is_retry, mut response) = (Retry::new(K::RETRIES), false, None);
         loop {
-            changes.mark_unchanged();
+            let changed = self.backend.changed(node);
             let (request, next) = match self.decide(node, kind, &stage, since, response.take())? {
                 Step::Send(request, next) => (request, Some(next)),
                 Step::Read(request) => (request, None),
                 Step::Wait(activity) => {
-                    self.wait::<K>(node, activity, &mut waiting, &mut changes)
-                        .await;
+                    self.wait::<K>(node, activity, &mut waiting, changed).await;
                     continue;
                 }
                 Step::Enter(next) => return Ok(Some(next)),
@@ -249,10 +249,10 @@ impl Runner {
         node: NodeId,
         activity: Option<&'static str>,
         waiting: &mut Waiting,
-        changes: &mut watch::Receiver<()>,
+        changed: Notified<'_>,
     ) {
         let Origin::Client { lines, .. } = &self.origin else {
-            return drop(timeout(REPORT_INTERVAL, changes.changed()).await);
+            return drop(timeout(REPORT_INTERVAL, changed).await);
         };
         if let Some(text) = activity.filter(|_| activity != waiting.activity) {
             *waiting = Waiting {
@@ -265,7 +265,7 @@ impl Runner {
         tokio::select! {
             biased;
             () = lines.closed(), if !K::OUTLASTS_CLIENT => return,
-            Ok(()) = changes.changed() => return,
+            () = changed => return,
             () = sleep_until(waiting.since + REPORT_INTERVAL * (waiting.minutes + 1)) => waiting.minutes += 1,
         }
         let Some(activity) = activity else { return };

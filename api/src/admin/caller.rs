@@ -39,7 +39,7 @@ use baton_model::rollout::Guard;
 use baton_model::state::StateView;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::futures::Notified;
 
 pub(super) const SET_POWER: Action = "baremetal:node:set_power_state";
 
@@ -337,8 +337,8 @@ impl Backend for Caller {
         Box::pin(async { Ok(self.cluster.fresh().await?) })
     }
 
-    fn watch(&self, node: NodeId) -> watch::Receiver<()> {
-        self.admin.ports.changes.watch(node)
+    fn changed(&self, node: NodeId) -> Notified<'_> {
+        self.admin.ports.changes.changed(node)
     }
 
     fn send(

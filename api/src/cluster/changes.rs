@@ -4,7 +4,8 @@
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::port::cluster::ChangeSink;
 use baton_model::state::Change;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, broadcast};
 use uuid::Uuid;
 
 /// How many changes a watcher can lag behind before it gets a `reset` event and must read
@@ -31,14 +32,15 @@ pub(crate) enum WatchUpdate {
 #[derive(Debug)]
 pub struct Changes {
     updates: broadcast::Sender<WatchUpdate>,
-    nodes: Vec<watch::Sender<()>>,
+    /// Unlike `watch`, these wake their tasks in a fixed order, which the simulation needs.
+    nodes: Vec<Notify>,
 }
 
 impl Default for Changes {
     fn default() -> Self {
         Self {
             updates: broadcast::channel(BEHIND_MAX).0,
-            nodes: (0..NODE_CHANNELS).map(|_| watch::channel(()).0).collect(),
+            nodes: (0..NODE_CHANNELS).map(|_| Notify::new()).collect(),
         }
     }
 }
@@ -47,27 +49,26 @@ impl Changes {
     /// Waits until `check` returns a value. It is called again after each change of the node, or of
     /// an object with the node's UUID, such as its BIOS settings.
     pub(crate) async fn until<T>(&self, node: NodeId, check: impl Fn() -> Option<T>) -> T {
-        let mut changes = self.watch(node);
         loop {
+            let changed = self.changed(node);
             if let Some(found) = check() {
                 return found;
             }
-            // This cannot fail, because `self` has the sender.
-            drop(changes.changed().await);
+            changed.await;
         }
     }
 
-    pub(crate) fn watch(&self, node: NodeId) -> watch::Receiver<()> {
-        self.channel_of(node.0).subscribe()
+    pub(crate) fn changed(&self, node: NodeId) -> Notified<'_> {
+        self.channel_of(node.0).notified()
     }
 
     fn wake_all(&self) {
         for channel in &self.nodes {
-            channel.send_replace(());
+            channel.notify_waiters();
         }
     }
 
-    fn channel_of(&self, id: Uuid) -> &watch::Sender<()> {
+    fn channel_of(&self, id: Uuid) -> &Notify {
         let [.., high, low] = id.into_bytes();
         &self.nodes[usize::from(u16::from_be_bytes([high, low])) % NODE_CHANNELS]
     }
@@ -85,11 +86,11 @@ impl Changes {
 
 impl ChangeSink for Changes {
     fn applied(&self, _: LogIndex, changes: &[Change]) {
-        // Usually no channel has a receiver, and this method then costs only a few atomic loads.
+        // Usually no channel has a waiter, and a change then costs only an uncontended lock.
         for change in changes {
             match change {
                 Change::Node(NodeId(id)) | Change::Object(_, id) => {
-                    self.channel_of(*id).send(()).unwrap_or_default();
+                    self.channel_of(*id).notify_waiters();
                 }
                 // The level decides which locks block a request.
                 Change::Level => self.wake_all(),
