@@ -152,4 +152,5 @@ nav:
           - adr/0053-commit-a-power-off-without-a-majority-afterwards.md
           - adr/0054-ask-the-bmc-before-each-power-command.md
           - adr/0055-use-openssl-only-for-old-bmcs.md
+          - adr/0056-one-runner-and-one-precondition-for-fleet-operations.md
           - adr/0057-write-the-admin-api-once-as-rust-types.md

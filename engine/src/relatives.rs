@@ -6,21 +6,11 @@
 //! The power of each *relative* (parent or child) is changed by the conductor that manages the
 //! relative, under the relative's own node lock. Power sync never changes the power of a relative.
 
-use baton_model::driver::python::flag;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
-
-/// `driver_info` key of a child that does not depend on its parent's power.
-const OWN_SUPPLY: &str = "has_dedicated_power_supply";
-
-/// Whether the machine has a power supply of its own.
-#[must_use]
-pub(crate) fn has_own_supply(node: &NodeRecord) -> bool {
-    flag(&node.driver_info.to_map(), OWN_SUPPLY) == Some(true)
-}
 
 /// The state of the parent node that supplies a child with power.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,7 +28,7 @@ impl Parent {
     #[must_use]
     pub fn of(state: &ClusterState, node: &NodeRecord) -> Option<Self> {
         let parent = state.node(node.parent_node?)?;
-        (!has_own_supply(node)).then(|| Self {
+        (!node.has_own_supply()).then(|| Self {
             is_off: parent.power_state == Some(PowerState::Off)
                 || parent.target_power_state.is_some(),
             is_starting: parent.target_power_state == Some(PowerState::On),
@@ -65,7 +55,7 @@ pub(super) fn parent_in_maintenance(parent: NodeId) -> Refused {
 pub fn dependents(state: &ClusterState, parent: NodeId) -> impl Iterator<Item = NodeId> {
     let children = state.children_of(parent);
     children
-        .filter(|child| !has_own_supply(child))
+        .filter(|child| !child.has_own_supply())
         .map(|child| child.id)
 }
 

@@ -29,6 +29,8 @@ pub enum Request {
     SetMaintenance(Option<String>),
     /// A hard power-off that waits for no update.
     EmergencyOff,
+    /// Records that it has failed.
+    EmergencyFailed,
     /// Breaks the lock if `kinds::emergency::may_break` holds for the same revision of the record.
     BreakLock,
     /// Makes a running power-off stop waiting for an update.
@@ -79,6 +81,7 @@ impl Request {
             Self::Provision(..) | Self::SetInstance(_) | Self::EndMaintenance => false,
             Self::SetMaintenance(_)
             | Self::EmergencyOff
+            | Self::EmergencyFailed
             | Self::BreakLock
             | Self::IgnoreUpdate
             | Self::Create(_)

@@ -13,7 +13,6 @@ use baton_model::node::record::NodeRecord;
 use baton_model::precondition::Confirmation;
 use baton_model::rollout::{Guard, Machine, Status, Transition};
 use baton_model::state::ClusterState;
-use serde_json::Value;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -133,10 +132,8 @@ impl Runner {
             }
             let paused = retry.pause(refused.clone(), began).await;
             // Only the response may have been lost.
-            if self.backend.barrier().await.is_ok()
-                && next.is_some()
-                && self.record(node)?.requests.contains(&id)
-            {
+            drop(self.backend.barrier().await);
+            if next.is_some() && self.record(node)?.requests.contains(&id) {
                 return Ok(next);
             }
             paused?;
@@ -287,13 +284,17 @@ impl Runner {
         }
     }
 
-    /// Creates a node. Names are unique, so a retry creates none twice.
-    pub(crate) async fn create(&self, body: Value) -> Result<NodeId, Failure> {
-        let attempt = || self.send_unguarded(NodeId::default(), Request::Create(body.clone()));
-        match Retry::new(Retries::RESTART).run(attempt).await? {
-            Response::Created(node) => Ok(node),
-            _ => Err("the API has not named the new node".into()),
-        }
+    /// Sends a request that depends on no record, and has no precondition.
+    pub(crate) async fn request(
+        &self,
+        node: NodeId,
+        request: Request,
+        retries: Retries,
+    ) -> Result<Response, Refused> {
+        debug_assert!(request.precondition(self.confirmed).is_none());
+        Retry::new(retries)
+            .run(|| self.send_unguarded(node, request.clone()))
+            .await
     }
 
     /// Returns the record with all changes that were committed before this call.

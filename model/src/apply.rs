@@ -147,6 +147,7 @@ impl Entry<'_> {
             Command::Corrections(command) => Ok(self.decide_corrections(command)),
             Command::Rollout(command) => self.change_rollouts(command),
             Command::EmergencyOff(off) => self.emergency_off(off),
+            Command::EmergencyFailed(node) => self.emergency_failed(node),
             #[cfg(feature = "next-version")]
             Command::NextVersion(text) => {
                 self.state.set_next_version(text);

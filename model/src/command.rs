@@ -138,6 +138,9 @@ pub enum Command {
     /// Records an emergency power-off that a conductor has made without a majority.
     #[serde(serialize_with = "Since::<4>::variant")]
     EmergencyOff(EmergencyOff),
+    /// An emergency power-off has not switched this node. It stops older fleet operations anyway.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    EmergencyFailed(NodeId),
     /// Simulates a command that a future version of baton adds, for upgrade tests.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -170,6 +173,7 @@ impl Command {
             Self::Corrections(_) => "corrections",
             Self::Rollout(_) => "rollout",
             Self::EmergencyOff(_) => "emergency-off",
+            Self::EmergencyFailed(_) => "emergency-failed",
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => "next-version",
         }

@@ -3,6 +3,7 @@
 //!
 //! `apply` runs this code, so a change of its rules needs a new feature level.
 
+use crate::driver::python::flag;
 use crate::ids::WallMs;
 use crate::node::edit::Refused;
 use crate::node::provision::ProvisionState::{Active, Available, DeployFailed, Deploying, Error};
@@ -28,11 +29,15 @@ pub struct Precondition {
 }
 
 impl Precondition {
-    /// Checks a node. Its parent counts too, because a start of the node would start the parent.
+    /// Checks a node. `relatives` are the parent or the children that its work could start.
     ///
     /// # Errors
     /// 412, with the intervention.
-    pub fn check(self, node: &NodeRecord, parent: Option<&NodeRecord>) -> Result<(), Refused> {
+    pub fn check<'a>(
+        self,
+        node: &NodeRecord,
+        relatives: impl IntoIterator<Item = &'a NodeRecord>,
+    ) -> Result<(), Refused> {
         let is_new = |position: u64| position > self.confirmed.as_of;
         let is_stopped =
             |one: &NodeRecord| !self.is_power_off && is_new(one.interventions.power_off);
@@ -41,8 +46,8 @@ impl Precondition {
             "the node was set to maintenance"
         } else if is_stopped(node) {
             "a user has switched the machine off"
-        } else if parent.is_some_and(is_stopped) {
-            "a user has switched its parent node off"
+        } else if relatives.into_iter().any(is_stopped) {
+            "a user has switched its parent or child node off"
         } else if node.has_instance() && is_new(last.instance) {
             "the node has got an instance"
         } else if node.protected && is_new(last.protection) {
@@ -64,6 +69,12 @@ impl Interventions {
 }
 
 impl NodeRecord {
+    /// Whether this child does not depend on its parent's power.
+    #[must_use]
+    pub fn has_own_supply(&self) -> bool {
+        flag(&self.driver_info.to_map(), "has_dedicated_power_supply") == Some(true)
+    }
+
     /// Whether the machine has, or is getting, a system that somebody may want to keep. A failed
     /// deployment counts, because it can be a rebuild that has not touched the disk.
     #[must_use]

@@ -3,6 +3,7 @@
 //! crate `chaos-tests` makes the same interruptions at random moments, with failing conductors.
 
 mod fence_agent;
+mod fleet;
 mod without_majority;
 
 use crate::deploy::reaches;

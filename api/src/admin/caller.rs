@@ -26,6 +26,7 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::IntoResponse as _;
 use baton_fleet::backend::{Backend, Request, Response};
 use baton_fleet::kinds::emergency;
+use baton_model::command::Command;
 use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, RequestId, WallMs, parse_uuid};
 use baton_model::machine;
@@ -39,9 +40,14 @@ use baton_model::rollout::Guard;
 use baton_model::state::StateView;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::futures::Notified;
+use tokio::time::timeout;
 
 pub(super) const SET_POWER: Action = "baremetal:node:set_power_state";
+
+/// An emergency power-off waits for this request, and repeats it each second.
+const IGNORE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The user of a fleet operation.
 #[derive(Clone)]
@@ -287,7 +293,23 @@ impl Caller {
             }
             Request::IgnoreUpdate => {
                 self.check(SET_POWER, &record)?;
-                NodeRequest::IgnoreUpdate
+                drop(
+                    timeout(
+                        IGNORE_TIMEOUT,
+                        admin.request(node, NodeRequest::IgnoreUpdate),
+                    )
+                    .await,
+                );
+                return Ok(Response::Done);
+            }
+            Request::EmergencyFailed => {
+                self.check(SET_POWER, &record)?;
+                admin
+                    .ports
+                    .proposer
+                    .propose(Command::EmergencyFailed(node))
+                    .await?;
+                return Ok(Response::Done);
             }
             Request::BreakLock => {
                 self.check(SET_POWER, &record)?;

@@ -433,3 +433,71 @@ async fn a_wait_outlasts_the_conductor_of_the_node_and_ends_with_the_result_of_t
     let causes = json!([{"cause": "the agent is gone", "nodes": ["a"]}]);
     assert_eq!(next(&mut lines, "causes", AT_ONCE).await, causes);
 }
+
+#[tokio::test]
+async fn even_a_refused_emergency_stop_blocks_the_machine_and_its_relatives() {
+    for (stopped, deployed) in [("n1", "n3"), ("n2", "n3"), ("n3", "n2")] {
+        let (world, nodes) = fleet(LEVEL).await;
+        for (name, path, value) in [
+            ("n2", "/parent_node", json!(nodes[0])),
+            ("n3", "/parent_node", json!(nodes[0])),
+            ("n3", "/driver_info/has_dedicated_power_supply", json!(true)),
+            (stopped, "/disable_power_off", json!(true)),
+        ] {
+            let patch = json!([{"op": "add", "path": path, "value": value}]);
+            world
+                .patch(&format!("/v1/nodes/{name}"), patch)
+                .await
+                .expect(200);
+        }
+        let preview = get(&admin(&world), "/admin/v1/bulk/deploy?select=n[1-3]").await;
+        let (_, lines) = post(&world, "emergency-off", None, json!({"select": stopped})).await;
+        assert!(lines.contains("disable_power_off is set"), "{lines}");
+        let wanted = json!({"image": "https://h/one", "ssh_keys": [KEY]});
+        post(
+            &world,
+            "deploy",
+            None,
+            json!({"select": "n[1-3]", "as_of": preview["as_of"], "deploy": wanted}),
+        )
+        .await;
+        assert_eq!(names(&world, "state!=enroll").await, deployed, "{stopped}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_machine_that_the_concurrency_limit_blocks_does_not_begin_after_a_cancellation() {
+    let (world, _) = fleet(LEVEL).await;
+    let node = world.node_after("a", &["manage", "provide"]).await;
+    let port = json!({"node_uuid": node, "address": "02:00:00:00:00:01"});
+    world.post("/v1/ports", port).await.expect(201);
+    *world.owner.injected_error.lock().expect("not poisoned") =
+        Some(NodeError::unavailable("the limit"));
+    deploy(
+        &world,
+        "a",
+        json!({"image": "https://h/one", "detach": true}),
+    )
+    .await;
+    let api = admin(&world);
+    for stage in ["prepared", "skipped"] {
+        drop(
+            timeout(
+                Duration::from_secs(20),
+                api.drive_rollouts(world.api.clone()),
+            )
+            .await,
+        );
+        assert_eq!(
+            get(&api, "/admin/v1/rollouts/1").await["machines"][0]["stage"],
+            stage
+        );
+        admin_request(
+            &api,
+            Method::POST,
+            "/admin/v1/rollouts/1/cancel",
+            Some(json!({})),
+        )
+        .await;
+    }
+}

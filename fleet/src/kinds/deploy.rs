@@ -137,7 +137,7 @@ impl Kind for Deploy {
         }
         // What can fail without the machine fails before the machine is erased.
         let is_first = last <= Some(Busy);
-        if is_first && view.is_too_late() {
+        if (is_first || last == Some(Prepared)) && view.is_too_late() {
             return Err(Failure::skipped(
                 "the rollout was halted before this machine could begin",
             ));

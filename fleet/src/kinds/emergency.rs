@@ -5,8 +5,10 @@
 
 use super::power::result;
 use crate::backend::Request;
-use crate::kind::{Kind, Next, Step, View};
+use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
+use crate::runner::Runner;
+use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::emergency::obstacle;
 use baton_model::node::intent::IntentKind;
@@ -19,6 +21,20 @@ use baton_model::state::ClusterState;
 pub const REASON: &str = "emergency power-off";
 
 pub(super) struct EmergencyOff;
+
+/// Runs a kind that ends in an emergency power-off. Older operations must also leave a machine
+/// alone that could not be switched, for example after the firmware update that was in the way.
+pub(super) async fn run(runner: &Runner, node: NodeId, kind: impl Kind) -> Result<(), Failure> {
+    let result = runner.run(node, &kind).await;
+    if result.is_err() && runner.backend.state().read().has(Feature::Preconditions) {
+        drop(
+            runner
+                .request(node, Request::EmergencyFailed, Retries::TAKEOVER)
+                .await,
+        );
+    }
+    result
+}
 
 /// Whether the node is locked by other work than a hard power-off, and may be switched off. A
 /// firmware job can begin at any moment, so this holds only for one revision of the record.

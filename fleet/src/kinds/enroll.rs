@@ -16,11 +16,13 @@ use crate::bulk::Operation;
 use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use crate::runner::Runner;
+use baton_model::ids::NodeId;
 use baton_model::machine::{CallResponse, PowerReading};
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use login::{AUTH_TYPE, Found};
+use matching::is_verified;
 use plan::{IS_RUNNING, Inspection, Node, Plan, has_port, is_enrolling, refusal};
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -49,7 +51,14 @@ impl Planner {
         }
         let node = match plan.node.clone() {
             Node::Existing(node) => node,
-            Node::New(body) => runner.create(body).await?,
+            // Names are unique, so a retry creates no node twice.
+            Node::New(body) => match runner
+                .request(NodeId::default(), Request::Create(body), Retries::RESTART)
+                .await?
+            {
+                Response::Created(node) => node,
+                _ => return Err("the API has not named the new node".into()),
+            },
         };
         runner.run(node, &Verify(self, plan)).await?;
         let record = runner.record(node)?;
@@ -98,6 +107,7 @@ enum Verifying {
 impl Kind for Verify<'_> {
     type Stage = Verifying;
     const FIRST: Verifying = Verifying::Edit(0);
+    const OUTLASTS_CLIENT: bool = true;
     const RETRIES: Retries = Retries::RESTART;
 
     fn next(&self, stage: &Verifying, view: &View<'_>) -> Next<Verifying> {
@@ -107,6 +117,7 @@ impl Kind for Verify<'_> {
             (Verifying::Edit(made), _) => match plan.edits.get(*made) {
                 Some(edit) => Step::Send(edit.clone(), Verifying::Edit(made + 1)),
                 None if is_new => Step::Send(Request::verb(Verb::Manage), Verifying::Login),
+                None if !is_verified(view.node) => Step::Enter(Verifying::Login),
                 None => Step::Done,
             },
             (Verifying::Login, Some(activity)) => view.wait_for(activity)?,

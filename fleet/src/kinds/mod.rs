@@ -69,8 +69,8 @@ impl Action {
         let Arguments { reason, deploy } = arguments;
         match self {
             Self::Power(request) => runner.run(node, &power::Power(request)).await,
-            Self::EmergencyOff => runner.run(node, &emergency::EmergencyOff).await,
-            Self::Fence => runner.run(node, &fence::Fence).await,
+            Self::EmergencyOff => emergency::run(&runner, node, emergency::EmergencyOff).await,
+            Self::Fence => emergency::run(&runner, node, fence::Fence).await,
             Self::Unfence => runner.run(node, &fence::Unfence).await,
             Self::SetMaintenance => runner.run(node, &Maintenance::Set(reason.clone())).await,
             Self::EndMaintenance => runner.run(node, &Maintenance::End).await,

@@ -3,7 +3,7 @@
 use super::Entry;
 use super::guard::guard_of;
 use crate::command::{EmergencyOff, NodeChange, Refusal, Reply, Session};
-use crate::ids::Incarnation;
+use crate::ids::{Incarnation, NodeId};
 use crate::level::Feature;
 use crate::node::held::HoldReason;
 use crate::node::intent::IntentKind;
@@ -24,10 +24,11 @@ impl Entry<'_> {
             _ => None,
         });
         match work {
+            // The request for a parent or child can be part of an old fleet operation.
             Some(IntentKind::Power {
                 request, caller, ..
-            }) => {
-                if request.target() == PowerState::Off && caller != Some(Caller::Relative) {
+            }) if caller != Some(Caller::Relative) => {
+                if request.target() == PowerState::Off {
                     record.interventions.power_off = self.position.serial();
                 }
             }
@@ -43,6 +44,12 @@ impl Entry<'_> {
                 .max(record.power_requested_at),
             None => self.at,
         };
+    }
+
+    pub(super) fn emergency_failed(&mut self, node: NodeId) -> Result<Reply, Refusal> {
+        let mut record = self.record(node)?;
+        record.interventions.power_off = self.position.serial();
+        Ok(self.put(record))
     }
 
     /// Removes everything from the record that would start the machine.

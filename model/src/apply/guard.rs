@@ -58,8 +58,14 @@ impl Entry<'_> {
 }
 
 impl ClusterState {
-    fn parent_of(&self, node: &NodeRecord) -> Option<&NodeRecord> {
-        Some(self.node(node.parent_node?)?)
+    /// A start of a node starts the parent that supplies it, and its steps can start its children.
+    fn relatives_of<'a>(
+        &'a self,
+        node: &NodeRecord,
+    ) -> impl Iterator<Item = &'a NodeRecord> + use<'a> {
+        let parent = node.parent_node.filter(|_| !node.has_own_supply());
+        let parent = parent.and_then(|parent| self.node(parent));
+        self.children_of(node.id).chain(parent).map(|one| &**one)
     }
 
     /// Returns the confirmation of an operation on `nodes` as they are in this state.
@@ -73,7 +79,7 @@ impl ClusterState {
         }
         let nodes = nodes
             .into_iter()
-            .flat_map(|node| self.parent_of(node).into_iter().chain([node]));
+            .flat_map(|node| self.relatives_of(node).chain([node]));
         let as_of = nodes
             .map(|node| node.interventions.newest())
             .max()
@@ -81,7 +87,7 @@ impl ClusterState {
         Confirmation { as_of, at }
     }
 
-    /// Runs [`Precondition::check`] with the node's parent.
+    /// Runs [`Precondition::check`] with the node's relatives.
     ///
     /// # Errors
     /// 412, with the intervention.
@@ -90,7 +96,7 @@ impl ClusterState {
         precondition: Precondition,
         node: &NodeRecord,
     ) -> Result<(), Refused> {
-        precondition.check(node, self.parent_of(node))
+        precondition.check(node, self.relatives_of(node))
     }
 
     /// Checks that the node and the runbook of a baseline are still as the operator confirmed them,

@@ -1,13 +1,14 @@
 //! The input and the result of a dry run, which shows what clean or service steps would change on
-//! a machine.
+//! a machine. The admin API sends a [`Plan`] as it is, so the names of its fields must not change.
 
 use crate::machine::{Call, CallResponse};
+use serde::Serialize;
 
 /// A read-only call that a dry run has needed, with the BMC's response or the error text.
 pub type Reading = (Call, Result<CallResponse, String>);
 
 /// What a list of steps would do on one machine.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Plan {
     /// The steps in order, up to the first one that cannot be planned.
     pub steps: Vec<StepPlan>,
@@ -18,7 +19,7 @@ pub struct Plan {
 }
 
 /// What one step would do.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct StepPlan {
     /// `interface.step`
     pub step: String,
@@ -27,7 +28,7 @@ pub struct StepPlan {
 }
 
 /// The effect of a step on the machine.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Preview {
     /// The changes, in the order in which the step makes them.
     pub changes: Vec<Change>,
@@ -36,7 +37,8 @@ pub struct Preview {
 }
 
 /// Whether a step restarts the machine.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Restart {
     /// It does not.
     No,
@@ -47,7 +49,8 @@ pub enum Restart {
 }
 
 /// One thing that a step would do to the machine, or skip.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
 pub enum Change {
     /// A RAID volume is deleted, with its data.
     DeleteVolume(PlannedVolume),
@@ -67,7 +70,7 @@ pub enum Change {
 }
 
 /// A RAID volume, in the terms of a node's `raid_config`.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct PlannedVolume {
     /// The id of the controller.
     pub controller: Box<str>,
@@ -86,7 +89,7 @@ pub struct PlannedVolume {
 }
 
 /// A firmware file.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct PlannedFile {
     /// The component, if the step names one.
     pub component: Option<Box<str>>,

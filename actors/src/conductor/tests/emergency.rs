@@ -32,6 +32,7 @@ impl Peers for Others {
             pool: Default::default(),
             problems: Vec::new(),
             has_pending_offs,
+            operations: Vec::new(),
         });
         Box::pin(async { Ok(report.ok_or_else(|| "it is down".into())) })
     }

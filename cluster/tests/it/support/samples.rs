@@ -386,6 +386,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
             | Command::Corrections(_)
             | Command::Rollout(_)
             | Command::EmergencyOff(_)
+            | Command::EmergencyFailed(_)
             | Command::NodeDiscover(_) => command.name(),
             #[cfg(feature = "next-version")]
             Command::NextVersion(_) => command.name(),

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::freshness::Watch;
-use crate::relatives::{RelativeProgress, has_own_supply, relative_progress};
+use crate::relatives::{RelativeProgress, relative_progress};
 use serde_json::json;
 
 const PARENT: NodeId = NodeId(Uuid::from_u128(7));
@@ -256,7 +256,7 @@ fn only_a_supply_of_its_own_makes_a_child_independent() {
         let mut node = NodeRecord::new(PARENT, "ipmi".into(), WallMs(0));
         node.driver_info =
             Json::parse(&json!({"has_dedicated_power_supply": value}).to_string()).expect("valid");
-        assert_eq!(has_own_supply(&node), own, "{value}");
+        assert_eq!(node.has_own_supply(), own, "{value}");
     }
 }
 
