@@ -141,6 +141,9 @@ impl AdminClient {
                 }
                 Client::trusting(base, roots, name.transpose()?)
             }
+            [] if other.is_some_and(|url| url.starts_with("https://")) => {
+                Client::new(format!("https://{address}"))
+            }
             [] => Client::new(format!("http://{address}")),
         };
         let token = match other {

@@ -397,3 +397,20 @@ fn the_admin_endpoint_speaks_tls_to_those_who_know_its_authority() {
     assert!(refused.contains("certificate"), "{refused}");
     one.stop();
 }
+
+#[test]
+fn an_https_address_never_gets_the_token_in_plain_text() {
+    use std::io::Read as _;
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    listener.set_nonblocking(true).expect("a socket");
+    let url = format!("https://{}", listener.local_addr().expect("bound"));
+    let mut status = std::process::Command::new(crate::support::BATON);
+    status
+        .args(["status", "--admin", &url])
+        .env("BATON__ADMIN__TOKEN", "open-sesame");
+    let _status = crate::support::Running(status.spawn().expect("baton runs"));
+    let (mut stream, _) = eventually("a connection", || listener.accept().ok());
+    let mut first = [0; 2];
+    stream.read_exact(&mut first).expect("a request");
+    assert_eq!(first, [22, 3], "a TLS handshake record");
+}
