@@ -996,9 +996,11 @@ fn a_second_request_waits_for_the_lock_and_one_that_waits_too_long_gets_409() {
     assert_eq!(caller, 4);
     assert_eq!(
         response,
-        Err(NodeError::Refused(baton_model::node::edit::Refused::new(
-            409, text
-        )))
+        Err(NodeError::Refused(baton_model::node::edit::Refused {
+            status: 409,
+            text: text.into(),
+            kind: baton_model::node::edit::RefusalKind::Locked
+        }))
     );
 }
 
