@@ -30,6 +30,7 @@ VIEWS = {
     "#/add": "Add machines from a file",
     "#/baselines": "setting BootRetryEnabled" + MARKUP,
     "#/baselines/1": "skipped: its state has changed",
+    "#/operations": "Rollout 1finished0 of 1 done, 1 failedBaseline CUSTOM_WEB",
     "#/cluster": "conductor-2",
     "#/node/sim-00005": "Fan 20 RPMCritical",
     "#/node/sim-00003": MARKUP,
@@ -180,6 +181,16 @@ with sync_playwright() as playwright:
     watches[0].fulfill(content_type="text/event-stream", body=f"event: node\ndata: {json.dumps(change)}\n\n")
     other.wait_for_function("() => drawn.fillText.some(([text]) => text === '!')")
     assert other.evaluate("() => drawn.fillRect") == [cell]
+
+    # An old rollout is listed until it has ended, and a link to a removed one shows no other.
+    rollout = json.loads(ask("/admin/v1/rollouts"))["rollouts"][0]
+    rollouts = [rollout | {"id": number} for number in range(20, 0, -1)]
+    rollouts[-1] |= {"status": "stopped", "kind": "deploy", "image": MARKUP}
+    other.route("**/admin/v1/rollouts", lambda route: route.fulfill(json={"rollouts": rollouts}))
+    other.goto(base + "/#/operations/99")
+    expect(other.get_by_text("There is no rollout 99.")).to_be_visible(timeout=20000)
+    expect(other.locator("tbody tr")).to_have_count(11)
+    expect(other.locator("tbody tr").last).to_contain_text(f"Deploy {MARKUP}")
     other.close()
 
     # The table is in the order of a column. A typing error is no failure of the conductor.
@@ -216,6 +227,15 @@ with sync_playwright() as playwright:
     page.goto(base + "/#/node/sim-00001")
     expect(page.locator("#view")).to_contain_text("power on", timeout=20000)
     assert json.loads(ask("/v1/nodes/sim-00003"))["power_state"] == "power off"
+
+    # A power-off after the preview wins.
+    page.goto(base + "/#/fleet?select=sim-00002")
+    page.get_by_role("button", name="Reboot").click()
+    expect(page.locator("#ask-text")).to_contain_text("1 machine: sim-00002")
+    ask("/admin/v1/bulk/emergency-off", "POST", {"select": "sim-00002"})
+    page.locator("#ask-yes").click()
+    expect(page.locator("#view")).to_contain_text("0 of 1 done, 1 failed", timeout=20000)
+    assert json.loads(ask("/v1/nodes/sim-00002"))["power_state"] == "power off"
 
     # Check boxes choose among the rows. A machine in maintenance is not switched, even if it is the only one.
     page.goto(base + "/#/fleet")

@@ -14,7 +14,7 @@ import urllib.request
 from typing import Any
 
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import Route, expect, sync_playwright
 
 base, open_base, image = sys.argv[1:]
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -50,6 +50,8 @@ with sync_playwright() as playwright:
     page = browser.new_page()
     wrong: list[str] = []
     page.on("pageerror", lambda error: wrong.append(str(error)))
+    observer = browser.new_page()
+    observer.on("pageerror", lambda error: wrong.append(str(error)))
     view, panel, question = page.locator("#view"), page.locator(".panel"), page.locator("#ask-text")
 
     def check_accessibility() -> None:
@@ -99,7 +101,16 @@ with sync_playwright() as playwright:
     page.get_by_label("Image", exact=True).fill(image)
     page.get_by_label("SSH keys").fill(KEY)
     check_accessibility()
+
+    # Who is no administrator is asked again, and deploys from the tab. Only Keystone has such users.
+    page.route("**/bulk/deploy", lambda route: route.fulfill(status=403, json={"error": "refused"}), times=1)
     page.get_by_role("button", name="Erase and deploy").click()
+    expect(question).to_contain_text("only for administrators. This deployment needs the tab to stay open")
+    assert set(states().values()) == {"manageable"}
+    page.get_by_role("button", name="Erase and deploy").click()
+    # The dashboard of another conductor lists it.
+    observer.goto(open_base + "/#/operations")
+    expect(observer.locator("tr", has_text="Client of conductor-2")).to_contain_text(re.compile("of 3.*Deploy.*by me"))
     expect(panel.locator("tr", has_text="n0")).to_contain_text("deploying")
     # The deployment goes on in another view.
     page.get_by_role("link", name="Racks").click()
@@ -113,17 +124,71 @@ with sync_playwright() as playwright:
     expect(row).to_contain_text(re.compile(r"active.*16 GiB.*107 GB.*disk\.raw"))
 
     # A machine in use is overwritten only on request.
-    deployed_at = ask("/v1/nodes/n0")["provision_updated_at"]
+    deployed_at = ask("/v1/nodes/n2")["provision_updated_at"]
     row.get_by_role("link").click()
     expect(view).to_contain_text(re.compile(r"Memory16 GiB.*Imagedisk\.raw"))
+    # Redfish is faster than IPMI.
+    page.goto(base + "/#/node/n2")
+    expect(view).to_contain_text("Memory64 GiB")
     expect(page.get_by_role("button", name="Power off")).to_be_visible()
     expect(page.get_by_role("button", name="Power on")).to_be_hidden()
-    deploy.click()
+
+    # The tab also runs the deployment for too many machines, and below feature level 4.
+    def preview(changes: dict[str, object]) -> None:
+        def change(route: Route) -> None:
+            route.fulfill(json=route.fetch().json() | changes)
+
+        page.route("**/bulk/deploy?*", change, times=1)
+        deploy.click()
+
+    preview({"matching": 20001})
+    expect(question).to_contain_text("up to 20,000 machines. This deployment needs the tab")
+    page.get_by_role("button", name="Cancel").click()
+    preview({"as_of": None})
+    expect(question).to_contain_text("feature level 4. This deployment needs the tab")
     page.get_by_role("button", name="Erase and deploy").click()
     expect(question).to_be_visible()
     page.get_by_label("Overwrite 1 machine").check()
     page.get_by_role("button", name="Erase and deploy").click()
     expect(panel).to_contain_text("1 of 1 deployed")
-    assert ask("/v1/nodes/n0")["provision_updated_at"] != deployed_at
+    assert ask("/v1/nodes/n2")["provision_updated_at"] != deployed_at
+    assert ask("/admin/v1/rollouts")["rollouts"] == []
+
+    # Otherwise it is a rollout. Of two machines of one model, the second waits for the first.
+    def start_rollout(select: str) -> None:
+        page.goto(f"{base}/#/fleet?select={select}")
+        expect(view).to_contain_text("2 of 4 nodes")
+        deploy.click()
+        expect(page.get_by_label("one machine of each model")).to_be_checked()
+        page.get_by_label("Overwrite 1 machine").check()
+        page.get_by_role("button", name="Erase and deploy").click()
+
+    ask("/v1/nodes/n1/maintenance", "DELETE")
+    start_rollout("n0,n1")
+    page.get_by_role("button", name="Pause").click()
+    expect(page.locator(".rollout h2")).to_contain_text(re.compile("paused.*1 not started"))
+    page.get_by_role("button", name="Cancel rollout").click()
+    page.locator("#ask-yes").click()
+    expect(page.locator(".rollout h2")).to_contain_text("Rollout 1 cancelled")
+    # A failure of the first stops it.
+    missing = {"op": "add", "path": "/driver_info/redfish_system_id", "value": "/redfish/v1/Systems/missing"}
+    ask("/v1/nodes/n2", "PATCH", [missing])
+    start_rollout("n2,n3")
+    expect(page.locator(".rollout")).to_contain_text(re.compile(r"disk\.raw.*Stopped after.*n2failed.*n3waiting"))
+    check_accessibility()
+
+    # Its last machine is started and deployed after the tab is closed.
+    page.close()
+    observer.get_by_role("link", name="Attention").click()
+    expect(observer.locator("#view")).to_contain_text("rollout stopped by failures")
+    observer.get_by_role("link", name="Operations").click()
+    assert states()["n3"] == "manageable"
+    observer.get_by_role("link", name="Rollout 2").click()
+    observer.get_by_role("button", name="Resume").click()
+    expect(observer.locator("#ask-text")).to_contain_text("erased and deployed")
+    observer.locator("#ask-yes").click()
+    expect(observer.locator(".rollout h2")).to_contain_text("finished1 of 2 done, 1 failed")
+    expect(observer.locator("tr", has_text="Rollout 1")).to_contain_text("cancelled1 of 2 done, 1 not started")
+    assert states().items() >= {("n0", "active"), ("n1", "manageable"), ("n3", "active")}
     assert not wrong, wrong
     browser.close()

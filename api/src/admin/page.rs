@@ -13,10 +13,11 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 24] = files! {
+static FILES: [(&str, &str, &str); 25] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "add.js": "text/javascript; charset=utf-8",
+    "api.js": "text/javascript; charset=utf-8",
     "app.js": "text/javascript; charset=utf-8",
     "attention.js": "text/javascript; charset=utf-8",
     "baselines.js": "text/javascript; charset=utf-8",
@@ -32,9 +33,9 @@ static FILES: [(&str, &str, &str); 24] = files! {
     "fleet.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",
     "nodes.js": "text/javascript; charset=utf-8",
+    "operations.js": "text/javascript; charset=utf-8",
     "progress.js": "text/javascript; charset=utf-8",
     "racks.js": "text/javascript; charset=utf-8",
-    "rollouts.js": "text/javascript; charset=utf-8",
     "sensors.js": "text/javascript; charset=utf-8",
     "status.js": "text/javascript; charset=utf-8",
     "terminal.js": "text/javascript; charset=utf-8",

@@ -8,10 +8,11 @@ import { cluster } from './cluster.js';
 import { bmcEvents } from './events.js';
 import { fleet } from './fleet.js';
 import { machine } from './machine.js';
+import { operations } from './operations.js';
 import { racks } from './racks.js';
 
 const EVERY_MS = 2000;
-const VIEWS = { '': attention, fleet, racks, baselines, cluster, add, events: bmcEvents, node: machine };
+const VIEWS = { '': attention, fleet, racks, operations, baselines, cluster, add, events: bmcEvents, node: machine };
 
 let view = null;
 let others = [];
@@ -20,7 +21,8 @@ let running = false;
 /** `#/fleet?select=state=active` as the name of a view, what is behind it, and its parameters. */
 const place = () => {
   const [path, query] = location.hash.replace(/^#\/?/, '').split('?');
-  const [name, rest] = path.split('/');
+  // `#/baselines/ID` is the former address of a rollout.
+  const [name, rest] = path.replace(/^baselines(?=\/.)/, 'operations').split('/');
   return { name: VIEWS[name] ? name : '', rest: decodeURIComponent(rest ?? ''), query: new URLSearchParams(query) };
 };
 

@@ -1,7 +1,6 @@
-// Where machines differ from the BIOS settings and firmware versions that they shall have, and the rollouts that change them.
+// Where machines differ from the BIOS settings and firmware versions that they shall have.
 
 import { ask, count, drawer, el, heading, node, pauseAfter, section, table } from './draw.js';
-import { loadRollouts, rollouts } from './rollouts.js';
 
 /** A comparison looks at every node, and settings seldom change. */
 const EVERY_MS = 10000;
@@ -26,25 +25,24 @@ const baseline = (one) => {
     one.differing.count > 0 && note('To change the machines: ', el('code', {}, `baton baseline --apply ${one.runbook} '*'`)));
 };
 
-export const baselines = ({ root, rest }) => {
-  const [drawRollouts, draw] = [drawer(), drawer()];
-  const parts = [el('div', { class: 'contents' }), el('div', { class: 'contents' })];
+export const baselines = ({ root }) => {
+  const draw = drawer();
+  const content = el('div', { class: 'contents' });
   let due = 0;
-  root.replaceChildren(heading('Baselines'), ...parts);
+  root.replaceChildren(heading('Baselines'), content);
   return {
     async refresh() {
-      const loaded = await loadRollouts(rest);
-      drawRollouts(loaded, () => parts[0].replaceChildren(...rollouts(loaded)));
       if (Date.now() < due) return;
       const began = performance.now();
       const report = await ask('/admin/v1/baselines');
       due = Date.now() + pauseAfter(began, EVERY_MS);
-      draw(report, () => parts[1].replaceChildren(...report.baselines.map(baseline), report.total === 0
+      draw(report, () => content.replaceChildren(...report.baselines.map(baseline), report.total === 0
         ? section('No baselines yet', null,
-          note('A baseline is a runbook with the BIOS settings and firmware versions that machines should have. This view shows the machines that differ, and the rollouts that change them.'),
+          note('A baseline is a runbook with the BIOS settings and firmware versions that machines should have. This view shows the machines that differ.'),
           note('To make a runbook a baseline: ', el('code', {}, 'baremetal runbook set RUNBOOK --extra baseline=true')))
         : el('p', {}, report.total > report.baselines.length && `${count(report.baselines.length)} of ${count(report.total)} baselines. `,
-          'These are recorded values. ', el('code', {}, 'baton baseline --read'), ' gets the current ones from the BMCs.')));
+          'These are recorded values. ', el('code', {}, 'baton baseline --read'), ' gets the current ones from the BMCs. Rollouts are in ',
+          el('a', { href: '#/operations' }, 'Operations'), '.')));
     },
   };
 };

@@ -1,11 +1,30 @@
 // Bulk actions. The conductor chooses the machines and runs the action, as it does for `baton power`.
+// @ts-check
 
-import { ask, confirm, count, el, machines, trouble } from './draw.js';
+/** @import { BulkPreview, BulkRequest, BulkSummary } from 'admin-api' */
+
+import { get } from './api.js';
+import { confirm, count, el, machines, trouble } from './draw.js';
 import { follow } from './progress.js';
 
 const NAMES = 20;
 
-/** An action can also have a `form`. It takes the preview, and returns `fields` for the dialog, and their `values` for the request. */
+/**
+ * Sends the confirmed request with further fields, and shows its progress below `warning`. `refusal` is an HTTP status.
+ * @typedef {(fields?: Partial<BulkRequest>, warning?: string) => Promise<{ summary: BulkSummary | null, refusal?: number }>} Send
+ */
+
+/**
+ * Adds `fields` to the dialog of an action. `submit` is called if the user agrees.
+ * @typedef {(plan: BulkPreview) => { fields: (Node | string)[], submit: (send: Send) => Promise<void> }} Form
+ */
+
+/**
+ * @typedef {{ title: string, note?: string, yes?: string, did?: string, first?: string }} Texts
+ * @typedef {Texts & { name: string, needsReason?: boolean, isEmergency?: boolean, form?: Form }} Action
+ */
+
+/** @type {Action[]} */
 export const ACTIONS = [
   { name: 'on', title: 'Power on', note: 'Starts are paced for each rack.' },
   { name: 'off', title: 'Power off' },
@@ -13,45 +32,73 @@ export const ACTIONS = [
   { name: 'set-maintenance', title: 'Set maintenance', needsReason: true },
   { name: 'end-maintenance', title: 'End maintenance' },
   { name: 'sync', title: 'Read power state', did: 'requested' },
-  { name: 'emergency-off', title: 'Emergency power-off', isEmergency: true, note: 'Deployments, cleanings and other operations on them will fail.' },
+  {
+    name: 'emergency-off',
+    title: 'Emergency power-off',
+    isEmergency: true,
+    note: 'Deployments, cleanings and other operations on them will fail.',
+  },
 ];
 
-/** `3 machines: a, b, c.` */
-export const listed = (names, total = names.length) => `${machines(total)}: ${names.slice(0, NAMES).join(', ')}${total > NAMES ? ` and ${count(total - NAMES)} more` : ''}.`;
+/**
+ * `3 machines: a, b, c.`
+ * @param {string[]} names
+ */
+export const listed = (names, total = names.length) =>
+  `${machines(total)}: ${names.slice(0, NAMES).join(', ')}${total > NAMES ? ` and ${count(total - NAMES)} more` : ''}.`;
 
-/** The selector for these nodes. The last comma keeps a single name from including a machine in maintenance. */
+/**
+ * The selector for these nodes. The last comma keeps a single name from including a machine in maintenance.
+ * @param {string[]} names
+ */
 export const selector = (names) => `${names.join(',')},`;
 
+/** @type {(plan: BulkPreview, note?: string) => HTMLElement[]} */
 const question = (plan, note) => {
-  const special = ['active', 'protected', 'in_maintenance', 'locked'].filter((key) => plan[key]).map((key) => `${count(plan[key])} ${key.replace('_', ' ')}`);
+  const counts = { active: plan.active, protected: plan.protected, 'in maintenance': plan.in_maintenance, locked: plan.locked };
+  const special = Object.entries(counts).flatMap(([word, n]) => (n > 0 ? `${count(n)} ${word}` : []));
   return [
     listed(plan.names, plan.matching),
     special.length > 0 && el('b', {}, `Of these: ${special.join(', ')}.`),
     plan.skipped > 0 && `Skipped because they are in maintenance: ${count(plan.skipped)}.`,
     note,
-  ].filter(Boolean).map((line) => el('p', {}, line));
+  ]
+    .filter(Boolean)
+    .map((line) => el('p', {}, line));
 };
 
-/** Asks for confirmation, and runs the action. Calls `onStart` if the user agrees. `chosen` has the names that were selected one by one, if any. */
-export const run = async (action, select, onStart, chosen) => {
+/**
+ * Asks for confirmation, and runs the action.
+ * @param {Action} action
+ * @param {string} select
+ * @param {(() => void) | null} onStart Called if the user agrees.
+ * @param {Set<string>} chosen The names that were selected one by one, if any.
+ */
+export const run = async (action, select, onStart, chosen = new Set()) => {
   const { name, title, note, needsReason, isEmergency, yes = title } = action;
-  const path = `/admin/v1/bulk/${name}`;
-  let plan;
-  try {
-    plan = await ask(`${path}?${new URLSearchParams({ select, limit: NAMES + (chosen?.size ?? 0) })}`);
-  } catch (error) {
-    return trouble(error.message);
-  }
+  const preview = get('/admin/v1/bulk/{action}', { path: { action: name }, query: { select, limit: NAMES + chosen.size } });
+  const plan = await preview.catch((error) => trouble(error.message));
+  if (!plan) return undefined;
   if (plan.matching === 0) {
-    return trouble(plan.skipped ? 'All selected machines are in maintenance. End it, or type the name of a machine to include it.' : 'No node matches.');
+    return trouble(
+      plan.skipped ? 'All selected machines are in maintenance. End it, or type the name of a machine to include it.' : 'No node matches.',
+    );
   }
   // A name can also be the BMC address of another node.
-  const other = chosen?.size > 0 && plan.names.find((one) => !chosen.has(one));
+  const other = chosen.size > 0 && plan.names.find((one) => !chosen.has(one));
   if (other) return trouble(`The selected names also match ${other}. Rename one of the nodes.`);
   const form = action.form?.(plan);
-  const agreed = await confirm(`${title}?`, [...question(plan, note), ...form?.fields ?? []], yes, Boolean(needsReason));
+  const agreed = await confirm(`${title}?`, [...question(plan, note), ...(form?.fields ?? [])], yes, Boolean(needsReason));
   if (!agreed) return undefined;
   onStart?.();
-  const body = { select, digest: isEmergency ? undefined : plan.digest, reason: needsReason ? agreed : undefined, ...form?.values() };
-  return follow(action, path, body, plan.matching);
+  /** @type {BulkRequest} */
+  const body = {
+    select,
+    digest: isEmergency ? undefined : plan.digest,
+    as_of: plan.as_of ?? undefined,
+    reason: needsReason ? agreed : undefined,
+  };
+  /** @type {Send} */
+  const send = (fields, warning) => follow({ ...action, warning }, `/admin/v1/bulk/${name}`, { ...body, ...fields }, plan.matching);
+  return form ? form.submit(send) : send();
 };

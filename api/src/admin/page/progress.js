@@ -7,6 +7,7 @@ import { CARE, marked } from './status.js';
 const ROWS_MAX = 200;
 const NAMES_MAX = 20;
 const DRAW_EVERY_MS = 200;
+const KEEP_OPEN = 'Keep this tab open: without it, no further machine is started.';
 const [DONE, RUNNING, FAILED] = [CARE[0], CARE[1], CARE[3]];
 
 /** The panels of all actions. They outlast the view that shows them, as their requests do. */
@@ -24,11 +25,12 @@ const cause = (name) => ({ cause: text, nodes }) => el('li', {},
 /**
  * Runs an action, and shows its progress in `panels`. `did` is the word for a success. `first` is shown until a machine
  * reports, and `next` at the end if one has succeeded. `hasNodes` is false if a machine can fail before it has a node.
+ * Returns the `summary`, or the HTTP status of a `refusal`.
  */
-export const follow = async ({ title, did = 'done', first = 'Starting…', next, hasNodes = true }, path, body, expected) => {
+export const follow = async ({ title, did = 'done', first = 'Starting…', warning = KEEP_OPEN, next = null, hasNodes = true }, path, body, expected) => {
   const headline = el('span', { role: 'status' });
   const bar = el('progress', { max: expected, value: 0, 'aria-label': title });
-  const note = el('p', { class: 'none' }, 'Keep this tab open: without it, no further machine is started.');
+  const note = el('p', { class: 'none' }, warning);
   const causes = el('ul', { class: 'problems' });
   const rows = el('div', { class: 'rows', tabindex: 0 });
   const close = el('button', { type: 'button', hidden: true, onclick: () => panel.remove() }, 'Close');
@@ -65,10 +67,11 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', next,
 
   draw();
   let problem = 'The connection to the conductor was lost.';
+  let refusal;
   try {
     await lines(path, body, onLine);
   } catch (error) {
-    if (error.status) problem = error.message;
+    if (error.status) [problem, refusal] = [error.message, error.status];
   }
   if (summary) problem = summary.stopped && `Stopped after too many failures. Not started: ${machines(summary.total - summary.done - summary.failed)}.`;
   else if (latest.size > 0) problem += ' Machines in progress may go on. Run the action again for the others.';
@@ -79,4 +82,6 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', next,
   note.replaceChildren(...[problem && el('span', { class: 'bad-text', role: 'alert' }, prose(problem), ' '), done > 0 && next].filter(Boolean));
   note.hidden = !note.hasChildNodes();
   causes.replaceChildren(...(summary?.causes ?? []).slice(0, ROWS_MAX).map(cause(name)));
+  if (summary?.rollout) headline.replaceChildren(`${title}: started as `, el('a', { href: `#/operations/${summary.rollout}` }, `rollout ${summary.rollout}`));
+  return { summary, refusal };
 };
