@@ -1,6 +1,7 @@
 //! [`Compression`]: images that are compressed as a whole file. The format is detected from the
 //! first bytes, because names and media types are often wrong.
 
+use bzip2::bufread::MultiBzDecoder;
 use flate2::bufread::MultiGzDecoder;
 use lzma_rust2::XzReader;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
@@ -14,6 +15,7 @@ const WINDOW_BYTES_MAX: u32 = 128 << 20;
 /// A compression format.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Compression {
+    Bzip2,
     Gzip,
     Xz,
     Zstd,
@@ -23,6 +25,7 @@ impl Compression {
     /// Detects the format from the first bytes of a file.
     pub(super) const fn of(head: &[u8]) -> Option<Self> {
         match head {
+            [b'B', b'Z', b'h', b'1'..=b'9', ..] => Some(Self::Bzip2),
             [0x1f, 0x8b, ..] => Some(Self::Gzip),
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
             // A file made by `pzstd` begins with a skippable frame (RFC 8878 §3.1.2).
@@ -35,6 +38,7 @@ impl Compression {
     /// [`io::ErrorKind::InvalidData`].
     pub(super) fn unpack(self, file: impl BufRead + 'static) -> impl Read {
         Unpacked(match self {
+            Self::Bzip2 => Box::new(MultiBzDecoder::new(file)),
             Self::Gzip => Box::new(MultiGzDecoder::new(file)),
             Self::Xz => Box::new(XzReader::new_mem_limit(file, true, WINDOW_BYTES_MAX >> 10)),
             Self::Zstd => {

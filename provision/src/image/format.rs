@@ -80,7 +80,7 @@ const OTHERS: &[(usize, &[u8], &str)] = &[
     (0, b"\x1f\x8b", "compressed twice, first with gzip"),
     (0, b"\xfd7zXZ\0", "compressed twice, first with xz"),
     (0, b"\x28\xb5\x2f\xfd", "compressed twice, first with zstd"),
-    (0, b"BZh", "compressed with bzip2"),
+    (0, b"BZh", "compressed twice, first with bzip2"),
     (0, b"PK\x03\x04", "a ZIP archive"),
     (0, b"7z\xbc\xaf\x27\x1c", "a 7z archive"),
     (257, b"ustar", "a tar archive"),

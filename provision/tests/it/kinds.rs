@@ -18,7 +18,7 @@ fn made_by(rig: &Fixture, command: &str) -> Value {
 #[ignore = "needs programs"]
 async fn compressed_images_are_unpacked_to_their_end() {
     let rig = Fixture::new(short_timeouts());
-    for tool in ["gzip", "xz", "zstd", "pzstd"] {
+    for tool in ["bzip2", "gzip", "xz", "zstd", "pzstd"] {
         let halves = format!("head -c 1M disk | {tool} -c; tail -c 2M disk | {tool} -c");
         let qcow2 = format!("qemu-img convert -O qcow2 disk q && {tool} -c q");
         for command in [halves, qcow2] {
