@@ -7,11 +7,39 @@ use crate::web::WebAddress;
 use baton_model::node::record::NodeRecord;
 use serde_json::Value;
 
-/// Files of the image's own, as Rocky Linux and most build tools name them.
-const SUFFIXES: [&str; 4] = [".sha256", ".sha512", ".CHECKSUM", ".SHA256SUM"];
+/// The names of checksum files, in the order in which they are tried. `*` is the image's name.
+const NAMES: [&str; 13] = [
+    "*.sha256",        // openSUSE, and most build tools
+    "*.sha512",        // Alpine
+    "*.CHECKSUM",      // Rocky Linux
+    "*.SHA256SUM",     // CentOS Stream
+    "SHA256SUMS",      // Ubuntu
+    "SHA512SUMS",      // Debian
+    "CHECKSUM",        // AlmaLinux
+    "*.SHA256",        // Arch Linux
+    "*.DIGESTS",       // Flatcar
+    "CHECKSUM.SHA512", // FreeBSD
+    "CHECKSUM.SHA256", // FreeBSD
+    "sha256sum.txt",   // Talos
+    "meta.json",       // Fedora CoreOS
+];
 
-/// Files of the image's directory, as Ubuntu, Debian and AlmaLinux name them.
-const LISTS: [&str; 3] = ["SHA256SUMS", "SHA512SUMS", "CHECKSUM"];
+/// Fedora names the file after edition, release, compose and architecture:
+/// `Fedora-Cloud-42-1.1-x86_64-CHECKSUM` for `Fedora-Cloud-Base-Generic-42-1.1.x86_64.qcow2`.
+fn fedora_name(image: &str) -> Option<String> {
+    let (edition, rest) = image.strip_prefix("Fedora-")?.split_once('-')?;
+    let is_arch = |word: &&str| matches!(*word, "x86_64" | "aarch64" | "ppc64le");
+    let arch = rest.split(['-', '.']).find(is_arch)?;
+    let mut parts = rest.rsplit('-');
+    let (last, release) = (parts.next()?, parts.next()?);
+    let numbers = last
+        .split('.')
+        .take_while(|part| part.parse::<u32>().is_ok());
+    let compose = numbers.collect::<Vec<_>>().join(".");
+    Some(format!(
+        "Fedora-{edition}-{release}-{compose}-{arch}-CHECKSUM"
+    ))
+}
 
 impl Images {
     /// Returns the checksum that `instance_info` gives or points to, or else that of a checksum
@@ -37,11 +65,10 @@ impl Images {
         let mut paths = self.web.get(image, true).await?.paths;
         paths.dedup();
         let url = image.expose().split(['?', '#']).next().unwrap_or_default();
-        let (folder, _) = url.rsplit_once('/').unwrap_or_default();
-        let own = SUFFIXES.map(|suffix| format!("{url}{suffix}"));
-        let lists = LISTS.map(|name| format!("{folder}/{name}"));
-        for candidate in own.iter().chain(&lists) {
-            if let Ok(address) = WebAddress::parse(candidate)
+        let (folder, file) = url.rsplit_once('/').unwrap_or_default();
+        let names = NAMES.map(|name| name.replace('*', file));
+        for name in names.into_iter().chain(fedora_name(file)) {
+            if let Ok(address) = WebAddress::parse(&format!("{folder}/{name}"))
                 && let Ok(text) = self.web.read(&address, LISTING_BYTES_MAX).await
                 && let Ok(found) = listing::find(&listing::decode(&text), &paths, None)
             {
@@ -49,7 +76,7 @@ impl Images {
             }
         }
         let reason = "it is missing, and no checksum file is beside the image; give the digits, or \
-                      the URL of a file that has them";
+                      the URL of a file that has them (`--checksum` of `baton deploy`)";
         Err(invalid("image_checksum", reason))
     }
 }

@@ -2,9 +2,11 @@
 //!
 //! Lines are `digits  name`, `digits *name`, `name digits` or `ALGORITHM (name) = digits`, and
 //! names may include folders. All other lines, such as comments and signatures, are ignored.
+//! Fedora CoreOS has JSON instead: the metadata of a stream or of a build.
 
 use super::checksum::{Algorithm, Checksum};
 use baton_model::text::without_byte_order_mark;
+use serde_json::Value;
 
 /// Converts the content of a checksum file to text. Invalid characters are replaced, because they
 /// can be in comments or in the names of other files.
@@ -24,7 +26,11 @@ pub(super) fn find(
     paths: &[String],
     wanted: Option<Algorithm>,
 ) -> Result<Checksum, String> {
-    let lines: Vec<(Checksum, &str)> = text.lines().filter_map(read_line).collect();
+    let json = serde_json::from_str(text).ok().filter(Value::is_object);
+    let lines = match &json {
+        Some(json) => read_json(json),
+        None => text.lines().filter_map(read_line).collect(),
+    };
     let names: Vec<&str> = paths.iter().map(|path| last(path)).collect();
     let suits = |checksum: &Checksum| wanted.is_none_or(|wanted| wanted == checksum.algorithm);
     let best = |lines: &mut dyn Iterator<Item = &(Checksum, &str)>| {
@@ -93,6 +99,16 @@ fn common_end(path: &str, other: &str) -> usize {
     same.count()
 }
 
+/// Returns the checksums and names of the files that are described at any depth. The JSON parser
+/// has limited the depth.
+fn read_json(value: &Value) -> Vec<(Checksum, &str)> {
+    let checksum = value["sha256"].as_str().and_then(Checksum::parse);
+    let name = value["location"].as_str().or(value["path"].as_str());
+    let children = value.as_object().into_iter().flatten();
+    let below = children.flat_map(|(_, child)| read_json(child));
+    below.chain(checksum.zip(name)).collect()
+}
+
 /// Parses a line into a checksum and a file name, which is empty if the line has only a checksum.
 fn read_line(line: &str) -> Option<(Checksum, &str)> {
     let line = line.trim();
@@ -152,6 +168,10 @@ mod tests {
             format!(
                 "-----BEGIN PGP SIGNED MESSAGE-----\nHash: SHA256\n\n{a} *a.raw\n-----BEGIN PGP SIGNATURE-----\niQ=\n"
             ),
+            serde_json::json!({"formats": {
+                "a": {"disk": {"location": "https://h/1/a.raw", "sha256": a, "uncompressed-sha256": b}},
+                "b": {"disk": {"location": "https://h/1/b.raw", "sha256": b}},
+            }}).to_string(),
             format!("{a}  some-other-name.raw"),
         ] {
             let found = find(&text, &names(&["a.raw"]), None);

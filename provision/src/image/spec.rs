@@ -248,6 +248,12 @@ fn read_checksum(
     // `image_os_hash_algo` does not apply to `image_checksum`, whose length determines its
     // algorithm.
     let algorithm = algorithm.filter(|_| key == "image_os_hash_value");
+    // Ansible and container tools write `sha256:DIGITS`.
+    let (prefix, rest) = text.split_once(':').unwrap_or_default();
+    let (algorithm, text) = match named(prefix) {
+        Ok(own) if algorithm.is_none_or(|other| other == own) => (Some(own), rest),
+        _ => (algorithm, text),
+    };
     if WebAddress::has_http_scheme(text) {
         let address = WebAddress::parse(text).map_err(|reason| invalid(key, reason))?;
         return Ok(ChecksumSource::Listed { address, algorithm });

@@ -392,3 +392,47 @@ async fn a_checksum_is_found_beside_an_image() {
     assert!(error.contains("no checksum file is beside"), "{error}");
     assert!(find("/none/b.raw").await.unwrap_err().contains("404"));
 }
+
+#[tokio::test]
+async fn the_checksum_files_of_distributions_are_found() {
+    let bsd = "# NAME: 1 bytes\nSHA256 (other) = ZERO\nSHA256 (NAME) = SUM\n";
+    let json = r#"{"images": {"a": {"path": "NAME", "sha256": "SUM"}, "b": {"path": "b", "sha256": "ZERO"}}}"#;
+    let (rig, sum) = (Fixture::new(short_timeouts()), sha256(b"image"));
+    for (image, file, text) in [
+        (
+            "/Fedora-Cloud-Base-Generic-42-1.1.x86_64.qcow2",
+            "/Fedora-Cloud-42-1.1-x86_64-CHECKSUM",
+            bsd,
+        ),
+        (
+            "/Fedora-Cloud-Base-Generic.aarch64-40-1.14.qcow2",
+            "/Fedora-Cloud-40-1.14-aarch64-CHECKSUM",
+            bsd,
+        ),
+        ("/flatcar.bz2", "/flatcar.bz2.DIGESTS", "# HASH\nSUM  NAME"),
+        ("/arch.qcow2", "/arch.qcow2.SHA256", "SUM  NAME"),
+        ("/FreeBSD.raw.xz", "/CHECKSUM.SHA256", bsd),
+        ("/metal.raw", "/sha256sum.txt", "ZERO  b\nSUM  _out/NAME"),
+        ("/coreos.raw.xz", "/meta.json", json),
+    ] {
+        let text = text.replace("NAME", &image[1..]).replace("SUM", &sum);
+        let text = text.replace("ZERO", &"0".repeat(64));
+        let pages = [
+            (image, Page::File("image".into())),
+            (file, Page::File(text.into())),
+        ];
+        let server = FileServer::start(pages).await;
+        let node = node(&json!({"image_source": server.url(image)}));
+        let found = Box::pin(rig.images.checksum_of(&node)).await;
+        assert_eq!(*found.expect(image).unwrap().digits, sum);
+    }
+}
+
+#[tokio::test]
+async fn a_checksum_may_begin_with_its_algorithm() {
+    let server = FileServer::start([("/a.raw", Page::File(disk()))]).await;
+    let (rig, sum) = (Fixture::new(short_timeouts()), sha256(&disk()));
+    let info = |name: &str| json!({"image_source": server.url("/a.raw"), "image_checksum": format!("{name}:{sum}")});
+    assert_eq!(rig.prepare(info("sha256")).await.unwrap().sha256(), sum);
+    refused(rig.prepare(info("sha512")).await, "has 128 digits");
+}
