@@ -41,8 +41,9 @@ pub use config::Config;
 pub use from_ironic::{FromIronic, from_ironic};
 pub use live::{Change, LiveChange, NotLive, diff_live};
 pub use option::kinds::{
-    Devices, FakeDelay, Group, HostPort, Interval, Millis, NamedSubnet, Peer, PortRange, PortVlans,
-    Seconds, Subnet, TransportHost, TransportUrl, VerifyCa, Vlans,
+    Devices, FakeDelay, Group, HostPattern, HostPort, Interval, Millis, NamedSubnet, Peer,
+    PortRange, PortVlans, Proxy, ProxyUrl, Seconds, Subnet, TransportHost, TransportUrl, VerifyCa,
+    Vlans,
 };
 pub use option::raw::Raw;
 pub use option::spec::{Rule, Section, Spec};

@@ -154,9 +154,14 @@ impl Deployments {
             },
             ..WebOptions::default()
         };
-        let web = Web::new(options.clone());
+        // Glance and the stores of config drives belong to the site, so they get no proxy.
+        let proxied = WebOptions {
+            proxy: config.deploy.proxy(),
+            ..options.clone()
+        };
+        let web = Web::new(proxied.clone());
         let drives = drive_keeper::client(config, options.clone())?;
-        let registries = Registries::new(&config.oci, options.clone())?;
+        let registries = Registries::new(&config.oci, proxied)?;
         let glance = services.glance.map(|(service, tls)| {
             let reach = HostPolicy {
                 // The operator configures the address of Glance, so it is trusted.

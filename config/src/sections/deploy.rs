@@ -1,7 +1,7 @@
 //! `[deploy]`, `[agent]` and `[pxe]`: deployment, the deploy agent and network boot.
 
 use crate::option::choice::choice;
-use crate::option::kinds::{Seconds, Subnet};
+use crate::option::kinds::{HostPattern, Proxy, ProxyUrl, Seconds, Subnet};
 use crate::option::raw::Nothing;
 use crate::option::section::section;
 use std::net::SocketAddr;
@@ -81,6 +81,17 @@ section! {
     /// this if you trust all servers that users take images from: a malicious server could make
     /// baton send requests to any address in your network.
     allow_private_redirects: bool = false, ours;
+    /// HTTP proxy through which the conductor downloads from web servers and container registries:
+    /// `http://host:port` or `http://user:password@host:port`. It is never used for BMCs, agents,
+    /// object stores or OpenStack. Unset: no proxy, whatever the variable `http_proxy` says.
+    download_proxy: Option<ProxyUrl> = Nothing, ours;
+    /// Hosts from which the conductor downloads without `download_proxy`. A domain includes its
+    /// subdomains. A network matches only URLs that have an IP address.
+    download_no_proxy: Vec<HostPattern> = [], ours;
+    /// Domains whose names `download_proxy` may resolve, or `*` for all. Whoever controls such a
+    /// name can direct requests to any address that the proxy permits. baton resolves other names
+    /// itself, and asks the proxy for a tunnel to the address that it has checked.
+    download_proxy_trusted_domains: Vec<HostPattern> = [], ours;
     /// Keep config drives in an object store instead of in the node records: in S3 if `[s3]` is
     /// set, otherwise in Swift. Config drives of about 1 MiB and more need this option.
     configdrive_use_object_store: bool = false;
@@ -111,6 +122,18 @@ section! {
     disk_erasure_concurrency: u32 = 4, min(1);
     /// Skip read-only disks. Otherwise cleaning fails.
     erase_skip_read_only: bool = false;
+}
+
+impl DeploySection {
+    /// The proxy for downloads, if one is set.
+    #[must_use]
+    pub fn proxy(&self) -> Option<Proxy> {
+        Some(Proxy {
+            url: self.download_proxy.clone()?,
+            bypassed: self.download_no_proxy.clone(),
+            trusted: self.download_proxy_trusted_domains.clone(),
+        })
+    }
 }
 
 section! {

@@ -12,7 +12,7 @@ impl Web {
     pub(crate) async fn call(&self, call: &WebCall) -> Result<(), String> {
         let address = WebAddress::parse(&call.url).map_err(|reason| format!("url: {reason}"))?;
         let host = address.host();
-        let mut web = self.clone();
+        let mut web = self.without_proxy();
         for (name, value) in &call.headers {
             let (Ok(name), Ok(value)) = (name.parse::<HeaderName>(), value.parse()) else {
                 return Err(format!(

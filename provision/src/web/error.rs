@@ -47,6 +47,7 @@ impl WebError {
                 "; check the credentials, or whether a signed address has expired"
             }
             StatusCode::NOT_FOUND => "; check the address",
+            StatusCode::PROXY_AUTHENTICATION_REQUIRED => super::proxy::LOGIN_HINT,
             _ => "",
         };
         Self {

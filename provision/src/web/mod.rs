@@ -11,6 +11,7 @@ mod blocking_reader;
 mod call;
 mod download;
 mod error;
+mod proxy;
 mod reach;
 
 pub use address::WebAddress;
@@ -21,7 +22,7 @@ pub use reach::HostPolicy;
 use crate::net::{self, Duplex, Endpoint, HttpResponse};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use baton_config::tls;
+use baton_config::{HostPattern, Proxy, tls};
 use baton_model::causes::with_causes;
 use baton_model::port::service::Access;
 use bytes::{Bytes, BytesMut};
@@ -31,7 +32,7 @@ use hyper::{Method, Request, StatusCode, Uri};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -73,6 +74,8 @@ pub struct WebOptions {
     pub reach: HostPolicy,
     /// A TLS configuration to use instead of the system's trust store.
     pub tls: Option<Arc<ClientConfig>>,
+    /// The HTTP proxy. `reach` applies to the hosts behind it too.
+    pub proxy: Option<Proxy>,
 }
 
 impl Default for WebOptions {
@@ -85,6 +88,7 @@ impl Default for WebOptions {
             redirects_max: 5,
             reach: HostPolicy::default(),
             tls: None,
+            proxy: None,
         }
     }
 }
@@ -139,6 +143,13 @@ impl Web {
             value.set_sensitive(true);
             web.headers.insert(name, value);
         }
+        web
+    }
+
+    /// Returns a copy that uses no proxy.
+    fn without_proxy(&self) -> Self {
+        let mut web = self.clone();
+        Arc::make_mut(&mut web.options).proxy = None;
         web
     }
 
@@ -351,7 +362,7 @@ impl Web {
         request
             .headers_mut()
             .insert(header::ACCEPT_ENCODING, identity);
-        if let Some(value) = authorization(at) {
+        if let Some(value) = at.credentials().and_then(basic) {
             request.headers_mut().insert(header::AUTHORIZATION, value);
         }
         if endpoint == origin {
@@ -360,11 +371,17 @@ impl Web {
 
         let host = &endpoint.host;
         let exchange = async {
-            let connection = self.connect(&endpoint, !is_origin).await;
+            let connection = match self.connect(&endpoint, !is_origin, &mut request).await {
+                Ok(plain) if endpoint.tls => self.start_tls(host, plain).await,
+                other => other,
+            };
             let connection = connection.map_err(|refused| match refused {
                 ConnectFailure::Forbidden(reason) => {
                     let reason = format!("{host} is not asked: {reason}");
                     AttemptError::Final(WebError::new(named, &reason))
+                }
+                ConnectFailure::Proxy(reason) if endpoint == origin => {
+                    AttemptError::Final(WebError::new(named, &format!("{host}: {reason}")))
                 }
                 // A TLS failure is permanent only at the server that the URL names. After a
                 // redirect it is retried, because the next attempt can lead to another mirror.
@@ -374,9 +391,9 @@ impl Web {
                         ..WebError::new(named, &format!("{host}: {reason}"))
                     })
                 }
-                ConnectFailure::Failed(reason) | ConnectFailure::Tls(reason) => {
-                    transient(&format!("{host}: {reason}"))
-                }
+                ConnectFailure::Failed(reason)
+                | ConnectFailure::Proxy(reason)
+                | ConnectFailure::Tls(reason) => transient(&format!("{host}: {reason}")),
             })?;
             let response = net::exchange(connection, request).await;
             response.map_err(|error| {
@@ -396,11 +413,26 @@ impl Web {
         &self,
         endpoint: &Endpoint,
         redirected: bool,
+        request: &mut Request<Full<Bytes>>,
     ) -> Result<Box<dyn Duplex>, ConnectFailure> {
+        let is_in = |all: &[HostPattern]| all.iter().any(|one| one.matches(&endpoint.host));
+        let proxy = self.options.proxy.as_ref();
+        let proxy = proxy.filter(|proxy| !is_in(&proxy.bypassed));
+        if let Some(proxy) = proxy
+            && (is_in(&proxy.trusted) || endpoint.host.parse::<IpAddr>().is_ok())
+        {
+            return self
+                .connect_by_name(&proxy.url, endpoint, redirected, request)
+                .await;
+        }
+        let hint = match proxy {
+            Some(_) => "; the proxy resolves only `deploy.download_proxy_trusted_domains`",
+            None => "",
+        };
         let found = tokio::net::lookup_host((&*endpoint.host, endpoint.port)).await;
         let found: Vec<SocketAddr> = found
             .map_err(|error| {
-                ConnectFailure::Failed(format!("the name does not resolve ({error})"))
+                ConnectFailure::Failed(format!("the name does not resolve ({error}){hint}"))
             })?
             .take(ADDRESSES_MAX)
             .collect();
@@ -410,24 +442,34 @@ impl Web {
                 last = ConnectFailure::Forbidden(reason);
                 continue;
             }
-            match TcpStream::connect(address).await {
-                Ok(tcp) if endpoint.tls => {
-                    let name = ServerName::try_from(endpoint.host.to_string())
-                        .map_err(|error| ConnectFailure::Failed(error.to_string()))?;
-                    let tls = self.tls.connect(name, tcp).await;
-                    return match tls {
-                        Ok(tls) => Ok(Box::new(tls)),
-                        Err(error) if error.kind() == ErrorKind::InvalidData => {
-                            Err(ConnectFailure::Tls(format!("TLS: {error}")))
-                        }
-                        Err(error) => Err(ConnectFailure::Failed(format!("TLS: {error}"))),
-                    };
-                }
-                Ok(tcp) => return Ok(Box::new(tcp)),
-                Err(error) => last = ConnectFailure::Failed(format!("{address}: {error}")),
-            }
+            last = match proxy {
+                Some(proxy) => match proxy::tunnel(&proxy.url, &address.to_string()).await {
+                    Ok(tunnel) => return Ok(tunnel),
+                    Err(failure) => failure,
+                },
+                None => match TcpStream::connect(address).await {
+                    Ok(tcp) => return Ok(Box::new(tcp)),
+                    Err(error) => ConnectFailure::Failed(format!("{address}: {error}")),
+                },
+            };
         }
         Err(last)
+    }
+
+    async fn start_tls(
+        &self,
+        host: &str,
+        plain: Box<dyn Duplex>,
+    ) -> Result<Box<dyn Duplex>, ConnectFailure> {
+        let name = ServerName::try_from(host.to_owned())
+            .map_err(|error| ConnectFailure::Failed(error.to_string()))?;
+        match self.tls.connect(name, plain).await {
+            Ok(tls) => Ok(Box::new(tls)),
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                Err(ConnectFailure::Tls(format!("TLS: {error}")))
+            }
+            Err(error) => Err(ConnectFailure::Failed(format!("TLS: {error}"))),
+        }
     }
 }
 
@@ -445,9 +487,9 @@ pub(crate) async fn refetch<T, E, F: Future<Output = Result<T, E>>>(
     }
 }
 
-/// The `Authorization` header for the credentials in an address.
-fn authorization(address: &WebAddress) -> Option<HeaderValue> {
-    let pair = STANDARD.encode(address.credentials()?);
+/// The header value for HTTP Basic authentication with `user:password`.
+fn basic(login: impl AsRef<[u8]>) -> Option<HeaderValue> {
+    let pair = STANDARD.encode(login);
     let mut value = HeaderValue::try_from(format!("Basic {pair}")).ok()?;
     value.set_sensitive(true);
     Some(value)
@@ -504,6 +546,8 @@ enum ConnectFailure {
     Forbidden(&'static str),
     /// A DNS or network error.
     Failed(String),
+    /// The proxy refuses the tunnel.
+    Proxy(String),
     /// The server does not support TLS, or is not trusted.
     Tls(String),
 }

@@ -13,6 +13,7 @@ mod file_server;
 mod glance;
 mod images;
 mod kinds;
+mod proxy;
 mod real_agent;
 mod registry;
 mod retries;
