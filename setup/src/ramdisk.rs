@@ -3,6 +3,7 @@
 use crate::files::{self, Draft, Readers, digits, report};
 use crate::layout::Layout;
 use anyhow::{Context as _, ensure};
+use baton_config::Proxy;
 use baton_provision::boot::FILE_BYTES_MAX;
 use baton_provision::image::sha256_in;
 use baton_provision::web::{HostPolicy, Web, WebAddress, WebOptions};
@@ -144,7 +145,7 @@ pub(super) async fn provide(
         let incoming = if WebAddress::has_http_scheme(source) {
             let downloaded = Box::pin(download(source, target, layout)).await;
             downloaded.context(
-                "the deploy agent was not downloaded. Without direct access to the server, get kernel and ramdisk \
+                "the deploy agent was not downloaded. Without direct access to the server, set https_proxy, or get kernel and ramdisk \
                  with their .sha256 files elsewhere, and use --kernel FILE --ramdisk FILE",
             )?
         } else {
@@ -165,8 +166,33 @@ fn expected(listing: &[u8], name: &str) -> anyhow::Result<Box<str>> {
     found.with_context(|| format!("could not use {name}.sha256"))
 }
 
+/// Uses the proxy of the environment only if the direct download fails. Versions before 0.4.0
+/// ignore the variables, so at some sites they name a proxy that cannot reach the server.
 async fn download(url: &str, target: &Path, layout: &Layout) -> anyhow::Result<Incoming> {
+    let error = match Box::pin(download_with(None, url, target, layout)).await {
+        Ok(incoming) => return Ok(incoming),
+        Err(error) => error,
+    };
+    match Proxy::of_process(url) {
+        Ok(None) => Err(error),
+        Err(reason) => Err(error.context(reason)),
+        Ok(proxy) => {
+            output::warn(&format!(
+                "{error:#}; trying the proxy. The conductor needs its own setting, `deploy.download_proxy`"
+            ));
+            Box::pin(download_with(proxy, url, target, layout)).await
+        }
+    }
+}
+
+async fn download_with(
+    proxy: Option<Proxy>,
+    url: &str,
+    target: &Path,
+    layout: &Layout,
+) -> anyhow::Result<Incoming> {
     let web = Web::new(WebOptions {
+        proxy,
         // The operator has chosen this server.
         reach: HostPolicy {
             loopback: true,

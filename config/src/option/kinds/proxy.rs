@@ -19,6 +19,51 @@ pub struct Proxy {
     pub trusted: Vec<HostPattern>,
 }
 
+impl Proxy {
+    /// The proxy that `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy` name for `url`. It
+    /// may resolve all names, so it is only for URLs of the operator.
+    ///
+    /// # Errors
+    /// The variable is not the URL of an HTTP proxy.
+    pub fn of_process(url: &str) -> Result<Option<Self>, String> {
+        Self::of_variables(url, |name| std::env::var_os(name)?.into_string().ok())
+    }
+
+    fn of_variables(
+        url: &str,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Option<Self>, String> {
+        let find = |prefix: &str| {
+            let name = format!("{prefix}_proxy");
+            let mut names = [name.to_lowercase(), name.to_uppercase()].into_iter();
+            names.find_map(|name| {
+                variable(&name)
+                    .filter(|text| !text.is_empty())
+                    .zip(Some(name))
+            })
+        };
+        let url = Url::split(url);
+        let (list, _) = find("no").unwrap_or_default();
+        let bypassed: Vec<_> = list
+            .split([',', ' '])
+            .filter_map(HostPattern::parse)
+            .collect();
+        let is_used = !bypassed
+            .iter()
+            .any(|one| one.matches(url.host_and_port().0));
+        let found = url.scheme().and_then(find).or_else(|| find("all"));
+        let Some((text, name)) = found.filter(|_| is_used) else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            url: ProxyUrl::parse(&text)
+                .ok_or(format!("`{name}` is not like `http://host:port`"))?,
+            bypassed,
+            trusted: vec![HostPattern("*".into())],
+        }))
+    }
+}
+
 /// `http://user:password@host:port`. Scheme and login are optional.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProxyUrl {
@@ -144,6 +189,20 @@ mod tests {
         for text in ["", "socks5://p:1", "https://p", "p:0", "http://p/a.pac"] {
             assert_eq!(ProxyUrl::parse(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn variables_choose_the_proxy_by_scheme_and_host() {
+        let variable = |name: &str| match name {
+            "HTTPS_PROXY" => Some("http://p:3128".to_owned()),
+            "all_proxy" => Some("socks5://p:1080".to_owned()),
+            "no_proxy" => Some("localhost, .site.example".to_owned()),
+            _ => None,
+        };
+        let of = |url| Proxy::of_variables(url, variable);
+        assert_eq!(of("https://a.example/k").unwrap().unwrap().url.port, 3128);
+        assert!(of("https://a.site.example/k").unwrap().is_none());
+        assert!(of("http://a.example/k").unwrap_err().contains("all_proxy"));
     }
 
     proptest! {
