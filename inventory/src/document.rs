@@ -1,9 +1,10 @@
 //! Finds the machines in JSON and YAML: Bifrost's inventory, TripleO's `instackenv.json`, and files
-//! for `baremetal create`.
+//! for `baremetal create`. Files of other tools go to their own modules.
 
 use crate::entry::Entries;
 use crate::list::{FileError, Inventory, List};
 use crate::machine::Place;
+use crate::metal3;
 use crate::tree::Tree;
 use serde_json::Value;
 
@@ -18,10 +19,27 @@ pub(crate) fn read(tree: Tree) -> Result<Inventory, FileError> {
     };
     let (format, nodes) = match tree {
         Tree::Map(top) if top.iter().any(is_node_list) => unnamed(listed(top, &mut list)),
+        Tree::Stream(all, _) | Tree::Other(Value::Array(all))
+            if all.iter().any(metal3::is_manifest) =>
+        {
+            return metal3::read(all);
+        }
+        Tree::Stream(_, line) => {
+            return Err(FileError::new(format!(
+                "line {line}: a second YAML document begins, but only Kubernetes manifests may have several"
+            )));
+        }
         Tree::Other(Value::Array(nodes)) if nodes.iter().any(Value::is_object) => unnamed(nodes),
         Tree::Map(top) if top.iter().any(is_bifrost_host) => {
             let hosts = top.into_iter().map(|(name, host)| (Some(name), host));
             ("Bifrost", hosts.collect())
+        }
+        Tree::Map(top)
+            if top
+                .iter()
+                .any(|(key, _)| key == "kind" || key == "platform") =>
+        {
+            return metal3::read(vec![single(top)?]);
         }
         _ => {
             return Err(FileError::new(
@@ -37,6 +55,18 @@ pub(crate) fn read(tree: Tree) -> Result<Inventory, FileError> {
     }
     entries.warn(&mut list);
     list.finish(format)
+}
+
+/// Files that were joined without `---` repeat their keys, and all but the last would be lost.
+fn single(top: Vec<(String, Value)>) -> Result<Value, FileError> {
+    let count = top.len();
+    let map: serde_json::Map<String, Value> = top.into_iter().collect();
+    if map.len() < count {
+        return Err(FileError::new(
+            "a key at the top level is given twice: between manifests, put a line `---`",
+        ));
+    }
+    Ok(map.into())
 }
 
 fn unnamed(nodes: Vec<Value>) -> (&'static str, Vec<(Option<String>, Value)>) {

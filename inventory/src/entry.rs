@@ -10,7 +10,7 @@ use baton_model::hardware::{HardwareType, Slot};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
-type Object = Map<String, Value>;
+pub(crate) type Object = Map<String, Value>;
 
 /// Fields of a node that are passed on unchanged.
 const NODE_FIELDS: &[&str] = &[
@@ -215,12 +215,23 @@ impl Entries {
         Ok(())
     }
 
-    fn ignore(&mut self, key: &str) {
+    pub(crate) fn ignore(&mut self, key: &str) {
+        let is_word = |byte: u8| byte.is_ascii_lowercase() || b"_46".contains(&byte);
+        self.record(key, key.bytes().all(is_word));
+    }
+
+    /// Like [`Self::ignore`], for the keys of a map in a format that writes them in camel case.
+    pub(crate) fn ignore_camel_case(&mut self, map: &Object) {
+        for key in map.keys() {
+            let is_word = key.bytes().all(|byte| byte.is_ascii_alphabetic());
+            self.record(key, is_word && key.starts_with(char::is_lowercase));
+        }
+    }
+
+    /// A key that is not plain may be a password that a slip has turned into a key.
+    fn record(&mut self, key: &str, is_plain: bool) {
         if self.ignored.len() < IGNORED_KEYS_MAX {
-            // Anything else may be a password that a slip has turned into a key.
-            let is_word = |byte: u8| byte.is_ascii_lowercase() || b"_46".contains(&byte);
-            let is_plain = key.len() <= 40 && key.bytes().all(is_word);
-            self.ignored.insert(if is_plain {
+            self.ignored.insert(if is_plain && key.len() <= 40 {
                 format!("`{key}`")
             } else {
                 "others".into()
@@ -230,7 +241,7 @@ impl Entries {
 }
 
 /// The keys of a map that have a value.
-fn object(what: &str, value: Value) -> Result<Object, String> {
+pub(crate) fn object(what: &str, value: Value) -> Result<Object, String> {
     let Value::Object(mut map) = value else {
         return Err(format!("{what} is not a map of keys and values"));
     };
@@ -254,7 +265,7 @@ fn object(what: &str, value: Value) -> Result<Object, String> {
 }
 
 /// A single value counts as a list of one.
-fn list(value: Value) -> Vec<Value> {
+pub(crate) fn list(value: Value) -> Vec<Value> {
     match value {
         Value::Array(items) => items,
         Value::Null => Vec::new(),
@@ -285,7 +296,7 @@ fn capabilities(value: Value) -> Value {
     map.iter().map(pair).collect::<Vec<_>>().join(",").into()
 }
 
-fn set(draft: &mut Draft, field: Field, key: &str, value: &Value) -> Result<(), String> {
+pub(crate) fn set(draft: &mut Draft, field: Field, key: &str, value: &Value) -> Result<(), String> {
     let is_numeric = matches!(
         field,
         Field::BmcPort | Field::Netmask | Field::Vlan | Field::Size(_)

@@ -15,6 +15,7 @@ mod entry;
 mod layout;
 mod list;
 mod machine;
+mod metal3;
 mod table;
 mod title;
 mod tree;

@@ -22,10 +22,15 @@ const VALUE_BYTES: usize = 32;
 /// for each one that it holds back, as in a merged map.
 const YAML_EVENTS_MAX: usize = 3_000_000;
 
+/// A host and two Secrets for each of [`ROWS_MAX`] machines.
+const DOCUMENTS_MAX: usize = 3 * ROWS_MAX;
+
 /// The top level of a file. A map keeps its order and its repeated keys, which are names of
 /// machines in Bifrost's format.
 pub(crate) enum Tree {
     Map(Vec<(String, Value)>),
+    /// Several YAML documents, and the line on which the second begins.
+    Stream(Vec<Value>, u64),
     Other(Value),
 }
 
@@ -60,7 +65,59 @@ pub(crate) fn parse(text: &str) -> Result<Tree, FileError> {
     yaml(text).map_err(|error| json_error.unwrap_or(error))
 }
 
+/// Returns the YAML documents that are not empty, each with the number of lines before it. No
+/// value can have `---` at the start of a line (YAML 1.2 §9.1.2).
+fn documents(text: &str) -> Vec<(u64, &str)> {
+    let mut all = Vec::new();
+    let (mut start, mut end, mut before, mut lines) = (0, 0, 0, 0);
+    let (mut has_content, mut has_directive) = (false, false);
+    for line in text.split_inclusive(['\r', '\n']) {
+        let after_marker = line.strip_prefix("---");
+        let after_marker = after_marker.filter(|rest| {
+            rest.chars()
+                .next()
+                .is_none_or(|next| next.is_ascii_whitespace())
+        });
+        if after_marker.is_some() && (has_content || !has_directive) && all.len() <= DOCUMENTS_MAX {
+            all.extend(has_content.then(|| (before, &text[start..end])));
+            (start, before, has_content, has_directive) = (end, lines, false, false);
+        }
+        let rest = after_marker.unwrap_or(line).trim();
+        has_directive |= line.starts_with('%');
+        has_content |= !matches!(rest, "" | "...") && !rest.starts_with(['#', '%']);
+        end += line.len();
+        lines += u64::from(line.ends_with('\n'));
+    }
+    all.extend((has_content || all.is_empty()).then(|| (before, &text[start..])));
+    all
+}
+
 fn yaml(text: &str) -> Result<Tree, FileError> {
+    let (state, all) = (State::default(), documents(text));
+    if let [(before, only)] = all[..] {
+        let root = document(only, before, 1, Builder::root(&state))?;
+        return Ok(state.into_tree(root));
+    }
+    if all.len() > DOCUMENTS_MAX {
+        return Err(FileError::too_many(DOCUMENTS_MAX, "YAML documents"));
+    }
+    let builder = Builder::root(&state).child();
+    let values = all
+        .iter()
+        .map(|(before, text)| document(text, *before, all.len(), builder));
+    Ok(Tree::Stream(
+        values.collect::<Result<_, _>>()?,
+        all[1].0 + 1,
+    ))
+}
+
+/// Parses one of `count` documents, which share the limit on aliases.
+fn document(
+    text: &str,
+    lines_before: u64,
+    count: usize,
+    builder: Builder<'_>,
+) -> Result<Value, FileError> {
     use serde_saphyr::Error;
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -71,7 +128,7 @@ fn yaml(text: &str) -> Result<Tree, FileError> {
             // All machines may share one anchor with the login.
             enforce_alias_anchor_ratio: false,
         },
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: YAML_EVENTS_MAX / 2 },
+        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: YAML_EVENTS_MAX / 2 / count },
         duplicate_keys: DuplicateKeyPolicy::LastWins,
         non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
         // A password that begins with `!` would be read as empty, and `!vault` as its cipher text.
@@ -79,15 +136,22 @@ fn yaml(text: &str) -> Result<Tree, FileError> {
         strict_booleans: true,
         with_snippet: false,
     };
-    let state = State::default();
+    let state = builder.state;
     let root = serde_saphyr::with_deserializer_from_str_with_options(text, options, |yaml| {
-        Builder::root(&state).deserialize(yaml)
+        builder.deserialize(yaml)
     });
     let mut error = match root {
-        Ok(root) => return Ok(state.into_tree(root)),
+        Ok(root) => return Ok(root),
         Err(error) => error,
     };
     let line = error.location().map_or(1, |location| location.line());
+    let source = text
+        .lines()
+        .zip(1_u64..)
+        .find(|(_, number)| *number == line);
+    let is_template =
+        source.is_some_and(|(source, _)| source.contains("{{") || source.contains("{%"));
+    let line = lines_before + line;
     while let Error::AliasError { error: inner, .. } = error {
         error = *inner;
     }
@@ -95,7 +159,10 @@ fn yaml(text: &str) -> Result<Tree, FileError> {
         _ if state.fault.get().is_some() => state.error(line),
         Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } => Fault::Memory.error(line),
         Error::MultipleDocuments { .. } => FileError::new(format!(
-            "line {line}: a second YAML document begins, but baton reads files with one"
+            "line {line}: a second YAML document begins without `---`"
+        )),
+        _ if is_template => FileError::new(format!(
+            "line {line}: not valid YAML: if this is a template, render it first"
         )),
         _ => FileError::new(format!(
             "line {line}: not valid YAML: check the indentation, and put passwords in quotes"

@@ -4,6 +4,7 @@
 
 mod documents;
 mod limits;
+mod metal3;
 mod properties;
 mod tables;
 mod workbooks;
