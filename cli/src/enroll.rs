@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 #[group(skip)]
 pub struct EnrollArgs {
     /// A spreadsheet (CSV or XLSX) with the addresses of the BMCs, or an inventory file of Bifrost,
-    /// TripleO, `baremetal create`, Metal3, OpenShift, EKS Anywhere or NetBox.
+    /// TripleO, `baremetal create`, Ansible, Metal3, OpenShift, EKS Anywhere or NetBox.
     file: PathBuf,
     /// Show what would be done, and change nothing. No password is sent to a BMC.
     #[arg(long)]

@@ -1,6 +1,7 @@
 //! Finds the machines in JSON and YAML: Bifrost's inventory, TripleO's `instackenv.json`, and files
 //! for `baremetal create`. Files of other tools go to their own modules.
 
+use crate::ansible;
 use crate::entry::Entries;
 use crate::list::{FileError, Inventory, List};
 use crate::machine::Place;
@@ -34,6 +35,7 @@ pub(crate) fn read(tree: Tree) -> Result<Inventory, FileError> {
             let hosts = top.into_iter().map(|(name, host)| (Some(name), host));
             ("Bifrost", hosts.collect())
         }
+        Tree::Map(top) if ansible::is_inventory(&top) => return ansible::read(top),
         Tree::Map(top)
             if top
                 .iter()

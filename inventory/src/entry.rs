@@ -153,7 +153,7 @@ impl Entries {
     }
 
     /// Takes the keys that could also be titles of columns, such as `name` and `pm_addr`.
-    fn set_by_title(
+    pub(crate) fn set_by_title(
         &mut self,
         draft: &mut Draft,
         values: Vec<(String, Value)>,

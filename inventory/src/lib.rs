@@ -6,6 +6,7 @@
 //! No message quotes a value of the file, because any cell may be a password in the wrong place.
 
 mod address;
+mod ansible;
 mod cell;
 mod decode;
 mod delimited;
@@ -81,6 +82,11 @@ fn read_text(text: &str) -> Result<Inventory, FileError> {
     if text.trim().is_empty() {
         return Err(FileError::new("the file is empty"));
     }
+    if text.starts_with(ansible::VAULT) {
+        return Err(FileError::new(
+            "the file is encrypted with Ansible Vault: decrypt it first",
+        ));
+    }
     let start = &text[..text.floor_char_boundary(START_BYTES_MAX)];
     let declared = delimited::declared_separator(start);
     let separators = declared.into_iter().chain(SEPARATORS);
@@ -94,9 +100,17 @@ fn read_text(text: &str) -> Result<Inventory, FileError> {
         Some((separator, found.known, is_markup))
     });
     match best.max_by_key(|(_, known, _)| *known) {
+        None if ansible::ini::is_likely(start) => ansible::ini::read(text),
+        // A table can have the title `[rack1]`, and a group or a comment can look like a header.
+        Some((_, 1, _) | (_, _, true)) if start.contains('=') && ansible::ini::is_likely(start) => {
+            ansible::ini::read(text)
+        }
         // A title such as `Rack 1:` looks like YAML, and a key or a comment of YAML like a header.
         None | Some((_, 1, _) | (_, _, true)) if tree::is_likely(start) => {
-            document::read(tree::parse(text)?)
+            match tree::parse(text) {
+                Ok(tree) => document::read(tree),
+                Err(error) => ansible::read_with_vault(text).unwrap_or(Err(error)),
+            }
         }
         Some((separator, ..)) => table::read(Records::new(text, separator).map(Ok), Source::Csv)?
             .ok_or_else(|| FileError::new(NO_HEADER)),

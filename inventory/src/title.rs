@@ -47,6 +47,7 @@ const MAC_WORDS: &[&str] = &[
     "pxe",
     "boot",
     "provisioning",
+    "provision",
     "primary",
     "host",
     "server",

@@ -13,7 +13,7 @@ use std::fmt;
 const MEMORY_BYTES_MAX: usize = 400 << 20;
 
 /// The memory of a map: one node of a B-tree.
-const MAP_BYTES: usize = 640;
+pub(crate) const MAP_BYTES: usize = 640;
 
 /// The memory of a value or a key, besides its text.
 const VALUE_BYTES: usize = 32;
@@ -160,6 +160,9 @@ fn document(
         Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } => Fault::Memory.error(line),
         Error::MultipleDocuments { .. } => FileError::new(format!(
             "line {line}: a second YAML document begins without `---`"
+        )),
+        Error::UnsupportedTag { tag, .. } if tag == "!unsafe" => FileError::new(format!(
+            "line {line}: baton does not read `!unsafe`: use the output of `ansible-inventory --list`"
         )),
         _ if is_template => FileError::new(format!(
             "line {line}: not valid YAML: if this is a template, render it first"

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod ansible;
 mod documents;
 mod limits;
 mod metal3;
