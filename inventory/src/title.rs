@@ -35,6 +35,7 @@ const MAC_WORDS: &[&str] = &[
     "addresses",
     "address",
     "addr",
+    "admin",
     "macs",
     "mac",
     "nic",
