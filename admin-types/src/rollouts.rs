@@ -36,11 +36,11 @@ pub struct Rollouts {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Rollout {
     pub id: u32,
-    /// `baseline` or `deploy`. Since 0.4.0.
-    #[schemars(with = "String")]
-    pub kind: Option<Box<str>>,
     /// Empty for a deployment.
     pub runbook: Box<str>,
+    /// Only for a deployment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
     pub image: Option<Box<str>>,
     pub status: RolloutStatus,
     pub user: Option<Box<str>>,

@@ -185,7 +185,7 @@ with sync_playwright() as playwright:
     # An old rollout is listed until it has ended, and a link to a removed one shows no other.
     rollout = json.loads(ask("/admin/v1/rollouts"))["rollouts"][0]
     rollouts = [rollout | {"id": number} for number in range(20, 0, -1)]
-    rollouts[-1] |= {"status": "stopped", "kind": "deploy", "image": MARKUP}
+    rollouts[-1] |= {"status": "stopped", "image": MARKUP}
     other.route("**/admin/v1/rollouts", lambda route: route.fulfill(json={"rollouts": rollouts}))
     other.goto(base + "/#/operations/99")
     expect(other.get_by_text("There is no rollout 99.")).to_be_visible(timeout=20000)

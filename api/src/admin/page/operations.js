@@ -24,7 +24,7 @@ const when = (time) => (time ? new Date(time).toLocaleString() : '');
 const isOpen = (one) => one.status !== 'finished' && one.status !== 'cancelled';
 
 /** @param {Rollout} one */
-const purpose = (one) => (one.kind === 'deploy' ? `Deploy ${one.image}` : `Baseline ${one.runbook}`);
+const purpose = (one) => (one.image ? `Deploy ${one.image}` : `Baseline ${one.runbook}`);
 
 /** @param {Rollout | ClientOperation} one */
 const progress = ({ done, total, failed, running, waiting }) => {
@@ -57,7 +57,7 @@ const buttons = (one) => {
     };
     return el('button', { type: 'button', onclick }, title);
   };
-  const effect = `The waiting machines are ${one.kind === 'deploy' ? 'erased and deployed' : 'changed and restarted'}.`;
+  const effect = `The waiting machines are ${one.image ? 'erased and deployed' : 'changed and restarted'}.`;
   return [
     one.status === 'running' ? button('pause', 'Pause') : button('resume', 'Resume', effect),
     button('cancel', 'Cancel rollout', 'Machines in progress are finished. No other is started.'),

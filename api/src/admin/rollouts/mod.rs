@@ -25,14 +25,8 @@ fn summary(rollouts: &Rollouts, rollout: &Rollout) -> wire::Rollout {
     let (counts, settings) = (rollouts.counts(rollout.id), &rollout.settings);
     let mut info = json!({"image_source": settings.deployment.as_ref().map(|one| &one.image)});
     mask(&mut info, Audience::Reader);
-    let kind = if settings.deployment.is_some() {
-        "deploy"
-    } else {
-        "baseline"
-    };
     wire::Rollout {
         id: rollout.id,
-        kind: Some(kind.into()),
         runbook: settings.runbook.clone(),
         image: info["image_source"].as_str().map(Into::into),
         status: match rollouts.status(rollout) {
