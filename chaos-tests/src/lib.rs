@@ -14,6 +14,7 @@ pub mod compute;
 pub mod farm;
 pub mod flows;
 pub mod invariants;
+pub mod operations;
 pub mod oracle;
 mod plan;
 pub mod plant;

@@ -35,6 +35,8 @@ pub enum BadDay {
     /// All BMC passwords change. For half of the machines, the password changes in baton first; for
     /// the other half, on the BMC first.
     Rotation,
+    /// Fleet operations run under faults, while other users stop and claim their machines.
+    Operations,
 }
 
 /// The parameters of one simulation run.
@@ -91,6 +93,16 @@ impl Plan {
             machines: 40,
             bad_day: Some(day),
             ..Self::of(seed)
+        }
+    }
+
+    /// Returns a plan with fleet operations, which add their own machines.
+    #[must_use]
+    pub const fn with_operations(seed: u64) -> Self {
+        Self {
+            machines: 1,
+            faults_ms: 40_000,
+            ..Self::on(BadDay::Operations, seed)
         }
     }
 

@@ -38,6 +38,11 @@ pub enum Plant {
     /// Power sync ignores the limit on how many machines it switches back to their recorded power
     /// state.
     NoBrake,
+    /// Fleet operations consider no power-off, instance or maintenance newer than themselves.
+    NoPrecondition,
+    /// Fleet operations check their precondition before a request, but the cluster does not check
+    /// it again when it accepts the request.
+    DropGuard,
 }
 
 impl fmt::Display for Plant {

@@ -99,7 +99,10 @@ pub fn run(plan: Plan) -> Report {
 }
 
 /// Starts the cluster and enrolls every machine, without any faults.
-fn prologue(world: &mut World) -> Result<(), String> {
+///
+/// # Errors
+/// The step that has timed out.
+pub fn prologue(world: &mut World) -> Result<(), String> {
     for host in world.hosts() {
         world.start(host);
     }

@@ -4,6 +4,7 @@
 //! A script defines the events, the operator's actions, and the assertions in between. The
 //! [invariants](crate::invariants) are checked afterwards, as in every simulation run.
 
+mod operations;
 mod power;
 mod restore;
 mod rotation;
@@ -29,5 +30,6 @@ pub(crate) fn run(world: &mut World, plan: Plan, day: BadDay) -> Result<(), Stri
         BadDay::BrokenRoute => route::broken_route(script),
         BadDay::DeadRack => route::dead_rack(script),
         BadDay::Rotation => rotation::run(script),
+        BadDay::Operations => operations::run(script),
     }
 }

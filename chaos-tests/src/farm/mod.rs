@@ -15,7 +15,7 @@ mod port;
 pub use account::{Account, FIRST_PASSWORD};
 pub use machine::{Machine, Received};
 pub use port::FarmPort;
-pub(crate) use port::{address, silent};
+pub(crate) use port::{address, password, silent};
 
 use crate::rng::Rng;
 use crate::timeline::Timeline;

@@ -129,7 +129,7 @@ pub(crate) fn address(target: &BmcTarget) -> &str {
     }
 }
 
-fn password(target: &BmcTarget) -> &str {
+pub(crate) fn password(target: &BmcTarget) -> &str {
     match target {
         BmcTarget::Ipmi(ipmi) => ipmi.password.expose(),
         BmcTarget::Redfish(redfish) => redfish.password.expose(),

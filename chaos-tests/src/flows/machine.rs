@@ -2,13 +2,13 @@
 //! committed record of its node and the `Checker` that tests the invariants.
 
 use super::{Kind, Reply, Request, Response};
-use crate::farm::{ProcessId, address};
+use crate::farm::{ProcessId, address, password};
 use crate::oracle::Oracle;
 use crate::rng::Rng;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
 use baton_flows::invariants::{Checker, Invariant, Violation};
-use baton_flows::machine::{Durations, Event, Machine, System};
+use baton_flows::machine::{Account, Durations, Edge, Event, INSTALL_STEPS, Machine, System};
 use baton_flows::{nodes, requests};
 use baton_model::env::Mono;
 use baton_model::hardware::{PowerDriver, bmc_target};
@@ -57,12 +57,40 @@ pub struct Outcome {
     pub is_complete: bool,
 }
 
+/// An entry of a machine's journal, with the record that its node had then.
+pub struct Observed {
+    /// The simulated time.
+    pub at: u64,
+    /// What has happened.
+    pub event: Event,
+    node: Arc<NodeRecord>,
+}
+
+impl Observed {
+    /// Whether the node had this image in its `instance_info`.
+    #[must_use]
+    pub fn has_image(&self, image: &str) -> bool {
+        self.node.instance_info.as_str().contains(image)
+    }
+}
+
 /// A fake machine that runs flows, with its node's record, its checker and the results so far.
 pub struct FlowMachine {
     /// The flows that have ended, the oldest first.
     pub outcomes: Vec<Outcome>,
     /// The invariants that did not hold, each with its time.
     pub violations: Vec<(u64, Violation)>,
+    /// How much later than usual the machine responds.
+    pub delay_ms: u64,
+    /// The journal of the machine.
+    pub(crate) events: Vec<Observed>,
+    /// When its power state was last read.
+    pub(crate) read_at: u64,
+    pub(crate) has_sent_inventory: bool,
+    /// Whether somebody has tried to interfere with its fleet operation.
+    pub(crate) is_interfered: bool,
+    /// When an emergency power-off has reported the machine as off.
+    pub(crate) stopped_at: Option<u64>,
     pub(super) is_silent: bool,
     /// The heartbeat that the machine's deploy agent is about to send.
     pub(super) heartbeat: Option<Heartbeat>,
@@ -81,17 +109,15 @@ pub struct FlowMachine {
     address: Box<str>,
     machine: Machine,
     checker: Checker,
-    /// The open BMC session of each conductor process. A process is identified by its host and its
-    /// start count on that host.
-    sessions: BTreeMap<(Host, u64), Option<u32>>,
-    /// The number of the machine's events that were copied to the simulation's trace.
-    traced: usize,
+    /// The open BMC session of each conductor process and password. A process is identified by its
+    /// host and its start count on that host.
+    sessions: BTreeMap<(Host, u64, Box<str>), Option<u32>>,
     trace: Trace,
 }
 
 /// Creates the node of a machine. Redfish and IPMI alternate. Of every six nodes, two have
 /// `disable_power_off` and one boots from a volume.
-fn node(number: u64, chance: &mut Rng) -> NodeRecord {
+pub(super) fn node(number: u64, chance: &mut Rng) -> NodeRecord {
     let id = NodeId(Uuid::from_u64_pair(chance.bits(), chance.bits()));
     let state = chance.pick(&[State::Manageable, State::Available, State::Active]);
     let state = state.copied().unwrap_or(State::Manageable);
@@ -115,8 +141,7 @@ fn respond<E: Send + 'static>(reply: Reply<E>, result: Result<CallResponse, E>) 
 }
 
 impl FlowMachine {
-    pub(super) fn new(number: u64, chance: &mut Rng, trace: &Trace) -> Self {
-        let node = node(number, chance);
+    pub(super) fn new(node: NodeRecord, trace: &Trace) -> Self {
         trace.log(format_args!(
             "machine {} runs flows: {}, storage '{}', disable_power_off {}",
             short(node.id),
@@ -129,6 +154,12 @@ impl FlowMachine {
         Self {
             outcomes: Vec::new(),
             violations: Vec::new(),
+            delay_ms: 0,
+            events: Vec::new(),
+            read_at: 0,
+            has_sent_inventory: false,
+            is_interfered: false,
+            stopped_at: None,
             is_silent: false,
             heartbeat: None,
             requested: BTreeMap::new(),
@@ -141,9 +172,36 @@ impl FlowMachine {
             checker: Checker::new(&node, true),
             node: Arc::new(node),
             sessions: BTreeMap::new(),
-            traced: 0,
             trace: trace.clone(),
         }
+    }
+
+    /// Makes the BMC accept only the password that the node has now.
+    pub(super) fn with_account(mut self) -> Self {
+        self.machine.account = bmc_target(&self.node).ok().map(|target| Account {
+            password: password(&target).into(),
+            ends_sessions: false,
+            declines: false,
+        });
+        self
+    }
+
+    pub(crate) const fn hardware(&self) -> &Machine {
+        &self.machine
+    }
+
+    /// Returns each power-on and reset.
+    pub fn starts(&self) -> impl Iterator<Item = &Observed> {
+        let events = self.events.iter();
+        events.filter(|one| matches!(one.event, Event::Power { edge, .. } if edge != Edge::Off))
+    }
+
+    /// Returns each time that the deploy agent has written this image.
+    pub(crate) fn writes_of(&self, image: &str) -> impl Iterator<Item = &Observed> {
+        let events = self.events.iter().filter(move |one| one.has_image(image));
+        events.filter(
+            |one| matches!(&one.event, Event::Step(step) if INSTALL_STEPS.contains(&&**step)),
+        )
     }
 
     /// Returns the newest committed record of the node. Before the node is enrolled, returns the
@@ -218,7 +276,7 @@ impl FlowMachine {
             self.follow_flow();
         }
         self.heartbeat = self.machine.advance(Mono(now), &self.node);
-        if self.traced < self.machine.journal().len() {
+        if self.events.len() < self.machine.journal().len() {
             self.observe();
         }
     }
@@ -228,9 +286,19 @@ impl FlowMachine {
     pub(super) fn call(&mut self, from: ProcessId, request: Request) -> Option<Response> {
         let response = match request {
             Request::Bmc(..) if self.is_silent => return None,
-            Request::Bmc(call, reply) => {
-                let session = self.sessions.entry((from.host, from.boot)).or_default();
-                let result = self.machine.call_bmc(session, &call);
+            Request::Bmc(call, password, reply) => {
+                let session = self
+                    .sessions
+                    .entry((from.host, from.boot, password.clone()))
+                    .or_default();
+                let login = match call {
+                    Call::Send { .. } => Ok(()),
+                    _ => self.machine.log_in(*session, &password),
+                };
+                let result = login.and_then(|()| self.machine.call_bmc(session, &call));
+                if call == Call::ReadPower {
+                    self.read_at = self.trace.now();
+                }
                 if let Call::Send { command, .. } = &call {
                     let error = result.as_ref().err().map(|error| format!(": {error}"));
                     let (host, error) = (from.host, error.unwrap_or_default());
@@ -248,6 +316,7 @@ impl FlowMachine {
                     }
                     _ => self.machine.provision(&known, &call),
                 };
+                self.has_sent_inventory |= matches!(result, Ok(CallResponse::Inventory(_)));
                 if let ProvisionCall::Connect(network) = call {
                     let (host, now) = (from.host, self.machine.connections());
                     self.log(format_args!(
@@ -261,16 +330,25 @@ impl FlowMachine {
         Some(response)
     }
 
+    /// Makes the next call of a process with this password log in again.
+    pub(super) fn forget(&mut self, from: ProcessId, password: &str) {
+        if self.machine.account.is_some() {
+            self.sessions
+                .remove(&(from.host, from.boot, password.into()));
+        }
+    }
+
     fn log(&self, what: impl std::fmt::Display) {
         let name = short(self.node.id);
         self.trace.log(format_args!("machine {name} {what}"));
     }
 
     fn observe(&mut self) {
-        for (_, event) in self.machine.journal().iter().skip(self.traced) {
+        for (at, event) in self.machine.journal().iter().skip(self.events.len()) {
             self.log(format_args!("records {event:?}"));
+            let (at, event, node) = (at.0, event.clone(), self.node.clone());
+            self.events.push(Observed { at, event, node });
         }
-        self.traced = self.machine.journal().len();
         let result = self.checker.observe(&self.node, &self.machine);
         self.report(result);
     }

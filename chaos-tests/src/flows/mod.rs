@@ -9,7 +9,7 @@ mod port;
 mod user;
 
 pub use kind::Kind;
-pub use machine::{FlowMachine, Outcome};
+pub use machine::{FlowMachine, Observed, Outcome};
 pub use port::FleetPort;
 pub use user::Users;
 
@@ -31,7 +31,8 @@ type Reply<E> = oneshot::Sender<Result<CallResponse, E>>;
 
 /// A call for a machine.
 enum Request {
-    Bmc(Call, Reply<BmcError>),
+    /// A call to the BMC, with the password for a login.
+    Bmc(Call, Box<str>, Reply<BmcError>),
     /// A call to the agent or a service, with the sender's copy of the node record.
     Provision(Arc<NodeRecord>, ProvisionCall, Reply<ProvisionError>),
 }
@@ -74,7 +75,8 @@ impl Fleet {
     /// A fleet of `count` machines, none of which is enrolled yet.
     #[must_use]
     pub fn new(mut randomness: Rng, trace: &Trace, count: u64) -> Self {
-        let machines = (0..count).map(|number| FlowMachine::new(number, &mut randomness, trace));
+        let machines = (0..count)
+            .map(|number| FlowMachine::new(machine::node(number, &mut randomness), trace));
         Self(Arc::new(Mutex::new(Inner {
             due: Timeline::default(),
             machines: machines.collect(),
@@ -86,6 +88,22 @@ impl Fleet {
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a machine that has no user, and whose BMC checks passwords.
+    pub(crate) fn add(&self, node: NodeRecord, trace: &Trace) {
+        let machine = FlowMachine::new(node, trace).with_account();
+        self.inner().machines.push(machine);
+    }
+
+    /// Calls `visit` with the machine of a node.
+    ///
+    /// # Panics
+    /// The fleet has no such machine.
+    pub fn with<R>(&self, node: NodeId, visit: impl FnOnce(&mut FlowMachine) -> R) -> R {
+        let machines = &mut self.inner().machines;
+        let machine = machines.iter_mut().find(|one| one.node().id == node);
+        visit(machine.expect("the node is one of the fleet"))
     }
 
     /// Calls `read` with each machine and collects the results.
@@ -107,8 +125,11 @@ impl Fleet {
                 _ if farm.is_cut(conductor.host) => {}
                 Packet::Request(node, request) => {
                     let machine = inner.machines.iter_mut().find(|one| one.node().id == node);
-                    if let Some(response) = machine.and_then(|one| one.call(conductor, request)) {
-                        inner.send(conductor, Packet::Response(response));
+                    if let Some(machine) = machine
+                        && let Some(response) = machine.call(conductor, request)
+                    {
+                        let delay_ms = machine.delay_ms;
+                        inner.send(conductor, Packet::Response(response), delay_ms);
                     }
                 }
                 Packet::Response(respond) => respond(),
@@ -166,13 +187,13 @@ impl Fleet {
     }
 
     fn send(&self, from: ProcessId, node: NodeId, request: Request) {
-        self.inner().send(from, Packet::Request(node, request));
+        self.inner().send(from, Packet::Request(node, request), 0);
     }
 }
 
 impl Inner {
-    fn send(&mut self, conductor: ProcessId, packet: Packet) {
-        let delay = packet_delay(&mut self.randomness);
+    fn send(&mut self, conductor: ProcessId, packet: Packet, extra_ms: u64) {
+        let delay = packet_delay(&mut self.randomness) + extra_ms;
         self.due.send(delay, (conductor, packet));
     }
 }

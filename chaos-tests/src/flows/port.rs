@@ -2,7 +2,7 @@
 //! fleet): to their BMCs and deploy agents, and to Neutron and Cinder.
 
 use super::{Breakpoint, Fleet, Request};
-use crate::farm::{FarmPort, ProcessId, address, silent};
+use crate::farm::{FarmPort, ProcessId, address, password, silent};
 use crate::plant::Plant;
 use baton_flows::machine::ERASE_STEP;
 use baton_model::driver::BmcTarget;
@@ -12,7 +12,7 @@ use baton_model::machine::{
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use baton_model::port::BoxFuture;
-use baton_model::port::machine::Machines;
+use baton_model::port::machine::{Machines, Service};
 use baton_model::port::provision::Provisioner;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,7 +65,7 @@ impl Machines for FleetPort {
         };
         Box::pin(async move {
             let (reply, receiver) = oneshot::channel();
-            let request = Request::Bmc(call.clone(), reply);
+            let request = Request::Bmc(call.clone(), password(target).into(), reply);
             self.fleet.send(self.me, node, request);
             if let Call::Send {
                 command: BmcCommand::Job(_),
@@ -79,7 +79,24 @@ impl Machines for FleetPort {
         })
     }
 
+    fn detect<'a>(
+        &'a self,
+        _: &'a BmcTarget,
+        _: Duration,
+    ) -> BoxFuture<'a, Result<Service, BmcError>> {
+        Box::pin(async {
+            Ok(Service {
+                is_confirmed: true,
+                ..Service::default()
+            })
+        })
+    }
+
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {
+        if let Some(node) = self.fleet.node_at(address(target)) {
+            self.fleet
+                .with(node, |one| one.forget(self.me, password(target)));
+        }
         self.farm.forget(target)
     }
 

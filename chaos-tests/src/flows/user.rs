@@ -108,7 +108,7 @@ impl Users {
     /// started and interrupted only if `work` is true.
     pub fn tick(&mut self, fleet: &Fleet, processes: &BTreeMap<Host, Process>, work: bool) {
         let now = self.trace.now();
-        for (user, machine) in self.users.iter_mut().zip(&mut fleet.inner().machines) {
+        for (index, machine) in fleet.inner().machines.iter_mut().enumerate() {
             let node = machine.node().id;
             if let Some(heartbeat) = machine.heartbeat.take()
                 && let Some((_, process, conductor)) = any(processes, &mut self.randomness)
@@ -119,9 +119,9 @@ impl Users {
                     drop(perform(&conductor, node, id, Action::Request(request)).await);
                 });
             }
-            if now < user.next_at {
+            let Some(user) = self.users.get_mut(index).filter(|user| now >= user.next_at) else {
                 continue;
-            }
+            };
             user.next_at = now + user.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
             if let Some(name) = user.take_response(now, &self.trace)
                 && Kind::ALL.iter().all(|kind| kind.name() != name)

@@ -13,7 +13,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
             .map(|(at, violation)| format!("{violation} (node {name} at {})", moment(*at)))
             .collect::<Vec<_>>()
     });
-    seen.into_iter().flatten().chain(unsettled(world)).collect()
+    seen.concat()
 }
 
 /// Describes each machine that has not reached a clean stable state.

@@ -13,9 +13,11 @@ mod drained;
 mod flows;
 mod fresh;
 mod healed;
+mod instance_kept;
 mod notified;
 mod one_commander;
 mod one_lease;
+mod stays_stopped;
 
 pub use flows::unsettled;
 pub use healed::unhealed;
@@ -41,8 +43,8 @@ impl fmt::Display for Violation {
 
 type Check = fn(&World) -> Vec<String>;
 
-/// Every invariant and its name.
-const ALL: &[(&str, Check)] = &[
+/// The invariants that need a cluster which has healed, and their names.
+const OF_CLUSTER: &[(&str, Check)] = &[
     ("agreement", agreement::check),
     ("one_commander", one_commander::check),
     ("one_lease", one_lease::check),
@@ -54,13 +56,31 @@ const ALL: &[(&str, Check)] = &[
     ("drained", drained::check),
     ("fresh", fresh::check),
     ("healed", healed::check),
+    ("flows", unsettled),
+];
+
+/// The invariants of the machines that run flows, which hold at any time.
+const OF_MACHINES: &[(&str, Check)] = &[
     ("flows", flows::check),
+    ("stays_stopped", stays_stopped::check),
+    ("instance_kept", instance_kept::check),
 ];
 
 /// Checks all invariants and returns their violations.
 #[must_use]
 pub fn check(world: &World) -> Vec<Violation> {
-    ALL.iter()
+    [violations(OF_CLUSTER, world), check_machines(world)].concat()
+}
+
+/// Checks what has happened so far to the machines that run flows.
+#[must_use]
+pub fn check_machines(world: &World) -> Vec<Violation> {
+    violations(OF_MACHINES, world)
+}
+
+fn violations(checks: &[(&'static str, Check)], world: &World) -> Vec<Violation> {
+    checks
+        .iter()
         .flat_map(|(invariant, check)| {
             check(world).into_iter().map(|what| Violation {
                 invariant,

@@ -6,7 +6,9 @@
 //! process executes for one millisecond, one after another on the same thread. Nothing else runs,
 //! so the seed determines everything.
 
+pub mod admin;
 mod backup;
+mod blocking;
 pub mod clock;
 mod hosts;
 pub mod leases;
@@ -21,7 +23,7 @@ use crate::compute::Nova;
 use crate::farm::Farm;
 use crate::flows::{Fleet, Users};
 use crate::oracle::Oracle;
-use crate::plan::Plan;
+use crate::plan::{BadDay, Plan};
 use crate::plant::Plant;
 use crate::rng::Rng;
 use crate::trace::Trace;
@@ -33,6 +35,7 @@ use nemesis::Nemesis;
 use net::{Host, Net};
 use process::{Conductor, Process, SharedParts};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// With `Plant::AckBeforeSync`, only one in this many syncs of a disk is real.
 const HONEST_SYNC_ONE_IN: u64 = 40;
@@ -115,6 +118,8 @@ impl World {
             farm,
             fleet: Fleet::new(chance.child("fleet"), &trace, plan.flow_machines),
             fast_track,
+            admin_files: (plan.bad_day == Some(BadDay::Operations))
+                .then(|| Arc::new(tempfile::tempdir().expect("a temporary directory"))),
             nova: Nova::new(chance.child("compute"), trace.clone()),
             oracle: Oracle::new(trace.clone()),
             trace: trace.clone(),
@@ -148,6 +153,11 @@ impl World {
     #[must_use]
     pub const fn trace(&self) -> &Trace {
         &self.shared.trace
+    }
+
+    /// The deliberate bug that is enabled, if any.
+    pub(crate) const fn plant(&self) -> Plant {
+        self.shared.plant
     }
 
     /// The network.

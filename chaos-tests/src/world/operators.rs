@@ -66,7 +66,7 @@ impl World {
     }
 
     /// Picks a random conductor that has started.
-    pub(super) fn random_conductor(&mut self) -> Option<(&Process, Cluster)> {
+    pub(crate) fn random_conductor(&mut self) -> Option<(&Process, Cluster)> {
         let all = running(self.processes.values());
         let (process, conductor) = self.operators.pick(&all)?;
         Some((process, conductor.cluster.clone()))

@@ -5,6 +5,8 @@
 //! runtime is dropped, which ends every task at its current await. For `SIGSTOP`, the runtime is
 //! not driven, which stops every task between two polls while time passes for the other processes.
 
+use super::admin::{Endpoint, Files};
+use super::blocking::BlockingThread;
 use super::clock;
 use super::net::{Host, Net};
 use super::options::options;
@@ -18,9 +20,12 @@ use crate::settings;
 use crate::trace::Trace;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
-use baton_actors::{Feeds, Parts};
+use baton_actors::{EmergencySetup, Feeds, Parts};
+use baton_api::{ApiPorts, Changes, Policy};
 use baton_cluster::kv::mem::MemDisk;
 use baton_cluster::{Cluster, ClusterError};
+use baton_config::Config;
+use baton_engine::EngineRules;
 use baton_model::command::Session;
 use baton_model::endpoint::BlockPrefix;
 use baton_model::ids::{Epoch, NodeId};
@@ -32,7 +37,8 @@ use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tempfile::TempDir;
+use tokio::runtime::{Handle, Runtime};
 use tokio::task::LocalSet;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -48,6 +54,9 @@ pub struct SharedParts {
     pub fleet: Fleet,
     /// Whether the conductors' option `fast_track` is on.
     pub fast_track: bool,
+    /// If set, conductors have an admin endpoint, and keep their pending emergency power-offs here.
+    /// Other runs go without, because building the routes slows down every start.
+    pub admin_files: Option<Arc<TempDir>>,
     /// The compute service.
     pub nova: Nova,
     /// The history of all commits.
@@ -71,6 +80,7 @@ pub struct Conductor {
     pub actors: baton_actors::Conductor,
     /// The deliberate bug that is enabled to test the checks, if any.
     pub plant: Plant,
+    pub(super) endpoint: Option<Arc<Endpoint>>,
 }
 
 /// Returns the UUID of the Nova instance on a node. In the simulation, every node has an instance.
@@ -84,6 +94,7 @@ type Started = Arc<Mutex<Option<Conductor>>>;
 /// One simulated conductor process.
 pub struct Process {
     runtime: Runtime,
+    blocking: BlockingThread,
     local: Option<LocalSet>,
     started: Started,
     failed: Arc<AtomicBool>,
@@ -102,7 +113,9 @@ impl Process {
         disk: MemDisk,
         randomness: Rng,
     ) -> Self {
-        let runtime = Builder::new_current_thread()
+        let blocking = BlockingThread::default();
+        let runtime = blocking
+            .builder()
             .enable_time()
             .start_paused(true)
             .build()
@@ -130,6 +143,7 @@ impl Process {
         };
         Self {
             runtime,
+            blocking,
             local: Some(local),
             started,
             failed,
@@ -203,6 +217,8 @@ impl Process {
 impl Drop for Process {
     /// Drops every task at its current await.
     fn drop(&mut self) {
+        // The runtime waits for its threads.
+        self.blocking.run();
         let _entered = self.runtime.enter();
         drop(
             self.started
@@ -251,6 +267,8 @@ async fn assemble(
             _ => feed,
         });
     }
+    let changes = Arc::new(Changes::default());
+    sinks.push(changes.clone());
     let name = format!("conductor-{host}");
     let options = options(&shared.net, &shared.hosts, host, &name, disk);
     let cluster = Box::pin(Cluster::start(options, env, sinks)).await?;
@@ -267,6 +285,12 @@ async fn assemble(
         plant: shared.plant,
     });
     let lease = Arc::new(Lease::new(env.clone(), state.clone(), me));
+    let emergency = shared.admin_files.as_ref().map(|files| {
+        let mut config = Config::default();
+        config.cluster.data_dir = files.path().join(&name);
+        std::fs::create_dir_all(&config.cluster.data_dir).expect("a temporary directory");
+        EmergencySetup::load(&config, &lease)
+    });
     let nova = NovaPort::new(
         shared.nova.clone(),
         ProcessId { host, boot },
@@ -298,8 +322,33 @@ async fn assemble(
         bmc_runtime: Handle::current(),
     };
     let settings = settings::conductor(&name, host, shared.plant, shared.fast_track);
+    let provided = settings.nodes.provided;
     let actors = baton_actors::Conductor::start(parts, settings);
-    actors.set_provisioner(machines);
+    actors.set_provisioner(machines.clone());
+    let endpoint = emergency.map(|emergency| {
+        let (member, vitals) = (Arc::new(cluster.clone()), cluster.vitals());
+        let ports = ApiPorts {
+            env: cluster.env(),
+            state: state.clone(),
+            changes,
+            proposer: member.clone(),
+            cluster: member.clone(),
+            members: member.clone(),
+            departure: member.clone(),
+            records: member.clone(),
+            power_off: emergency.start(&actors, member, &vitals, &Handle::current()),
+            nodes: actors.nodes(),
+            lease: lease.clone(),
+            notifier: actors.notifier(),
+            power: actors.power(),
+            machines,
+            drives: Arc::new(Files),
+            images: Some(Arc::new(Files)),
+            rules: &EngineRules,
+            policy: Policy::default(),
+        };
+        Arc::new(Endpoint::start(ports, provided, shared.plant))
+    });
     if shared.plant == Plant::SkipLeaseCheck {
         tokio::task::spawn_local(async move {
             loop {
@@ -312,6 +361,7 @@ async fn assemble(
         cluster,
         state,
         actors,
+        endpoint,
         plant: shared.plant,
     })
 }

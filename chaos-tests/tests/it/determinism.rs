@@ -40,6 +40,15 @@ fn a_run_with_flows_is_the_same_twice() {
 
 #[test]
 #[ignore = "slow"]
+fn a_run_with_fleet_operations_is_the_same_twice() {
+    assert_repeats(Plan {
+        faults_ms: 10_000,
+        ..Plan::with_operations(2)
+    });
+}
+
+#[test]
+#[ignore = "slow"]
 fn other_seeds_give_other_traces() {
     assert_ne!(run(Plan::of(1)).digest, run(Plan::of(2)).digest);
 }

@@ -5,5 +5,6 @@
 mod bad_days;
 mod blackbox;
 mod determinism;
+mod interference;
 mod planted;
 mod seeds;

@@ -183,6 +183,12 @@ impl Machine {
         self.is_on
     }
 
+    /// Returns the BIOS settings that are in effect.
+    #[must_use]
+    pub const fn bios(&self) -> &Map<String, Value> {
+        &self.bios
+    }
+
     /// Returns the URL of the medium in the virtual drive.
     #[must_use]
     pub fn medium(&self) -> Option<&str> {

@@ -1,0 +1,155 @@
+//! The fleet operations that the simulation runs: their machines, requests and effects.
+
+use crate::farm::address;
+use crate::flows::FlowMachine;
+use baton_flows::machine::Event;
+use baton_model::hardware::bmc_target;
+use baton_model::node::emergency::FENCED;
+use baton_model::node::power::PowerState;
+use baton_model::node::provision::ProvisionState as State;
+use baton_model::node::record::NodeRecord;
+use data_encoding::BASE64;
+use serde_json::{Value, json};
+
+/// The name of the baseline, and the trait of its nodes.
+pub(super) const BASELINE: &str = "CUSTOM_BASELINE";
+
+/// The image that the deployments write.
+pub(crate) const IMAGE: &str = "file:///operator.raw";
+
+const KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE test";
+
+/// What an operator does to many machines.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Action {
+    /// `baton power on`
+    On,
+    /// `baton power off`
+    Off,
+    /// `baton power reboot`
+    Reboot,
+    /// `baton power off --emergency`
+    Emergency,
+    /// Fencing by a cluster manager.
+    Fence,
+    /// The end of fencing.
+    Unfence,
+    /// The start of a maintenance.
+    SetMaintenance,
+    /// The end of a maintenance.
+    EndMaintenance,
+    /// A read of the power state.
+    Sync,
+    /// A new password for the BMC.
+    Passwords,
+    /// `baton enroll` for nodes that exist, and are neither verified nor inspected.
+    Enroll,
+    /// `baton deploy --overwrite`
+    Deploy,
+    /// The same as a rollout.
+    DetachedDeploy,
+    /// A rollout of a BIOS setting.
+    Baseline,
+}
+
+impl Action {
+    /// Whether the cluster runs it, and not the conductor that has its client.
+    #[must_use]
+    pub const fn is_rollout(self) -> bool {
+        matches!(self, Self::DetachedDeploy | Self::Baseline)
+    }
+
+    /// Changes a new node so that the action has something to do.
+    pub(super) fn prepare(self, node: &mut NodeRecord) {
+        match self {
+            Self::Off | Self::Reboot | Self::Emergency | Self::Fence => {
+                node.power_state = Some(PowerState::On);
+            }
+            Self::On => node.power_state = Some(PowerState::Off),
+            Self::Unfence => {
+                (node.maintenance, node.maintenance_reason) = (true, Some(FENCED.into()));
+                node.power_state = Some(PowerState::Off);
+            }
+            Self::EndMaintenance => node.maintenance = true,
+            Self::Enroll => {
+                (node.provision_state, node.power_state) = (State::Enroll, Some(PowerState::Off));
+            }
+            Self::Baseline => node.traits = vec![BASELINE.into()],
+            _ => {}
+        }
+    }
+
+    /// Returns the path below `/admin/v1`, and the body. If the action has such options, it takes
+    /// one machine at a time, and tolerates all failures.
+    pub(super) fn request(self, nodes: &[NodeRecord]) -> (&'static str, Value) {
+        let names: Vec<&str> = nodes.iter().map(super::name).collect();
+        let mut body = json!({"select": names.join(" "), "at_once": 1, "failures": nodes.len()});
+        let file = |password: &str| {
+            let rows = nodes.iter().zip(&names).map(|(node, name)| {
+                let target = bmc_target(node);
+                let bmc = target.as_ref().map_or("", address);
+                format!("{name},{bmc},a,{password}\n")
+            });
+            let text = format!("name,bmc,username,password\n{}", rows.collect::<String>());
+            BASE64.encode(text.as_bytes())
+        };
+        let path = match self {
+            Self::On => "bulk/on",
+            Self::Off => "bulk/off",
+            Self::Reboot => "bulk/reboot",
+            Self::Emergency => "bulk/emergency-off",
+            Self::Fence => "bulk/fence",
+            Self::Unfence => "bulk/unfence",
+            Self::SetMaintenance => "bulk/set-maintenance",
+            Self::EndMaintenance => "bulk/end-maintenance",
+            Self::Sync => "bulk/sync",
+            Self::Passwords => {
+                (body["action"], body["file"]) = ("rotate".into(), file("Rotated-1234").into());
+                "bulk/passwords"
+            }
+            Self::Enroll => {
+                body = json!({"file": file("b")});
+                "enroll"
+            }
+            Self::Deploy | Self::DetachedDeploy => {
+                body["deploy"] = json!({"image": IMAGE, "ssh_keys": [KEY], "overwrite": true});
+                if self.is_rollout() {
+                    body["deploy"]["detach"] = true.into();
+                }
+                "bulk/deploy"
+            }
+            Self::Baseline => {
+                let state = |node: &NodeRecord| json!({"provision_state": node.provision_state});
+                let confirmed: Value = names.iter().copied().zip(nodes.iter().map(state)).collect();
+                body = json!({"runbook": BASELINE, "nodes": confirmed, "at_once": 1, "failures": nodes.len()});
+                "rollouts"
+            }
+        };
+        (path, body)
+    }
+
+    /// Whether the action, requested at the time `since`, has had its effect exactly once.
+    #[must_use]
+    pub fn has_effect(self, machine: &FlowMachine, since: u64) -> bool {
+        let (node, hardware) = (machine.node(), machine.hardware());
+        let has_started = machine.starts().count() == 1;
+        match self {
+            Self::On | Self::Reboot | Self::Unfence => has_started,
+            Self::Off | Self::Emergency => !hardware.is_on(),
+            Self::Fence => !hardware.is_on() && node.maintenance,
+            Self::SetMaintenance => node.maintenance,
+            Self::EndMaintenance => !node.maintenance,
+            Self::Sync => machine.read_at > since,
+            Self::Passwords => machine
+                .events
+                .iter()
+                .any(|one| one.event == Event::PasswordSet),
+            Self::Enroll => has_started && machine.has_sent_inventory,
+            Self::Deploy | Self::DetachedDeploy => {
+                machine.writes_of(IMAGE).count() == 1 && node.provision_state == State::Active
+            }
+            Self::Baseline => hardware.bios()["Hyperthreading"] == "On",
+        }
+    }
+}
