@@ -165,6 +165,7 @@ with sync_playwright() as playwright:
 
     ask("/v1/nodes/n1/maintenance", "DELETE")
     start_rollout("n0,n1")
+    expect(page.locator(".rollout h2")).to_contain_text("1 not started")
     page.get_by_role("button", name="Pause").click()
     expect(page.locator(".rollout h2")).to_contain_text(re.compile("paused.*1 not started"))
     page.get_by_role("button", name="Cancel rollout").click()
