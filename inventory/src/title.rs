@@ -35,7 +35,6 @@ const MAC_WORDS: &[&str] = &[
     "addresses",
     "address",
     "addr",
-    "admin",
     "macs",
     "mac",
     "nic",

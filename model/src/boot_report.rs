@@ -9,6 +9,7 @@ use crate::ids::{NodeId, RequestId, Revision};
 use crate::inspection::report::is_inspecting;
 use crate::node::ramdisk::{BootMethod, Ramdisk};
 use crate::node::record::NodeRecord;
+use crate::object::Kind;
 use crate::port::BoxFuture;
 use crate::port::node::{NodeGateway, NodeRequest};
 use crate::state::ClusterState;
@@ -106,10 +107,11 @@ pub fn is_found_by_bmc(state: &ClusterState, node: &NodeRecord) -> bool {
         && !project_controls_inspection(node)
 }
 
-/// Whether the node has a port that identifies its machine.
+/// Whether the node has a port.
 #[must_use]
 pub fn has_port(state: &ClusterState, node: &NodeRecord) -> bool {
-    !crate::nic::ports(state, node.id).is_empty()
+    let mut ports = state.objects().of_node(node.id, Kind::Port, None);
+    ports.next().is_some()
 }
 
 /// Lists the first MAC addresses of a request. Anything that is no MAC address is left out.

@@ -6,7 +6,6 @@ use super::activity::{Activity, Event, Harm};
 use super::event_log::EventLog;
 use super::fault::{FaultKind, Faults};
 use super::firmware::{Component, Firmware};
-use super::hardware::Hardware;
 use super::journal::{Origin, Outcome};
 use super::machine::Machine;
 use super::random::SplitMix;
@@ -165,7 +164,6 @@ pub struct Core {
     pub personality: &'static Personality,
     /// The injected faults.
     pub faults: Faults,
-    pub(crate) hardware: Hardware,
     pub(crate) log: EventLog,
     pub(crate) firmware: Firmware,
     /// Session limits.

@@ -250,9 +250,6 @@ impl FlowWork {
         if let Some(ramdisk) = Ramdisk::of(node) {
             ramdisk.record_list(progress.info(), self.flow, found.version.clone());
         }
-        if self.flow == Flow::Clean {
-            baton_model::nic::record_agent(progress.info(), found.mac.as_deref());
-        }
         Next::Save(progress.list(list))
     }
 }

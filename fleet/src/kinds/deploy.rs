@@ -13,9 +13,9 @@ use baton_admin_types::{DeployRequest, FirstBoot};
 use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
 use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
 use baton_model::json::Json;
-use baton_model::nic;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
+use baton_model::object;
 use baton_model::rollout::DeployStage::{
     self, Busy, Cleaning, Deploying, Inspecting, Prepared, Undeploying, Verifying,
 };
@@ -39,7 +39,8 @@ const OF_IMAGE: [&str; 7] = [
     "ramdisk",
 ];
 
-const NO_PORT: &str = "it has no port: add its MAC address or run `baton enroll` again, and check that no other node is the same machine";
+const NO_PORT: &str =
+    "it has no port: add its MAC address, and check that no other node is the same machine";
 
 const CHANGED: &str = "somebody else has changed the node meanwhile";
 
@@ -129,8 +130,7 @@ impl Kind for Deploy {
                 ));
             }
         }
-        let ports = nic::ports(view.state, node.id).into_iter();
-        let macs: Vec<String> = ports.map(|(mac, _)| mac).collect();
+        let macs = macs(view);
         let (verb, next) = self.choose(node, !macs.is_empty(), last)?;
         if Some(next) <= last {
             return Err(CHANGED.into());
@@ -151,9 +151,7 @@ impl Kind for Deploy {
         } else {
             FirstBoot::CloudInit
         };
-        let candidates = nic::candidates(view.state, node);
-        let drive =
-            first_boot::config_drive(node, &macs, &candidates, &self.wanted.ssh_keys, tool)?;
+        let drive = first_boot::config_drive(node, &macs, &self.wanted.ssh_keys, tool)?;
         let request = match verb {
             _ if self.is_dry_run => {
                 return Ok(Step::Report(
@@ -298,4 +296,15 @@ fn has_relative_in_use(View { state, node, .. }: &View<'_>) -> bool {
     let parent = node.parent_node.and_then(|parent| state.node(parent));
     let mut relatives = state.children_of(node.id).chain(parent);
     relatives.any(|relative| relative.has_instance())
+}
+
+/// Returns the MAC addresses of a node, those for network boot first, and among equals the
+/// lowest, which usually is the first card. The order of the ports' UUIDs is random.
+fn macs(View { state, node, .. }: &View<'_>) -> Vec<String> {
+    let ports = state.objects().of_node(node.id, object::Kind::Port, None);
+    let mut ports: Vec<_> = ports.map(|port| port.body.to_map()).collect();
+    let address = |port: &Map<String, Value>| Some(port.get("address")?.as_str()?.to_owned());
+    ports.sort_by_key(address);
+    ports.sort_by_key(|port| port.get("pxe_enabled") == Some(&Value::Bool(false)));
+    ports.iter().filter_map(address).collect()
 }

@@ -410,9 +410,3 @@ fn written_cells_stay_text_in_a_spreadsheet() {
         assert_eq!(written(cell), format!("a\n{cell}\n"));
     }
 }
-
-#[test]
-fn the_admin_mac_of_omnia_is_a_port() {
-    let file = "SERVICE_TAG,HOSTNAME,ADMIN_MAC,BMC_IP\nT1,n1,00:00:5e:00:53:01,192.0.2.1\n";
-    assert_eq!(rows(file), ["line 2: n1 192.0.2.1 00:00:5e:00:53:01"]);
-}

@@ -80,7 +80,4 @@ pub struct AgentSteps {
     pub steps: Vec<Json>,
     /// The versions of the agent's hardware managers; sent back with each step.
     pub version: Json,
-    /// In a cleaning, the MAC address from which the agent calls. It stays on this conductor.
-    #[serde(skip)]
-    pub mac: Option<String>,
 }

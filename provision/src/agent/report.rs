@@ -156,11 +156,7 @@ impl CommandReport {
             .get("hardware_manager_version")
             .and_then(Value::as_object)
             .map_or(Json::EMPTY, Json::from_map);
-        Some(AgentSteps {
-            steps,
-            version,
-            mac: None,
-        })
+        Some(AgentSteps { steps, version })
     }
 
     /// Parses the result of `get_partition_uuids`: identifiers such as `root uuid` and

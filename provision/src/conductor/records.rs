@@ -97,8 +97,10 @@ impl Records {
     /// Returns the node that has a port with one of these MAC addresses.
     fn node_of(&self, macs: &[Box<str>]) -> Option<Arc<NodeRecord>> {
         let state = self.state.read();
-        macs.iter()
-            .find_map(|mac| baton_model::nic::node_of(&state, mac).cloned())
+        macs.iter().find_map(|mac| {
+            let port = state.objects().by_address(Kind::Port, mac)?;
+            state.node(port.node?).cloned()
+        })
     }
 
     /// Describes all files that the machine of `node` may fetch. The error is worded for

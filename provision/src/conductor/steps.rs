@@ -15,7 +15,6 @@ use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, ProvisionError};
-use baton_model::nic;
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, name, name_of};
@@ -191,31 +190,13 @@ impl Inner {
         node: &NodeRecord,
         flow: Flow,
     ) -> Result<AgentSteps, ProvisionError> {
-        let agent = agent(node)?;
-        // This comes first, because `StepDecision` expects the list to be the last command.
-        let mac = self.agent_mac(node, flow, &agent).await;
         let command = Command::GetSteps {
             kind: flow,
             document: self.records.document(node),
         };
-        let report = self.client.run(&agent, &command).await?;
-        let steps = report.steps(flow).map(|steps| AgentSteps { mac, ..steps });
+        let report = self.client.run(&agent(node)?, &command).await?;
+        let steps = report.steps(flow);
         steps.ok_or_else(|| ProvisionError::transient("the deploy agent sent no list of steps"))
-    }
-
-    /// Asks which of several ports the agent uses, for the config drive of the next deployment. The
-    /// cleaning does not depend on the result.
-    async fn agent_mac(&self, node: &NodeRecord, flow: Flow, agent: &Agent) -> Option<String> {
-        if flow != Flow::Clean || nic::ports(&self.records.state.read(), node.id).len() < 2 {
-            return None;
-        }
-        match self.client.run(agent, &Command::GetHardwareInfo).await {
-            Ok(report) => nic::of_agent(&report.inventory()?, &agent.url),
-            Err(error) => {
-                tracing::warn!(node = %node.id, %error, "could not ask the deploy agent for its port");
-                None
-            }
-        }
     }
 
     /// Starts the step with this `number` in the agent unless it was already started, and returns

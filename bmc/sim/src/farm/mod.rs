@@ -324,10 +324,7 @@ fn build(config: &FarmConfig, counts: MachineCounts) -> Box<[Mutex<Bmc>]> {
                 Initial::Alternate => number % 2 == 0,
                 Initial::Recorded => tree.is_some_and(|tree| tree.is_on()),
             };
-            let mut bmc = Bmc::new(number, &blueprint);
-            if config.vendor_hardware {
-                bmc.core.hardware = crate::hardware::Hardware::of(personality);
-            }
+            let bmc = Bmc::new(number, &blueprint);
             Mutex::new(match tree {
                 Some(tree) => bmc.replaying(Arc::clone(tree)),
                 None => bmc,

@@ -15,9 +15,7 @@ use crate::bmc::BootSource;
 use crate::disk::Disk;
 use crate::farm::Shared;
 use crate::farm::config::Guests;
-use crate::hardware::Hardware;
 use crate::redfish::parts::mac;
-use std::net::IpAddr;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -73,19 +71,12 @@ pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationT
                 Some(BootSource::Media(_)) => Device::Medium,
             };
             bmc.core.activity.write(now, Event::Boot { device });
-            bmc.disk.is_booted = device == Device::Disk;
-            let hardware = bmc.core.hardware;
             drop(bmc);
             let end = CancellationToken::new();
             *guard = Some(end.clone().drop_guard());
             let guest = Guest {
                 number,
                 device,
-                hardware,
-                address: match *config {
-                    Guests::Agents { address, .. } => Some(address),
-                    Guests::Program(_) => None,
-                },
                 shared: Arc::clone(&shared),
             };
             let (config, loading) = (Arc::clone(&config), Arc::clone(&loading));
@@ -108,17 +99,15 @@ struct Guest {
     number: u32,
     /// The device that it has booted from.
     device: Device,
-    hardware: Hardware,
-    /// The address of its cabled port, if it runs simulated agents.
-    address: Option<IpAddr>,
     shared: Arc<Shared>,
 }
 
 impl Guest {
-    /// The MAC addresses of all network interfaces.
+    /// The MAC addresses of the machine's network cards.
     fn macs(&self) -> Vec<String> {
-        let ports = (1..=self.hardware.ports).map(|port| mac(self.number, port).to_lowercase());
-        ports.chain(self.hardware.usb_mac(self.number)).collect()
+        [1, 2]
+            .map(|card| mac(self.number, card).to_lowercase())
+            .into()
     }
 
     /// Adds an event to the machine's activity log.
@@ -167,12 +156,7 @@ impl Guest {
         };
         let kernel = match &source {
             BootSource::Media(image) => boot::from_medium(image, loading).await?,
-            BootSource::Network => {
-                // iPXE names the port from which it has booted first.
-                let (mut macs, cabled) = (self.macs(), self.hardware.cabled_mac(self.number));
-                macs.sort_by_key(|mac| *mac != cabled);
-                boot::from_network(scripts, &macs, loading).await?
-            }
+            BootSource::Network => boot::from_network(scripts, &self.macs(), loading).await?,
         };
         agent::run(self, &kernel, address, version, step, tls).await
     }

@@ -248,10 +248,9 @@ impl RedfishService {
             (("Managers", _, Some("Actions")), (Some("Manager.Reset"), None)) if is_manager => {
                 self.reset_part(core, now, request, "ResetType")
             }
-            (("Systems", None, None), _) => only_get(request, || parts::systems(core, prefix)),
-            (("Systems", Some(parts::GPU_BOARD), None), _) if core.hardware.has_gpu_board => {
-                only_get(request, || parts::gpu_board(prefix))
-            }
+            (("Systems", None, None), _) => only_get(request, || {
+                collection(prefix, "ComputerSystem", "Systems", personality.system)
+            }),
             (("Managers", _, Some("NetworkProtocol")), (None, None)) if is_manager => {
                 only_get(request, || resource::protocols(core, prefix))
             }

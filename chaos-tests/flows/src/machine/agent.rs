@@ -89,7 +89,6 @@ fn steps(flow: Flow) -> AgentSteps {
     AgentSteps {
         steps: STEPS.map(describe).into(),
         version: Json::EMPTY,
-        mac: None,
     }
 }
 

@@ -58,7 +58,6 @@ impl Agent {
             step("create_configuration", 0),
         ];
         AgentSteps {
-            mac: None,
             steps: usual
                 .into_iter()
                 .chain(self.offers.iter().cloned().map(object))

@@ -1,4 +1,4 @@
-//! The config drive of `baton deploy`: SSH keys, host name and network, for the program that
+//! The config drive of `baton deploy`: SSH keys, host name and static address, for the program that
 //! configures an image at its first boot.
 //!
 //! Sources of the formats: cloud-init's `sources/helpers/openstack.py`, Ignition's configuration
@@ -7,7 +7,6 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::FirstBoot;
-use baton_model::nic::NAMED_MAC;
 use baton_model::node::record::NodeRecord;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -96,26 +95,8 @@ struct Network {
     vlan: Option<u16>,
 }
 
-/// Checks the MAC address in a field. Before the inspection, a node has no ports yet.
-fn port(field: &str, mac: &str, macs: &[String]) -> Result<String, String> {
-    let mac = mac.trim().replace('-', ":").to_lowercase();
-    if macs.is_empty() || macs.contains(&mac) {
-        return Ok(mac);
-    }
-    Err(format!("{field} is no port of the node"))
-}
-
-/// Returns `network_data.json` for DHCP on one port. Without it, cloud-init takes the first port.
-fn dhcp(mac: &str) -> Value {
-    json!({
-        "links": [{"id": "card", "type": "phy", "ethernet_mac_address": mac}],
-        "networks": [{"id": "dhcp", "type": "ipv4_dhcp", "link": "card"}],
-        "services": [],
-    })
-}
-
 impl Network {
-    fn read(value: Value, macs: &[String], default: Option<&String>) -> Result<Self, String> {
+    fn read(value: Value, macs: &[String]) -> Result<Self, String> {
         let given: StaticAddress =
             serde_json::from_value(value).map_err(|error| error.to_string())?;
         let parsed = given.address.split_once('/').and_then(|(ip, prefix)| {
@@ -127,13 +108,17 @@ impl Network {
         if given.gateway.is_some_and(|to| to.is_ipv4() != ip.is_ipv4()) {
             return Err("`gateway` and `address` are of different IP versions".to_owned());
         }
-        let mac = given.mac.map(|mac| port("`mac`", &mac, macs)).transpose()?;
+        // Before the inspection, a node has no ports yet.
+        let mac = given.mac.map(|mac| mac.to_lowercase());
+        if !macs.is_empty() && mac.as_ref().is_some_and(|mac| !macs.contains(mac)) {
+            return Err("`mac` is no port of the node".to_owned());
+        }
         Ok(Self {
             ip,
             prefix,
             gateway: given.gateway,
             nameservers: given.nameservers,
-            mac: mac.or_else(|| default.cloned()).unwrap_or_default(),
+            mac: mac.or_else(|| macs.first().cloned()).unwrap_or_default(),
             vlan: given.vlan,
         })
     }
@@ -153,11 +138,9 @@ impl Network {
         };
         let mut links =
             vec![json!({"id": "card", "type": "phy", "ethernet_mac_address": self.mac})];
-        if let Some(id) = self.vlan {
-            // cloud-init appends the id to this name, and Linux allows 15 characters.
-            links[0]["name"] = "uplink".into();
-            links.push(json!({"id": "tagged", "type": "vlan", "vlan_link": "card", "vlan_id": id, "vlan_mac_address": self.mac}));
-        }
+        links.extend(self.vlan.map(|id| {
+            json!({"id": "tagged", "type": "vlan", "vlan_link": "card", "vlan_id": id, "vlan_mac_address": self.mac})
+        }));
         let route = |gateway| json!({"network": any, "netmask": any, "gateway": gateway});
         let service = |address| json!({"type": "dns", "address": address});
         json!({
@@ -224,25 +207,19 @@ fn host_name(name: &str) -> String {
     }
 }
 
-/// Returns `configdrive` for the provision request. `macs` are the ports of the node, and
-/// `candidates` those that may be in its network, unless the operator has named one.
+/// Returns `configdrive` for the provision request. `macs` are the ports of the node; a static
+/// address goes to the first one unless it names another.
 pub(super) fn config_drive(
     node: &NodeRecord,
     macs: &[String],
-    candidates: &[String],
     keys: &[String],
     tool: FirstBoot,
 ) -> Result<Value, String> {
     let field = |name| serde_json::from_str::<Value>(node.kept.get(name)?).ok();
     let mut extra = field("extra").unwrap_or_default();
-    let named = extra[NAMED_MAC].as_str();
-    let named = named
-        .map(|mac| port(&format!("extra.{NAMED_MAC}"), mac, macs))
-        .transpose()?;
-    let candidates = named.as_ref().map_or(candidates, std::slice::from_ref);
     let address = extra.get_mut("static_address").map(Value::take);
     let address = address.filter(|address| !address.is_null());
-    let network = address.map(|address| Network::read(address, macs, candidates.first()));
+    let network = address.map(|address| Network::read(address, macs));
     let network = network.transpose();
     let network = network.map_err(|reason| format!("extra.static_address is invalid: {reason}"))?;
     let name = node.name.as_deref().map(host_name);
@@ -255,13 +232,8 @@ pub(super) fn config_drive(
     match tool {
         FirstBoot::CloudInit => {
             let data = network.map(|network| network.for_cloud_init());
-            let own = field("network_data")
-                .filter(|data| data.as_object().is_some_and(|data| !data.is_empty()));
-            match (data.or(own), candidates) {
-                (Some(data), _) => drive["network_data"] = data,
-                (None, [mac]) => drive["network_data"] = dhcp(mac),
-                // A guess would disconnect an image that uses DHCP on all ports.
-                (None, _) => {}
+            if let Some(data) = data.or_else(|| field("network_data")) {
+                drive["network_data"] = data;
             }
         }
         FirstBoot::Ignition => drive["user_data"] = ignition(&name, keys, network.as_ref()),
@@ -306,8 +278,7 @@ mod tests {
         node.name = Some("Web_01".into());
         let extra = json!({"static_address": address});
         node.kept.update(Kept::field("extra", &extra));
-        let macs = ["00:00:5e:00:53:00".to_owned(), MAC.to_owned()];
-        config_drive(&node, &macs, &macs[1..], &[KEY.to_owned()], tool)
+        config_drive(&node, &[MAC.to_owned()], &[KEY.to_owned()], tool)
     }
 
     #[test]
@@ -342,10 +313,7 @@ mod tests {
         });
         assert_eq!(drive(&address, FirstBoot::CloudInit), Ok(expected));
         let without = drive(&Value::Null, FirstBoot::CloudInit).unwrap();
-        assert_eq!(without["network_data"], dhcp(MAC));
-        let tagged = json!({"address": "192.0.2.101/23", "vlan": 4000});
-        let tagged = drive(&tagged, FirstBoot::CloudInit).unwrap();
-        assert_eq!(tagged["network_data"]["links"][0]["name"], "uplink");
+        assert_eq!(without.get("network_data"), None);
     }
 
     #[test]
