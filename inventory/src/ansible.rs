@@ -187,6 +187,10 @@ fn machine(
         if meaning(&key).is_some() {
             let value = literal(value).map_err(|cause| format!("`{key}`: {cause}"))?;
             used.push((key, value));
+        } else if ["ipmi_target_address", "root_device"].contains(&key.as_str()) {
+            // Without it, baton would switch another machine or overwrite another disk.
+            let text = "is not read from an Ansible inventory: enroll this host in another format";
+            return Err(format!("`{key}` {text}"));
         } else {
             entries.ignore(&key);
         }
