@@ -125,3 +125,13 @@ proptest! {
         prop_assert!(!shown.contains("Hunter2"), "{}", shown);
     }
 }
+
+#[test]
+fn a_variable_that_selects_the_machine_or_its_disk_is_not_ignored() {
+    for key in ["ipmi_target_address", "root_device"] {
+        let file = format!("[a]\nn1 ipmi_address=192.0.2.1\nn2 ipmi_address=192.0.2.2 {key}=1\n");
+        let rows = baton_inventory::read(file.as_bytes()).unwrap().rows;
+        assert!(rows[0].machine.is_ok());
+        assert!(matches!(&rows[1].machine, Err(error) if error.contains(key)));
+    }
+}
