@@ -7,7 +7,7 @@
 //! nodes; that order is called a *hold*.
 
 use super::error::AdminError;
-use super::fleet::{name, selected};
+use super::fleet::selected;
 use super::trouble::held_for;
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
@@ -54,9 +54,9 @@ fn corrections(admin: &Admin) -> wire::Corrections {
     let (mut waiting, others): (Vec<&Arc<NodeRecord>>, Vec<_>) = state
         .nodes_with(Attribute::Held)
         .partition(|node| node.awaiting_decision().is_some());
-    waiting.sort_by_cached_key(|node| name(node));
+    waiting.sort_by_cached_key(|node| node.label());
     let listed = waiting.iter().take(LISTED_MAX).map(|node| wire::HeldNode {
-        name: name(node),
+        name: node.label(),
         rack: node.rack(),
         power_state: node.power_state.map(|state| state.to_string()),
         held: node.awaiting_decision().map(held),
@@ -156,7 +156,7 @@ impl Decision {
             match held.map(|held| self.obstacle(node, held, is_selected)) {
                 Some(None) => taken.push(node),
                 Some(Some(why)) => skipped.push(wire::SkippedNode {
-                    name: name(node),
+                    name: node.label(),
                     why,
                 }),
                 None => {}
@@ -179,7 +179,7 @@ impl Decision {
         }
         Ok(scan::blocking(|| {
             JsonReply::of(&wire::DecisionResult {
-                names: taken.iter().map(|node| name(node)).collect(),
+                names: taken.iter().map(|node| node.label()).collect(),
                 skipped,
                 ends_hold,
                 hold: hold_in_force(admin),

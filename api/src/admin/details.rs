@@ -3,7 +3,6 @@
 
 use super::AdminState;
 use super::error::AdminError;
-use super::fleet::name;
 use super::trouble::NodeProblem;
 use super::typed::{JsonReply, JsonResult};
 use crate::http::ident::parse_uuid;
@@ -85,7 +84,7 @@ fn details(node: &NodeRecord, stored: Option<&Object>) -> wire::Details {
     let source = instance["image_source"].as_str();
     let source = source.or_else(|| instance["boot_iso"].as_str());
     wire::Details {
-        name: name(node),
+        name: node.label(),
         model,
         cpus: number(&properties["cpus"]).or_else(|| number(&inventory.cpu["count"])),
         cpu_model: text(&inventory.cpu["model_name"]),

@@ -3,7 +3,6 @@
 //! conductor.
 
 use super::error::AdminError;
-use super::fleet::name;
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::http::ident::parse_uuid;
@@ -172,7 +171,7 @@ pub(super) async fn run(
     });
     Ok(JsonReply::of(&wire::DryRun {
         node: node.id.0,
-        name: name(&node),
+        name: node.label(),
         valid: plan.error.is_none(),
         steps: plan.steps.into_iter().map(step).collect(),
         error: plan.error,

@@ -38,12 +38,6 @@ impl StringTable {
     }
 }
 
-/// The name of a node, or the UUID of one that has none.
-pub(super) fn name(node: &NodeRecord) -> Box<str> {
-    let name = node.name.clone();
-    name.unwrap_or_else(|| node.id.to_string().into())
-}
-
 /// Returns the node's attention level: 0 none, 1 locked, 2 in maintenance, 3 needs attention.
 pub(super) fn attention_level(node: &NodeRecord) -> u8 {
     if NodeProblem::of(node).next().is_some() {
@@ -105,7 +99,7 @@ pub(super) fn selected_in(
         let mut nodes = Vec::new();
         let (_, warning) =
             each_selected(admin, state, select, |_, node| nodes.push(Arc::clone(node)))?;
-        nodes.sort_by_cached_key(|node| name(node));
+        nodes.sort_by_cached_key(|node| node.label());
         Ok((nodes, warning))
     })
 }
@@ -133,7 +127,7 @@ fn columns(admin: &Admin, query: &SelectQuery) -> Result<wire::Fleet, AdminError
         if node.protected {
             fleet.protected.push(fleet.name.len());
         }
-        fleet.name.push(name(node));
+        fleet.name.push(node.label());
         let provision = node.provision_state.as_str();
         fleet.state.push(states.index_of(provision));
         let conductor = state.owner(node).map(|conductor| state.host_of(conductor));

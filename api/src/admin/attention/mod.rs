@@ -6,7 +6,6 @@
 
 mod conductors;
 
-use super::fleet::name;
 use super::staleness::reports;
 use super::trouble::NodeProblem;
 use super::typed::JsonReply;
@@ -51,7 +50,7 @@ impl Group {
         self.count += 1;
         self.since = self.since.into_iter().chain(since).min();
         if self.names.len() < NAMES_MAX {
-            self.names.push(name(node));
+            self.names.push(node.label());
         }
     }
 
@@ -173,7 +172,7 @@ async fn stale(admin: &Admin) -> Option<Problem> {
     let late = worst.filter(|row| u128::from(row.age_ms) > limit.as_millis());
     let state = admin.ports.state.read();
     let names = late
-        .filter_map(|row| state.node(row.node).map(|node| name(node)))
+        .filter_map(|row| state.node(row.node).map(|node| node.label()))
         .take(NAMES_MAX)
         .collect();
     (count > 0).then(|| Problem {

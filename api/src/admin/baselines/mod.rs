@@ -7,7 +7,6 @@ mod wanted;
 
 use self::wanted::BaselineValue;
 use super::error::AdminError;
-use super::fleet::name;
 use super::select::Selector;
 use super::typed::{JsonReply, JsonResult};
 use super::{Admin, AdminState};
@@ -41,7 +40,7 @@ type Machine = (Arc<NodeRecord>, [Option<Arc<Object>>; 2]);
 fn add(group: &mut wire::NodeGroup, node: &NodeRecord, names_max: usize) {
     group.count += 1;
     if group.names.len() < names_max {
-        group.names.push(name(node));
+        group.names.push(node.label());
     }
 }
 

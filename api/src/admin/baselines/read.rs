@@ -2,7 +2,6 @@
 //! detect changes made directly on the machine.
 
 use crate::admin::error::AdminError;
-use crate::admin::fleet::name;
 use crate::admin::typed::Accepted;
 use crate::admin::{Admin, AdminState};
 use axum::extract::{Path, State};
@@ -62,7 +61,7 @@ pub(in crate::admin) async fn record(admin: &Admin, node: &NodeRecord) -> Result
     // Refuse while an operation holds the node's lock. The values would be recorded only after that
     // operation, which could meanwhile have changed them on the machine.
     if node.is_locked() {
-        let ident = name(node);
+        let ident = node.label();
         let text = format!("Node {ident} is locked; try again when its operation has finished.");
         return Err(AdminError::conflict(text));
     }

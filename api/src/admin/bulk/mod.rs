@@ -10,7 +10,7 @@ mod without_majority;
 
 use super::caller::Caller;
 use super::error::AdminError;
-use super::fleet::{name, selected_in};
+use super::fleet::selected_in;
 use super::{Admin, AdminState, operations};
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
@@ -86,7 +86,7 @@ impl Plan {
         let all = nodes.len();
         if matches!(action, Action::Power(_)) {
             let words: HashSet<&str> = select.split_whitespace().collect();
-            nodes.retain(|node| !node.maintenance || words.contains(&*name(node)));
+            nodes.retain(|node| !node.maintenance || words.contains(&*node.label()));
         }
         Ok(Self {
             skipped: all - nodes.len(),
@@ -131,7 +131,7 @@ fn describe(
     };
     let count = |is: fn(&NodeRecord) -> bool| plan.nodes.iter().filter(|node| is(node)).count();
     Ok(JsonReply::of(&BulkPreview {
-        names: listed.map(|node| name(node)).collect(),
+        names: listed.map(|node| node.label()).collect(),
         matching: plan.nodes.len(),
         active: count(is_active),
         powered_on: count(|node| node.power_state == Some(PowerState::On)),

@@ -3,7 +3,6 @@
 pub(super) mod create;
 
 use super::error::AdminError;
-use super::fleet::name;
 use super::{Admin, AdminState};
 use crate::admin::typed::{JsonReply, JsonResult};
 use crate::http::error::ApiError;
@@ -101,7 +100,7 @@ pub(super) async fn show(
     };
     let row = |machine: Machine| {
         let id = machine.selected.node;
-        let node = admin.ports.state.read().node(id).map(|node| name(node));
+        let node = admin.ports.state.read().node(id).map(|node| node.label());
         let node = node.unwrap_or_else(|| id.to_string().into());
         RolloutMachine {
             name: node,
