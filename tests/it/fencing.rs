@@ -79,11 +79,15 @@ fn stopped_before_the_packet(at_least: Duration) {
     let hold = data.path().join("hold");
     let command = dev.kill(victim);
     dev.restart_with(&command, &[("BATON_HOLD_WRITES", &hold)]);
-    // For a short time after the kill, the other conductors still list the dead process as the
-    // manager of its nodes. So also check that the restarted conductor itself responds.
-    eventually("it to own them again", || {
-        (!dev.nodes(victim).is_empty() && owned(&dev, victim).len() == 2).then_some(())
-    });
+    // Until the session of the dead process ends, the records still name its conductor, and the
+    // others can take the nodes over. Only a process with a session of its own reads the machines.
+    for name in &names {
+        eventually("the new process to manage the node", || {
+            let node = get(dev.admin(victim), &format!("/admin/v1/nodes/{name}"))?;
+            let is_read = node["live"]["confirmed_at"].is_string();
+            (is_read && node["conductor"] == format!("conductor-{victim}")).then_some(())
+        });
+    }
 
     // Block both power commands after they have been recorded in the Raft log and have passed the
     // last lease check. Then pause the process.
@@ -92,7 +96,7 @@ fn stopped_before_the_packet(at_least: Duration) {
         request_power(dev.api(survivor), name, "power on");
     }
     let reached = hold.with_file_name("hold.reached");
-    eventually("both commands to wait at the door", || {
+    eventually("both commands to be held", || {
         let text = std::fs::read_to_string(&reached).ok()?;
         (text.lines().count() == 2).then_some(())
     });
