@@ -20,6 +20,27 @@ pub struct BulkPreview {
     /// For the request. Null below feature level 4.
     pub as_of: Option<u64>,
     pub warning: Option<String>,
+    /// For `deploy`. Since 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "DeployPreview")]
+    pub deploy: Option<DeployPreview>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct DeployPreview {
+    /// Those of `names`, up to 200.
+    pub machines: Vec<DeployPlan>,
+    /// What may keep a machine from working.
+    pub warnings: Vec<FailureCause>,
+}
+
+/// Where the system of a machine will be, in words for people.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct DeployPlan {
+    pub node: Box<str>,
+    pub disk: String,
+    pub port: String,
+    pub address: String,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -86,6 +107,12 @@ pub struct DeployRequest {
     /// With `detach`: begin with one machine of each model.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub canary: bool,
+    /// For cloud-init, or a configuration for Ignition. Since 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user_data: Option<String>,
+    /// A machine fails unless its system reports its start this soon after `active`. Since 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_minutes: Option<u16>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

@@ -50,6 +50,12 @@ pub struct Fleet {
     /// Indexes of nodes. Since 0.2.0.
     #[serde(default)]
     pub protected: Vec<usize>,
+    /// The address at which the installed system has reported its start. Since 0.4.0.
+    #[serde(default)]
+    pub address: Vec<Option<String>>,
+    /// Indexes of nodes whose installed system has not reported a start. Since 0.4.0.
+    #[serde(default)]
+    pub silent: Vec<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub warning: Option<String>,

@@ -43,6 +43,17 @@ pub struct Node {
     pub compute: Option<PowerEvent>,
     pub live: Option<Live>,
     pub live_unknown_because: Option<String>,
+    /// Null unless `baton deploy` has installed the instance. Since 0.4.0.
+    pub system: Option<InstalledSystem>,
+}
+
+/// The time and the address are null until the system has reported its first start.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct InstalledSystem {
+    /// The MAC address of the port that baton has chosen for it.
+    pub port: Option<Box<str>>,
+    pub started_at: Option<String>,
+    pub address: Option<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -33,6 +33,7 @@ mod options;
 mod probes;
 mod request_checks;
 mod resource;
+mod system_report;
 mod traces;
 mod v1;
 

@@ -8,6 +8,7 @@ use crate::admin::power_metrics::register_power_metrics;
 use crate::admin::{AdminApi, AdminToken, ApiPorts, is_enrollment};
 use crate::audit::AuditLog;
 use crate::bmc_events::BmcEvents;
+use crate::cluster::Cluster;
 use crate::cluster::changes::Changes;
 use crate::http::csrf::{name_of, refuse_foreign_page};
 use crate::http::identity::{Peer, is_public};
@@ -18,11 +19,13 @@ use crate::listen::tls::Certificate;
 use crate::notifications::metrics::NotificationMetrics;
 use crate::options::ApiOptions;
 use crate::probes::Probes;
+use crate::system_report;
 use axum::body::{Body, Bytes};
 use axum::response::{IntoResponse as _, Response};
 use baton_config::Config;
 use baton_config::sections::AuthStrategy;
 use baton_config::tls::{self, CertificateError};
+use baton_model::node::system::REPORT_PATH;
 use baton_model::port::BoxFuture;
 use hyper::Request;
 use hyper::body::Incoming;
@@ -306,6 +309,8 @@ impl Listeners {
             let changes = ports.changes.clone();
             let events = BmcEvents::new(ports.nodes.clone());
             let api = PublicApi::new(ports.deps(), ApiOptions::from(config));
+            let cluster = Arc::new(Cluster::new(ports.deps(), api.live_options()));
+            let clock = Arc::clone(&ports.env.clock);
             api.register_metrics(&mut metrics);
             notifications.register(&mut metrics);
             register_notifier_metrics(&mut metrics, ports.notifier.clone());
@@ -341,12 +346,18 @@ impl Listeners {
                 let handler = move |mut request: Request<Incoming>| {
                     request.extensions_mut().insert(DeployListener);
                     let (agents, files) = (agents.clone(), files.clone());
+                    let (cluster, now) = (Arc::clone(&cluster), clock.wall());
                     async move {
                         if is_public(request.uri().path()) {
                             return agents.handle(request).await;
                         }
                         let peer = request.extensions().get::<Peer>();
                         let peer = peer.map_or(IpAddr::from([0, 0, 0, 0]), |peer| peer.0);
+                        if request.uri().path().starts_with(REPORT_PATH) {
+                            let uri = request.uri().clone();
+                            let stored = system_report::store(&cluster, &uri, peer, now).await;
+                            return stored.into_response();
+                        }
                         (files.0)(peer, request.map(drop)).await
                     }
                 };

@@ -72,14 +72,18 @@ fn print_causes(summary: &wire::BulkSummary, print: &dyn Fn(&str)) {
         print("\nFailures by cause:");
     }
     for cause in causes {
-        let nodes = &cause.nodes;
-        let mut names: Vec<String> = nodes.iter().take(NAMES_MAX).map(display_text).collect();
-        if nodes.len() > NAMES_MAX {
-            names.push(format!("and {} more", nodes.len() - NAMES_MAX));
-        }
-        let (text, names) = (display_text(&cause.cause), names.join(" "));
-        print(&format!("{:>5}  {text}\n       {names}", nodes.len()));
+        print(&describe(cause));
     }
+}
+
+/// Returns the number of machines and the cause, and the first names in a second line.
+pub(super) fn describe(wire::FailureCause { cause, nodes }: &wire::FailureCause) -> String {
+    let mut names: Vec<String> = nodes.iter().take(NAMES_MAX).map(display_text).collect();
+    if nodes.len() > NAMES_MAX {
+        names.push(format!("and {} more", nodes.len() - NAMES_MAX));
+    }
+    let (text, names) = (display_text(cause), names.join(" "));
+    format!("{:>5}  {text}\n       {names}", nodes.len())
 }
 
 /// How many machines have succeeded and failed.

@@ -2,20 +2,28 @@
 //! to `active`.
 
 use super::args::names;
+use super::batch::describe;
 use super::screen::confirm;
+use super::status::columns;
 use super::{AdminClient, ClientError, with_query};
 use baton_admin_types as wire;
 use baton_model::text::without_byte_order_mark;
 use clap_complete::engine::ArgValueCompleter;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
 
 const PATH: &str = "/admin/v1/bulk/deploy";
 
-/// Maximum size of a file with SSH keys: 40 RSA keys of 4096 bits, and half of what the admin
-/// endpoint accepts.
-const KEY_FILE_BYTES_MAX: usize = 32 << 10;
+/// Maximum size of a file with SSH keys or user data: 40 RSA keys of 4096 bits, and half of what
+/// the admin endpoint accepts.
+const FILE_BYTES_MAX: usize = 32 << 10;
+
+/// The default of `--wait`. The self-test of a large server takes ten minutes.
+const WAIT_MINUTES: u16 = 20;
+
+/// Number of machines in the preview: a rack.
+const LISTED_MAX: usize = 40;
 
 /// The arguments of `baton deploy`.
 #[derive(Debug, clap::Args)]
@@ -38,6 +46,19 @@ pub struct DeployArgs {
     /// that of CoreOS or Flatcar, and `cloud-init` otherwise.
     #[arg(long, value_name = "PROGRAM", value_parser = ["cloud-init", "ignition"])]
     first_boot: Option<String>,
+    /// A file for cloud-init, such as a `#cloud-config` or a script, or a configuration for
+    /// Ignition, which is merged with baton's.
+    #[arg(long, value_name = "FILE")]
+    user_data: Option<PathBuf>,
+    /// Wait until each installed system reports its start and its address; a silent one fails.
+    /// Default in a terminal, and without a number: 20 minutes.
+    #[arg(long, value_name = "MINUTES", num_args = 0..=1, require_equals = true)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    #[expect(clippy::option_option, reason = "how clap writes an optional value")]
+    wait: Option<Option<u16>>,
+    /// Count a machine as done when it is `active`, also in a terminal.
+    #[arg(long, conflicts_with = "wait")]
+    no_wait: bool,
     /// Also erase and deploy the machines that have an instance.
     #[arg(long)]
     overwrite: bool,
@@ -67,24 +88,65 @@ pub struct DeployArgs {
     canary: bool,
 }
 
-/// Returns the text of a file with public keys. A private key does not leave this process.
-fn read_keys(path: &Path) -> Result<String, ClientError> {
+/// Returns the content of a small file without its byte order mark. `what` names it in errors.
+fn read_file(path: &Path, what: &str) -> Result<Vec<u8>, ClientError> {
     let (name, mut bytes) = (path.display(), Vec::new());
-    let limit = KEY_FILE_BYTES_MAX as u64 + 1;
+    let limit = FILE_BYTES_MAX as u64 + 1;
     let read = File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
     read.map_err(ClientError::because(format!("could not read {name}")))?;
-    if bytes.len() > KEY_FILE_BYTES_MAX {
-        let kib = KEY_FILE_BYTES_MAX >> 10;
-        let text = format!("{name} has more than {kib} KiB, which is too much for SSH keys");
+    if bytes.len() > FILE_BYTES_MAX {
+        let kib = FILE_BYTES_MAX >> 10;
+        let text = format!("{name} has more than {kib} KiB, which is too much for {what}");
         return Err(ClientError::new(text));
     }
-    let text = without_byte_order_mark(&bytes).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text).into_owned();
+    Ok(without_byte_order_mark(&bytes).unwrap_or_default().into())
+}
+
+fn read_user_data(path: &Path) -> Result<String, ClientError> {
+    let text = format!(
+        "{} is not text in UTF-8; user data cannot be compressed",
+        path.display()
+    );
+    String::from_utf8(read_file(path, "user data")?).map_err(|_| ClientError::new(text))
+}
+
+/// Returns the text of a file with public keys. A private key does not leave this process.
+fn read_keys(path: &Path) -> Result<String, ClientError> {
+    let name = path.display();
+    let text = String::from_utf8_lossy(&read_file(path, "SSH keys")?).into_owned();
     if text.contains("PRIVATE KEY") || text.contains("PuTTY-User-Key-File") {
         let text = format!("{name} is a private key; give the public one, usually {name}.pub");
         return Err(ClientError::new(text));
     }
     Ok(text)
+}
+
+/// Returns a warning if the distribution's name for an image says that it does not suit servers.
+fn image_warning(image: &str) -> Option<&'static str> {
+    let path = image.split('?').next()?.to_lowercase();
+    let file = path.rsplit('/').next()?;
+    if file.contains("genericcloud") && file.contains("debian") {
+        Some("Debian's `genericcloud` image lacks the drivers of most servers; take `generic`")
+    } else if file.contains("nocloud") && file.contains("debian") {
+        Some("Debian's `nocloud` image has no cloud-init, and gets no keys; take `generic`")
+    } else if ["coreos", "rhcos"].iter().any(|name| file.contains(name)) && file.contains("-metal")
+    {
+        Some("the `metal` image of CoreOS reads no config drive; take `openstack`")
+    } else {
+        None
+    }
+}
+
+/// Returns the table of the disks, ports and addresses that the machines will get.
+fn table(plans: &[wire::DeployPlan], all: usize) -> String {
+    let mut rows = vec![["NAME", "DISK", "PORT", "ADDRESS"].map(str::to_owned)];
+    let row = |one: &wire::DeployPlan| {
+        [&*one.node, &one.disk, &one.port, &one.address].map(str::to_owned)
+    };
+    rows.extend(plans.iter().map(row));
+    let rest = all.saturating_sub(plans.len());
+    let rest = (rest > 0).then(|| format!("and {rest} more\n"));
+    columns(&rows) + &rest.unwrap_or_default()
 }
 
 /// Returns the confirmation prompt for the machines of a preview.
@@ -115,6 +177,7 @@ impl AdminClient {
     ) -> Result<(), ClientError> {
         let keys = args.ssh_key.iter().map(|path| read_keys(path));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
+        let user_data = args.user_data.as_deref().map(read_user_data).transpose()?;
         if Path::new(&args.image).is_file() {
             return Err(ClientError::new(
                 "--image is a local file. Put it on a web server, or into /var/lib/ironic on each \
@@ -128,7 +191,7 @@ impl AdminClient {
         }
         let query = wire::SelectQuery {
             select: select.clone(),
-            limit: Some(0),
+            limit: Some(LISTED_MAX),
         };
         let preview: wire::BulkPreview = self.fetch(&with_query(PATH, &query)).await?;
         if let Some(warning) = &preview.warning {
@@ -137,10 +200,24 @@ impl AdminClient {
         if preview.matching == 0 {
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
-        if args.detach && preview.as_of.is_none() {
-            let text = "--detach needs feature level 4: upgrade all conductors first";
-            return Err(ClientError::new(text));
+        let is_level_4 = preview.as_of.is_some();
+        for (option, is_given) in [("--detach", args.detach), ("--wait", args.wait.is_some())] {
+            if is_given && !is_level_4 {
+                let text = format!("{option} needs feature level 4: upgrade all conductors first");
+                return Err(ClientError::new(text));
+            }
         }
+        let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+        let waits = args.wait.is_some() || is_terminal && is_level_4 && !args.no_wait;
+        if let Some(deploy) = &preview.deploy {
+            if is_terminal || args.dry_run {
+                print(&table(&deploy.machines, preview.matching));
+            }
+            for warning in &deploy.warnings {
+                warn(describe(warning).trim_start());
+            }
+        }
+        image_warning(&args.image).inspect(|text| warn(text));
         if !args.yes && !args.dry_run && !confirm(&question(&preview, args.overwrite)) {
             return Err(ClientError::new("nothing was changed"));
         }
@@ -161,6 +238,8 @@ impl AdminClient {
                 dry_run: args.dry_run,
                 detach: args.detach,
                 canary: args.canary,
+                user_data,
+                wait_minutes: waits.then(|| args.wait.flatten().unwrap_or(WAIT_MINUTES)),
             }),
             ..wire::BulkRequest::new(select)
         };
@@ -194,6 +273,20 @@ mod tests {
             question(&preview, false)
                 .contains("Running: 2. With an instance, which is not overwritten: 2.")
         );
+    }
+
+    #[test]
+    fn images_that_do_not_suit_servers_get_a_warning() {
+        for (file, expected) in [
+            ("debian-13-genericcloud-amd64.raw", true),
+            ("debian-13-nocloud-amd64.qcow2?sig=a/b", true),
+            ("fedora-coreos-43-metal.x86_64.raw.xz", true),
+            ("debian-13-generic-amd64.raw", false),
+            ("Rocky-9-GenericCloud.latest.x86_64.qcow2", false),
+        ] {
+            let warning = image_warning(&format!("https://debian/{file}"));
+            assert_eq!(warning.is_some(), expected, "{file}");
+        }
     }
 
     #[test]

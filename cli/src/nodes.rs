@@ -14,6 +14,10 @@ pub(super) struct Node {
     power: &'static str,
     conductor: String,
     rack: String,
+    /// Where the installed system has reported its start.
+    address: Option<String>,
+    /// Whether it has yet to do so.
+    is_silent: bool,
     pub(super) is_in_maintenance: bool,
     pub(super) is_protected: bool,
 }
@@ -27,8 +31,8 @@ fn read(fleet: &wire::Fleet) -> Vec<Node> {
                 .map_or("-", |word| word),
         )
     };
-    let [in_maintenance, protected] =
-        [&fleet.in_maintenance, &fleet.protected].map(BTreeSet::from_iter);
+    let [in_maintenance, protected, silent] =
+        [&fleet.in_maintenance, &fleet.protected, &fleet.silent].map(BTreeSet::from_iter);
     let node = |(row, name): (usize, &str)| Node {
         name: name.to_owned(),
         state: word(&fleet.states, &fleet.state, row),
@@ -39,6 +43,8 @@ fn read(fleet: &wire::Fleet) -> Vec<Node> {
         },
         conductor: word(&fleet.conductors, &fleet.conductor, row),
         rack: word(&fleet.racks, &fleet.rack, row),
+        address: fleet.address.get(row).cloned().flatten(),
+        is_silent: silent.contains(&row),
         is_in_maintenance: in_maintenance.contains(&row),
         is_protected: protected.contains(&row),
     };
@@ -51,18 +57,19 @@ fn read(fleet: &wire::Fleet) -> Vec<Node> {
 fn table(nodes: Vec<Node>) -> String {
     let mut rows = vec![["NAME", "STATE", "POWER", "CONDUCTOR", "RACK", ""].map(str::to_owned)];
     rows.extend(nodes.into_iter().map(|node| {
-        let special = if node.is_in_maintenance {
-            "maintenance"
-        } else {
-            ""
-        };
+        // Scripts split the columns before it, so whatever is optional shares the last one.
+        let notes = [
+            node.is_in_maintenance.then(|| "maintenance".to_owned()),
+            node.address.map(|address| format!("up at {address}")),
+            node.is_silent.then(|| "system silent".to_owned()),
+        ];
         [
             node.name,
             node.state,
             node.power.to_owned(),
             node.conductor,
             node.rack,
-            special.to_owned(),
+            notes.into_iter().flatten().collect::<Vec<_>>().join(" "),
         ]
     }));
     columns(&rows)
@@ -100,7 +107,8 @@ impl AdminClient {
         let node = |node: Node| {
             json!({
                 "name": node.name, "provision_state": node.state, "power": node.power, "conductor": node.conductor,
-                "rack": node.rack, "maintenance": node.is_in_maintenance,
+                "rack": node.rack, "maintenance": node.is_in_maintenance, "address": node.address,
+                "system_started": (node.is_silent || node.address.is_some()).then_some(!node.is_silent),
             })
         };
         let nodes: Vec<Value> = nodes.into_iter().map(node).collect();
@@ -116,11 +124,11 @@ mod tests {
     fn nodes_are_listed_by_name() {
         let fleet = json!({
             "name": ["b", "a"], "states": ["active", "available"], "state": [1, 0], "power": [2, 0], "conductors": ["", "c1"],
-            "conductor": [1, 0], "in_maintenance": [0], "racks": ["r1"], "rack": [0, 0],
+            "conductor": [1, 0], "in_maintenance": [0], "racks": ["r1"], "rack": [0, 0], "address": [null, "192.0.2.7"],
         });
         let wanted = "\
 NAME  STATE      POWER    CONDUCTOR  RACK
-a     active     unknown  -          r1
+a     active     unknown  -          r1    up at 192.0.2.7
 b     available  on       c1         r1    maintenance
 ";
         assert_eq!(table(read(&crate::tests::with_defaults(&fleet))), wanted);

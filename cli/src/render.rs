@@ -104,6 +104,15 @@ pub(super) fn node(node: &wire::Node, hardware: &[(&str, Vec<String>)]) -> Strin
     }
     line("state", display_text(&node.provision_state));
     line("power", power);
+    if let Some(system) = &node.system {
+        let port = system.port.as_deref();
+        let port = port.map_or_else(String::new, |mac| format!(", port {mac}"));
+        let text = match (&system.address, &system.started_at) {
+            (Some(address), Some(at)) => format!("came up at {address} on {at}{port}"),
+            _ => format!("has not reported a start{port}"),
+        };
+        line("system", text);
+    }
     if let Some(held) = &node.held {
         let (expected, why) = (&held.expected, &held.explanation);
         let fault = held.fault.as_deref();

@@ -224,6 +224,7 @@ impl Entry<'_> {
             NodeEdit::Maintenance { .. }
             | NodeEdit::Pin(_)
             | NodeEdit::Rack(_)
+            | NodeEdit::System(_)
             | NodeEdit::TokenGiven => true,
             // Allow enabling the console during work, because the console is needed most while a
             // boot hangs.
@@ -569,6 +570,7 @@ impl Entry<'_> {
                 record.kept.remove("instance_name");
                 record.allocation_uuid = None;
                 record.instance_info = Json::EMPTY;
+                record.system = None;
             }
             NodeChange::ForgetRamdisk => ramdisk::leave(record),
             NodeChange::ClaimIntent(id) => match &mut record.intent {

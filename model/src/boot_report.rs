@@ -9,7 +9,6 @@ use crate::ids::{NodeId, RequestId, Revision};
 use crate::inspection::report::is_inspecting;
 use crate::node::ramdisk::{BootMethod, Ramdisk};
 use crate::node::record::NodeRecord;
-use crate::object::Kind;
 use crate::port::BoxFuture;
 use crate::port::node::{NodeGateway, NodeRequest};
 use crate::state::ClusterState;
@@ -107,11 +106,10 @@ pub fn is_found_by_bmc(state: &ClusterState, node: &NodeRecord) -> bool {
         && !project_controls_inspection(node)
 }
 
-/// Whether the node has a port.
+/// Whether the node has a port that identifies its machine.
 #[must_use]
 pub fn has_port(state: &ClusterState, node: &NodeRecord) -> bool {
-    let mut ports = state.objects().of_node(node.id, Kind::Port, None);
-    ports.next().is_some()
+    !crate::nic::ports(state, node.id).is_empty()
 }
 
 /// Lists the first MAC addresses of a request. Anything that is no MAC address is left out.

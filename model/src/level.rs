@@ -187,6 +187,8 @@ features! {
         QuorumCheck,
         /// The API recognises Nova's stale stop of a held node.
         StaleStopCheck,
+        /// The record has the port and the first start of a system that `baton deploy` installs.
+        SystemReports,
         /// Power commands wait for an update that the BMC runs.
         UpdateWait,
     }

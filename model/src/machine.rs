@@ -26,7 +26,7 @@ mod response;
 mod sensor;
 mod task;
 
-pub use agent::{AgentCall, AgentSteps, Flow};
+pub use agent::{AgentCall, AgentSteps, Flow, SystemPort};
 pub use bios_registry::BiosRegistry;
 pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};
@@ -36,6 +36,7 @@ pub use event_log::{LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, Log
 pub use events::{Coverage, EventRequest, EventSource};
 pub use health::Health;
 pub use indicator::{Component, Indicator, IndicatorState};
+pub use inventory::DISK_BYTES_MIN;
 pub(crate) use inventory::is_mac;
 pub use job::{Controller, Drive, FirmwareFile, FirmwareSource, Job, NewVolume, Receipt, Volume};
 pub use job::{SizeRule, VolumeLimits};

@@ -190,7 +190,12 @@ impl Collector {
             Command::NodeEdit(edit) => {
                 let action = match edit.edits[..] {
                     // No notification payload contains these fields.
-                    [NodeEdit::Pin(_) | NodeEdit::Rack(_) | NodeEdit::TokenGiven] => return,
+                    [
+                        NodeEdit::Pin(_)
+                        | NodeEdit::Rack(_)
+                        | NodeEdit::System(_)
+                        | NodeEdit::TokenGiven,
+                    ] => return,
                     [NodeEdit::Maintenance { .. }] => Action::MaintenanceSet,
                     _ => Action::Update,
                 };

@@ -10,6 +10,7 @@ use crate::precondition::{Confirmation, Precondition};
 use crate::shared_map::SharedMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -66,7 +67,7 @@ pub struct Transition {
 }
 
 /// What a deployment of many machines installs.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Deployment {
     /// The URL of the image, which can contain a password.
     pub image: Box<str>,
@@ -80,6 +81,16 @@ pub struct Deployment {
     pub overwrite: bool,
     /// Whether the rollout begins with one machine of each model.
     pub canary: bool,
+    /// The operator's data for cloud-init or Ignition, which can contain passwords.
+    pub user_data: Option<Box<str>>,
+    /// How long a system may take to report its start. Without this, `active` is a success.
+    pub wait_minutes: Option<u16>,
+}
+
+impl fmt::Debug for Deployment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Deployment").finish_non_exhaustive()
+    }
 }
 
 /// What the operator has confirmed, apart from the machines.
@@ -149,6 +160,8 @@ pub enum DeployStage {
     Prepared,
     /// `deploy`
     Deploying,
+    /// None since `deploy`: the node is `active`, and its system has yet to report.
+    Booting,
 }
 
 /// How far a machine has got. It enters no stage twice. Persisted: append variants only.
@@ -205,6 +218,7 @@ impl Stage {
             Self::Deploy(DeployStage::Cleaning) => "cleaning",
             Self::Deploy(DeployStage::Prepared) => "prepared",
             Self::Deploy(DeployStage::Deploying) => "deploying",
+            Self::Deploy(DeployStage::Booting) => "booting",
         }
     }
 

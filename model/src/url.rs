@@ -41,6 +41,16 @@ pub fn is_file_url(text: &str) -> bool {
     has_scheme(text, "file")
 }
 
+/// Returns a URL that contains `text` (RFC 2397). MAC addresses stay readable in it.
+#[must_use]
+pub fn data_url(text: &str) -> String {
+    let encoded = text.bytes().map(|byte| match byte {
+        b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' | b':' | b'.' | b'-' => char::from(byte).into(),
+        other => format!("%{other:02X}"),
+    });
+    format!("data:,{}", encoded.collect::<String>())
+}
+
 impl<'a> Url<'a> {
     /// Splits any text.
     #[must_use]

@@ -6,6 +6,7 @@
 
 mod connect;
 mod document;
+mod first_boot;
 mod image_check;
 mod live;
 mod networks;

@@ -15,6 +15,7 @@ use baton_model::causes::with_causes;
 use baton_model::env::Clock;
 use baton_model::ids::NodeId;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::system::is_marked;
 use baton_model::port::BoxFuture;
 use baton_model::port::provision::Drives;
 use bytes::Bytes;
@@ -97,7 +98,8 @@ impl Drives for DriveKeeper {
 
     fn keep(&self, node: Arc<NodeRecord>, drive: Value) -> BoxFuture<'_, Result<Value, Box<str>>> {
         Box::pin(async move {
-            let Some(container) = &self.container else {
+            // The drive of `baton deploy` is small, and is completed when the agent fetches it.
+            let Some(container) = self.container.as_ref().filter(|_| !is_marked(&drive)) else {
                 return Ok(drive);
             };
             let object = move || object(&node, &drive).ok_or(drive);

@@ -25,7 +25,7 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
         until("the feature level", lambda: has_its_feature_level(cluster))
         file = pathlib.Path(cluster.data, "machines.csv")
         command = [program, "bmc-sim", f"--rehearse={file}", "--ipmi=0", f"--redfish={options.nodes}"]
-        command += [f"--redfish-port={REDFISH_PORT}", f"--control-port={CONTROL_PORT}"]
+        command += [f"--redfish-port={REDFISH_PORT}", f"--control-port={CONTROL_PORT}", "--personality=generic"]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as simulator:
             try:
                 until("the file", lambda: simulator.poll() or file.read_text().count("\n") > options.nodes)

@@ -159,7 +159,7 @@ impl Rehearsal {
     }
 
     /// Asserts that all `count` machines run from a disk that was written once, with their host
-    /// name and the key.
+    /// name, the key, and a network.
     fn assert_deployed_once(&self, count: usize) {
         let nodes = self.nodes();
         assert_eq!(nodes.len(), count);
@@ -181,7 +181,23 @@ impl Rehearsal {
                 let activity = self.machine(number, "/activity");
                 (activity["entries"].as_array()?.last()?["device"] == "disk").then_some(())
             });
+            assert_eq!(self.address(number), "dhcp", "{disk}");
         }
+    }
+
+    /// Waits until the installed system has configured its cabled port, and returns the address.
+    fn address(&self, number: usize) -> String {
+        eventually(&format!("the network of machine {number}"), || {
+            let disk = self.machine(number, "/disk");
+            disk["network"]["address"].as_str().map(str::to_owned)
+        })
+    }
+
+    /// Runs Ironic's client.
+    fn baremetal(&self, arguments: &str) -> String {
+        self.succeeds(&format!(
+            "OS_CLIENT_CONFIG_FILE=site/clouds.yaml OS_CLOUD=baton baremetal {arguments}"
+        ))
     }
 }
 
@@ -227,12 +243,8 @@ fn three_commands_install_a_rack() {
     site.succeeds(&overwrite("'sim-[00030-00038]'"));
     site.succeeds(&overwrite("sim-00039").replace("disk.raw", "fedora-coreos.raw"));
     let drive = |number| site.machine(number, "/disk")["config_drive"].take();
-    for number in 30..39 {
-        let network = &drive(number)["network_data.json"];
-        let address = format!("203.0.113.{}", number + 1);
-        assert_eq!(network["networks"][0]["ip_address"], address);
-        let first_card = format!("02:5a:00:00:{number:02x}:01");
-        assert_eq!(network["links"][0]["ethernet_mac_address"], first_card);
+    for number in 30..40 {
+        assert_eq!(site.address(number), format!("203.0.113.{}", number + 1));
     }
     let ignition = &drive(39)["user_data"];
     let user = &ignition["passwd"]["users"][0];
@@ -272,4 +284,30 @@ fn the_same_command_finishes_a_deployment_whose_conductor_was_killed() {
     site.start_conductor();
     site.succeeds(&deploy);
     site.assert_deployed_once(10);
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn a_link_to_the_bmc_is_ignored_and_a_named_port_is_used() {
+    let site = Rehearsal::enroll("--ipmi 0 --redfish 4 --personality supermicro,xcc --step-ms 50");
+    // Version 0.3 created these ports. Machine 2 has the first address too.
+    let nodes = site.nodes();
+    for (node, usb) in nodes.iter().zip(["be:3a:f2:b6:05:9f", "02:5a:00:00:01:00"]) {
+        site.baremetal(&format!("port create {usb} --node {}", node["uuid"]));
+    }
+    // No agent runs in machine 1 before its config drive is made, so the BMC's link state decides.
+    site.baremetal("node set sim-00001 --no-automated-clean");
+    let named = "02:5a:00:00:03:02";
+    site.succeeds(&format!(
+        "sed -i 's/\\r//; 1s/$/,mac/; 2,4s/$/,/; 5s/$/,{named}/' machines.csv"
+    ));
+    site.succeeds(&site.shown("baton enroll"));
+    site.succeeds(&site.shown("baton deploy"));
+    for number in 0..3 {
+        assert_eq!(site.address(number), "dhcp");
+    }
+    let disk = site.machine(3, "/disk");
+    let link = &disk["config_drive"]["network_data.json"]["links"][0];
+    assert_eq!(link["ethernet_mac_address"], named);
+    assert_eq!(disk["network"]["address"], Value::Null, "it has no cable");
 }

@@ -127,6 +127,12 @@ fn columns(admin: &Admin, query: &SelectQuery) -> Result<wire::Fleet, AdminError
         if node.protected {
             fleet.protected.push(fleet.name.len());
         }
+        let started = node.deployed_system().map(|system| system.started);
+        if started == Some(None) {
+            fleet.silent.push(fleet.name.len());
+        }
+        let address = started.flatten().map(|started| started.address.to_string());
+        fleet.address.push(address);
         fleet.name.push(node.label());
         let provision = node.provision_state.as_str();
         fleet.state.push(states.index_of(provision));

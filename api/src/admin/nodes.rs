@@ -132,6 +132,11 @@ pub(super) async fn show(
             .map(|instance| super::compute::last_event(&state, instance)),
         live: known,
         live_unknown_because: unknown_because,
+        system: node.deployed_system().map(|system| wire::InstalledSystem {
+            port: system.port.as_ref().map(|port| port.mac.clone()),
+            started_at: system.started.and_then(|started| time(started.at)),
+            address: system.started.map(|started| started.address.to_string()),
+        }),
     };
     drop(state);
     Ok(JsonReply::of(&document))

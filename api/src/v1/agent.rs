@@ -25,6 +25,7 @@ use baton_model::json::{Json, members};
 use baton_model::level::Feature;
 use baton_model::machine::Inventory;
 use baton_model::mask::{Audience, MASK, mask};
+use baton_model::nic;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::inspected::{InspectionInput, bmc_addresses, discovered};
 use baton_model::node::provision::ProvisionState;
@@ -178,10 +179,7 @@ fn find(
         Some(uuid) => named(cluster, uuid).ok_or(Refusal::unknown(Reason::UnknownNode))?,
         None => {
             let state = cluster.state();
-            let ports = macs
-                .iter()
-                .filter_map(|mac| state.objects().by_address(Kind::Port, mac));
-            let nodes = ports.filter_map(|port| state.node(port.node?));
+            let nodes = macs.iter().filter_map(|mac| nic::node_of(&state, mac));
             let mut nodes: Vec<Arc<NodeRecord>> = nodes.cloned().collect();
             nodes.dedup_by_key(|node| node.id);
             if nodes.len() > 1 {
@@ -354,7 +352,7 @@ pub(crate) async fn continue_inspection(
 fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
     let state = cluster.state();
     let mut ports = found.ports.iter();
-    ports.any(|port| state.objects().by_address(Kind::Port, &port.mac).is_some())
+    ports.any(|port| nic::node_of(&state, &port.mac).is_some())
 }
 
 async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Result<(), ApiError> {

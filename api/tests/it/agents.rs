@@ -10,6 +10,7 @@ use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::provision::Verb;
+use baton_model::object::Kind;
 use baton_model::port::node::NodeRequest;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
@@ -281,4 +282,25 @@ async fn a_project_neither_captures_unknown_machines_nor_learns_of_them() {
         world.post(path, inventory(bmc)).await.expect(404);
     }
     assert_eq!(reports(&world, node).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_stored_port_of_a_link_to_the_bmc_identifies_no_machine() {
+    let world = World::with(|options| options.restrict_lookup = false);
+    for (name, mac, driver, status) in [
+        ("usb0", "be:3a:f2:b6:05:9f", "", 404),
+        ("ToManager", "02:00:5e:00:53:01", "", 404),
+        ("usb1", "02:00:5e:00:53:02", "rndis_host", 404),
+        ("adapter", "00:00:5e:00:53:03", "cdc_ncm", 200),
+    ] {
+        let id = world.enroll(name).await;
+        let card = json!({"name": name, "mac_address": mac, "driver": driver});
+        let body = json!({"inventory": {"interfaces": [card]}}).to_string();
+        let (kind, body) = (Kind::Inventory, Json::parse(&body).expect("JSON"));
+        let ports = NodeChange::Ports(vec![mac.into()]);
+        let changes = vec![NodeChange::Findings { kind, body }, ports];
+        world.cluster.act(id, changes);
+        let lookup = format!("/v1/lookup?addresses={MAC},{mac}");
+        world.get(&lookup).await.expect(status);
+    }
 }

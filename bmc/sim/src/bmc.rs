@@ -118,6 +118,7 @@ impl Bmc {
                 contacts: Contacts::default(),
                 power_on_blocked_until: Mono(0),
                 ssh_port: None,
+                hardware: crate::hardware::Hardware::PLAIN,
                 log: EventLog::default(),
                 firmware: Firmware::default(),
                 rng: SplitMix::new(blueprint.seed, u64::from(number)),

@@ -17,6 +17,9 @@ use std::time::Duration;
 /// The first iPXE script of a conductor that `baton setup --address 127.0.0.1` has configured.
 const BOOT_SCRIPT: &str = "http://127.0.0.1:8089/boot.ipxe";
 
+/// The vendors of a rehearsal.
+const RACK: &str = "generic,idrac,ilo,supermicro,xcc,openbmc";
+
 /// The arguments of `baton bmc-sim`.
 #[derive(Clone, Debug, Args)]
 pub struct BmcSimArgs {
@@ -75,6 +78,7 @@ pub struct BmcSimArgs {
     /// Vendor firmware to simulate, named as in `bmc/vendors`. Several names are assigned to the
     /// machines round-robin.
     #[arg(long, value_name = "NAME", value_parser = personality, default_value = "generic", value_delimiter = ',')]
+    #[arg(default_value_if("rehearse", IsPresent, RACK))]
     personality: Vec<&'static Personality>,
     /// Power state that machines start with. Default: off, or with `--tree` the recorded state.
     #[arg(long, value_enum)]
@@ -223,6 +227,7 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
         )),
         accounts: vec![Account::administrator(&args.username, &args.password)],
         personalities: args.personality,
+        vendor_hardware: is_rehearsal,
         timing: Timing::each(delay),
         initial: match args.power {
             Some(Power::On) => Initial::On,

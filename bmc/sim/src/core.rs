@@ -6,6 +6,7 @@ use super::activity::{Activity, Event, Harm};
 use super::event_log::EventLog;
 use super::fault::{FaultKind, Faults};
 use super::firmware::{Component, Firmware};
+use super::hardware::Hardware;
 use super::journal::{Origin, Outcome};
 use super::machine::Machine;
 use super::random::SplitMix;
@@ -164,6 +165,7 @@ pub struct Core {
     pub personality: &'static Personality,
     /// The injected faults.
     pub faults: Faults,
+    pub(crate) hardware: Hardware,
     pub(crate) log: EventLog,
     pub(crate) firmware: Firmware,
     /// Session limits.

@@ -22,12 +22,17 @@ pub(crate) struct Disk {
     writes: u32,
     /// As the agent downloaded it: base64 of a compressed file system. Empty if it was too large.
     config_drive: Option<Bytes>,
+    /// Whether it has an image that was not erased since.
+    pub(crate) has_system: bool,
+    /// Whether the last start of the machine was from this disk.
+    pub(crate) is_booted: bool,
 }
 
 impl Disk {
     /// Records that an image was written, with this config drive.
     pub(crate) fn write(&mut self, config_drive: Option<&[u8]>) {
         self.writes += 1;
+        self.has_system = true;
         self.config_drive = config_drive.map(|drive| {
             let fits = drive.len() <= STORED_BYTES_MAX;
             Bytes::copy_from_slice(if fits { drive } else { &[] })
@@ -36,6 +41,7 @@ impl Disk {
 
     pub(crate) fn erase(&mut self) {
         self.config_drive = None;
+        self.has_system = false;
     }
 
     /// Describes the disk for the control endpoint.

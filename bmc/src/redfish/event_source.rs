@@ -71,7 +71,7 @@ impl Conversation<'_> {
         // read at the events of all. Without `system_id`, the power read has found only one.
         let has_several_systems = self.target.system_id.is_some() && {
             let systems = self.linked_from_root("/Systems").await?;
-            decode::members(&systems.unwrap_or_default()).len() > 1
+            super::system::hosts(&systems.unwrap_or_default()).len() > 1
         };
         let stream = service["ServerSentEventUri"].as_str();
         let stream = stream.filter(|path| request.wants_stream && decode::link(path).is_some());

@@ -6,6 +6,7 @@
 //! little memory.
 
 use super::decode;
+use baton_model::host_interface::{HOST_INTERFACE, is_host_interface};
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Inventory};
 use serde_json::{Map, Value, json};
@@ -138,6 +139,11 @@ impl Interface {
         put(&mut shown, "name", text(interface, "Id"));
         put(&mut shown, "mac_address", Some(mac.clone()));
         put(&mut shown, "speed_mbps", number(interface, "SpeedMbps"));
+        // Some BMCs report `LinkDown` for every port, so only a link means something.
+        let has_link = interface["LinkStatus"] == "LinkUp";
+        put(&mut shown, "has_carrier", has_link.then_some(true));
+        let to_bmc = decode::link_at(interface, "/Links/HostInterface");
+        put(&mut shown, HOST_INTERFACE, to_bmc.map(|_| true));
         Some(Self {
             mac,
             shown: Value::Object(shown),
@@ -397,7 +403,9 @@ impl Parts {
     }
 
     pub(super) fn inventory(&self) -> Inventory {
-        let mut macs: Vec<&str> = self.interfaces.iter().map(|one| &*one.mac).collect();
+        let cards = self.interfaces.iter();
+        let cards = cards.filter(|one| !is_host_interface(&one.shown));
+        let mut macs: Vec<&str> = cards.map(|one| &*one.mac).collect();
         macs.sort_unstable();
         macs.dedup();
         Inventory {

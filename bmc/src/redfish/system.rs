@@ -1,7 +1,6 @@
 //! Finds the ComputerSystem resource ("the system") to manage, and reads it. Sources: DSP0266
 //! §Service root; DSP2046 ComputerSystem. If the node has no `redfish_system_id`, the collection
-//! `Systems` must have exactly one member, which is used. This rule and its error text are from
-//! sushy.
+//! `Systems` must have exactly one host, which is used. The error text is from sushy.
 //!
 //! In steady state, reading the power state is one GET, and only two fields of the response are
 //! parsed. The first read of a BMC parses the whole resource and caches the reset action, so that a
@@ -23,6 +22,17 @@ const SHOWN_MAX: usize = 8;
 /// Maximum number of managers that are read to find the one of a system that names none. A blade of
 /// an HPE Cray EX has a few.
 const MANAGERS_MAX: usize = 8;
+
+/// Returns the members of `Systems` that are machines. NVIDIA's GPU servers also list the board of
+/// their GPUs, as `HGX_Baseboard_0`. Only the id decides, because a blade that lacks properties for
+/// a while must not make its neighbour the only host.
+pub(super) fn hosts(systems: &Value) -> Vec<Uri> {
+    let mut members = decode::members(systems);
+    if members.len() > 1 {
+        members.retain(|path| !last_segment(path.path()).starts_with("HGX_"));
+    }
+    members
+}
 
 impl Conversation<'_> {
     /// The power state and the health.
@@ -147,10 +157,10 @@ impl Conversation<'_> {
         Ok(path)
     }
 
-    /// The only member of `Systems`.
+    /// The only host in `Systems`.
     async fn only_member(&mut self) -> Result<Uri, BmcError> {
         let systems = self.systems_path().await?;
-        let members = decode::members(&self.required(&systems).await?);
+        let members = hosts(&self.required(&systems).await?);
         if let [only] = members.as_slice() {
             return Ok(only.clone());
         }

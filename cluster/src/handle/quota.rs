@@ -89,6 +89,7 @@ fn edits_add_data(edits: &[NodeEdit], node: &NodeRecord) -> bool {
             NodeEdit::Maintenance { .. }
                 | NodeEdit::DriverInfo(_)
                 | NodeEdit::Pin(_)
+                | NodeEdit::System(_)
                 | NodeEdit::TokenGiven
         );
         if !is_operating || encoded_len(edit) > OPERATING_EDIT_BYTES_MAX {

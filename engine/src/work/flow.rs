@@ -18,12 +18,13 @@ use baton_model::machine::{
     AgentCall, AgentSteps, BmcCommand, CallResponse, Flow, Network, ProvisionCall,
 };
 use baton_model::node::boot::unsupported;
-use baton_model::node::edit::Refused;
+use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::{self, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, forget_ramdisk, is_manual, name};
+use baton_model::node::system::{self, InstalledSystem};
 use baton_model::object::Kind;
 use std::time::Duration;
 
@@ -250,7 +251,18 @@ impl FlowWork {
         if let Some(ramdisk) = Ramdisk::of(node) {
             ramdisk.record_list(progress.info(), self.flow, found.version.clone());
         }
-        Next::Save(progress.list(list))
+        let mut changes = progress.list(list);
+        // An agent that was booted again may have written the config drive already.
+        if self.flow == Flow::Deploy
+            && node.system.is_none()
+            && view.context.has(Feature::SystemReports)
+            && system::marked_drive(node).is_some()
+        {
+            let port = found.port.as_deref().cloned();
+            let system = InstalledSystem::new(&view.context.randomness, port);
+            changes.push(NodeChange::Edit(NodeEdit::System(Some(Box::new(system)))));
+        }
+        Next::Save(changes)
     }
 }
 
@@ -317,6 +329,9 @@ impl WorkKind for FlowWork {
             };
             if let Some((work, max)) = limited {
                 changes.insert(0, NodeChange::CheckLimit { work, max });
+            }
+            if matches!(verb, Verb::Deploy | Verb::Rebuild) && node.system.is_some() {
+                changes.push(NodeChange::Edit(NodeEdit::System(None)));
             }
             changes.extend(steps::request_changes(&node, *verb, &arguments));
             level = steps::required_level(&node, *verb, &arguments);

@@ -5,22 +5,29 @@
 //! the instance of somebody else.
 
 mod first_boot;
+mod network;
+mod preview;
+mod raid;
+
+pub use preview::preview;
 
 use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use baton_admin_types::{DeployRequest, FirstBoot};
+use baton_model::boot_report::has_port;
 use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
 use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
 use baton_model::json::Json;
+use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
-use baton_model::object;
 use baton_model::rollout::DeployStage::{
-    self, Busy, Cleaning, Deploying, Inspecting, Prepared, Undeploying, Verifying,
+    self, Booting, Busy, Cleaning, Deploying, Inspecting, Prepared, Undeploying, Verifying,
 };
 use baton_model::rollout::{Deployment, Stage};
 use data_encoding::HEXLOWER;
+use network::Network;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
@@ -39,8 +46,7 @@ const OF_IMAGE: [&str; 7] = [
     "ramdisk",
 ];
 
-const NO_PORT: &str =
-    "it has no port: add its MAC address, and check that no other node is the same machine";
+const NO_PORT: &str = "it has no port: add its MAC address or run `baton enroll` again, and check that no other node is the same machine";
 
 const CHANGED: &str = "somebody else has changed the node meanwhile";
 
@@ -56,13 +62,15 @@ pub struct Deploy {
 /// Checks a request.
 ///
 /// # Errors
-/// What is wrong with its keys.
+/// What is wrong with its keys or its user data.
 pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
     let image = request.image.trim();
     let tool = request
         .first_boot
         .unwrap_or_else(|| first_boot::of_image(image));
     let checksum = request.checksum.as_deref();
+    let user_data = request.user_data.as_deref();
+    let user_data = user_data.map(|text| first_boot::user_data(text, tool));
     Ok(Deployment {
         image: image.into(),
         checksum: checksum
@@ -72,14 +80,21 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
         has_ignition: tool == FirstBoot::Ignition,
         overwrite: request.overwrite,
         canary: request.canary,
+        user_data: user_data.transpose()?,
+        wait_minutes: request.wait_minutes,
     })
 }
 
 /// Returns the keys of `instance_info` for a deployment.
 #[must_use]
 pub fn instance_info(wanted: &Deployment) -> Map<String, Value> {
-    let digest =
-        Sha256::digest(json!([wanted.image, wanted.ssh_keys, wanted.has_ignition]).to_string());
+    let mut parts = vec![
+        json!(wanted.image),
+        json!(wanted.ssh_keys),
+        json!(wanted.has_ignition),
+    ];
+    parts.extend(wanted.user_data.as_deref().map(Value::from));
+    let digest = Sha256::digest(Value::from(parts).to_string());
     let mut info = Map::new();
     info.insert("image_source".to_owned(), json!(wanted.image));
     info.insert(DIGEST.to_owned(), HEXLOWER.encode(&digest[..16]).into());
@@ -106,6 +121,9 @@ impl Kind for Deploy {
             Stage::Deploy(last) => (view.node, Some(*last)),
             _ => return Ok(Step::Done),
         };
+        if last == Some(Booting) {
+            return self.wait_for_system(view);
+        }
         let has_deployed = last == Some(Deploying);
         if let Some(activity) = view.activity() {
             let is_deploying =
@@ -121,17 +139,19 @@ impl Kind for Deploy {
             };
         }
         if node.provision_state == State::Active && self.is_set_in(node) {
-            if has_deployed {
-                return Ok(Step::Report("active".to_owned(), Stage::Succeeded));
-            } else if !self.wanted.overwrite {
-                return Ok(Step::Report(
-                    "already deployed".to_owned(),
-                    Stage::Unchanged,
-                ));
+            let started = node.system.as_ref().map(|system| system.started);
+            let waits = self.wanted.wait_minutes.is_some() && !self.is_dry_run;
+            if has_deployed || !self.wanted.overwrite {
+                let (text, stage) = match (has_deployed, started) {
+                    (true, Some(_)) if waits => ("active", Stage::Deploy(Booting)),
+                    (true, _) => ("active", Stage::Succeeded),
+                    (false, Some(None)) if waits => ("already deployed", Stage::Deploy(Booting)),
+                    (false, _) => ("already deployed", Stage::Unchanged),
+                };
+                return Ok(Step::Report(text.to_owned(), stage));
             }
         }
-        let macs = macs(view);
-        let (verb, next) = self.choose(node, !macs.is_empty(), last)?;
+        let (verb, next) = self.choose(node, has_port(view.state, node), last)?;
         if Some(next) <= last {
             return Err(CHANGED.into());
         }
@@ -146,12 +166,9 @@ impl Kind for Deploy {
             return Err(Failure::skipped(text));
         }
         self.check_interfaces(node)?;
-        let tool = if self.wanted.has_ignition {
-            FirstBoot::Ignition
-        } else {
-            FirstBoot::CloudInit
-        };
-        let drive = first_boot::config_drive(node, &macs, &self.wanted.ssh_keys, tool)?;
+        let drive = first_boot::config_drive(node, Network::of(view.state, node)?, &self.wanted)?;
+        let mut arguments = Map::from_iter([("configdrive".to_owned(), drive)]);
+        arguments.extend(raid::steps(node)?.map(|steps| ("deploy_steps".to_owned(), steps)));
         let request = match verb {
             _ if self.is_dry_run => {
                 return Ok(Step::Report(
@@ -160,7 +177,7 @@ impl Kind for Deploy {
                 ));
             }
             None => Request::SetInstance(self.patch(node)),
-            Some(Verb::Deploy) => Request::verb_with(Verb::Deploy, "configdrive", drive),
+            Some(Verb::Deploy) => Request::Provision(Verb::Deploy, arguments),
             Some(verb) => Request::verb(verb),
         };
         Ok(Step::Send(request, Stage::Deploy(next)))
@@ -187,6 +204,28 @@ impl Deploy {
         let info = node.instance_info.to_map();
         let is_same = |key| info.get(key) == self.info.get(key);
         is_same(DIGEST) && is_same("image_source")
+    }
+
+    /// Waits until the system of an `active` node has reported its start.
+    fn wait_for_system(&self, view: &View<'_>) -> Next<Stage> {
+        let node = view.node;
+        let system = node.system.as_ref().filter(|_| self.is_set_in(node));
+        let system = system.ok_or(CHANGED)?;
+        let minutes = u64::from(self.wanted.wait_minutes.unwrap_or_default());
+        if let Some(started) = system.started {
+            let text = format!("up at {}", started.address);
+            Ok(Step::Report(text, Stage::Succeeded))
+        } else if node.power_state == Some(PowerState::Off) && !node.is_locked() {
+            Err("it is active, but was switched off before its system reported a start".into())
+        } else if view.elapsed.as_secs() >= minutes * 60 {
+            Err(format!(
+                "it is active, but its system has not reported a start in {minutes} min. Check on its \
+                 console that it boots, has a network, and reaches `http_url` of [deploy]"
+            )
+            .into())
+        } else {
+            Ok(Step::Wait(Some("booting")))
+        }
     }
 
     /// Checks what the deployment will check, which comes too late for the disks.
@@ -296,15 +335,4 @@ fn has_relative_in_use(View { state, node, .. }: &View<'_>) -> bool {
     let parent = node.parent_node.and_then(|parent| state.node(parent));
     let mut relatives = state.children_of(node.id).chain(parent);
     relatives.any(|relative| relative.has_instance())
-}
-
-/// Returns the MAC addresses of a node, those for network boot first, and among equals the
-/// lowest, which usually is the first card. The order of the ports' UUIDs is random.
-fn macs(View { state, node, .. }: &View<'_>) -> Vec<String> {
-    let ports = state.objects().of_node(node.id, object::Kind::Port, None);
-    let mut ports: Vec<_> = ports.map(|port| port.body.to_map()).collect();
-    let address = |port: &Map<String, Value>| Some(port.get("address")?.as_str()?.to_owned());
-    ports.sort_by_key(address);
-    ports.sort_by_key(|port| port.get("pxe_enabled") == Some(&Value::Bool(false)));
-    ports.iter().filter_map(address).collect()
 }

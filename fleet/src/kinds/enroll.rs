@@ -16,6 +16,7 @@ use crate::bulk::Operation;
 use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use crate::runner::Runner;
+use baton_model::boot_report::has_port;
 use baton_model::ids::NodeId;
 use baton_model::machine::{CallResponse, PowerReading};
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
@@ -23,7 +24,7 @@ use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use login::{AUTH_TYPE, Found};
 use matching::is_verified;
-use plan::{IS_RUNNING, Inspection, Node, Plan, has_port, is_enrolling, refusal};
+use plan::{IS_RUNNING, Inspection, Node, Plan, is_enrolling, refusal};
 use serde_json::json;
 use tokio::sync::Semaphore;
 
@@ -173,6 +174,10 @@ impl Kind for Inspect<'_> {
                     return Err(format!("{error}; or add a MAC address to the row").into());
                 }
                 Step::Report(format!("its hardware stays unknown: {error}"), Manage)
+            }
+            (Start | Result, Inspection::NeedsAgent) if !has_failed => {
+                let patch = json!([{"op": "add", "path": "/inspect_interface", "value": "agent"}]);
+                Step::Send(Request::Patch(patch), Result)
             }
             (Start | Result, Inspection::Impossible(reason)) => no_macs(reason),
             (Start | Manage, _) if has_failed && !node.maintenance => {

@@ -5,6 +5,7 @@ use super::lldp;
 use super::options::{AddPorts, Hook, InspectionOptions, KeepPorts};
 use super::ports::{self, Ports};
 use super::subnet::is_in;
+use crate::host_interface::is_host_interface;
 use crate::machine::FoundPort;
 use crate::object::{Object, PER_NODE_MAX, vif};
 use serde_json::{Map, Value, json};
@@ -89,7 +90,7 @@ impl<'a> Cards<'a> {
             };
             card.is_valid = match options.add_ports {
                 AddPorts::Connected => connected.iter().any(|port| port.mac == card.port.mac),
-                _ if card.is_loopback() => false,
+                _ if card.is_loopback() || is_host_interface(sent) => false,
                 AddPorts::All | AddPorts::Disabled => true,
                 AddPorts::Active => card.addresses().next().is_some(),
                 AddPorts::Pxe => is_pxe || booted.is_none(),
@@ -166,7 +167,7 @@ impl<'a> Cards<'a> {
 }
 
 /// The MAC address that the machine has booted from. PXELINUX writes it as `01-aa-bb-…`.
-fn booted_from(inventory: &Value) -> Option<String> {
+pub(crate) fn booted_from(inventory: &Value) -> Option<String> {
     let text = inventory["boot"]["pxe_interface"].as_str()?;
     let mac = text.split_once('-').map_or(text, |(_, mac)| mac);
     (!mac.is_empty()).then(|| mac.replace('-', ":").to_ascii_lowercase())

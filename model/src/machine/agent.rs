@@ -80,4 +80,18 @@ pub struct AgentSteps {
     pub steps: Vec<Json>,
     /// The versions of the agent's hardware managers; sent back with each step.
     pub version: Json,
+    /// The network port for a system that `baton deploy` installs. It stays on this conductor.
+    #[serde(skip)]
+    pub port: Option<Box<SystemPort>>,
+}
+
+/// The network port that an installed system configures.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SystemPort {
+    /// In lower case.
+    pub mac: Box<str>,
+    /// Whether its network has IPv4.
+    pub has_ipv4: bool,
+    /// Whether its network has IPv6.
+    pub has_ipv6: bool,
 }

@@ -6,19 +6,20 @@ use data_encoding::HEXLOWER_PERMISSIVE;
 use serde_json::{Map, Value};
 
 /// The smallest disk that Ironic writes an image to.
-const DISK_BYTES_MIN: u64 = 4 << 30;
+pub const DISK_BYTES_MIN: u64 = 4 << 30;
 
 impl Inventory {
     /// Parses an agent's inventory; `None` if the value is not an inventory.
     #[must_use]
     pub fn from_agent(found: &Value) -> Option<Self> {
         let list = |key: &str| found.get(key).and_then(Value::as_array);
-        let cards = list("interfaces")?;
+        let cards = list("interfaces")?.iter();
+        let cards = cards.filter(|card| !crate::host_interface::is_host_interface(card));
         let port = |card: &Value| FoundPort::of_card(card, &card["lldp"]);
         let has_cable = |card: &&Value| card["has_carrier"] == true;
-        let mut ports: Vec<FoundPort> = cards.iter().filter(has_cable).filter_map(port).collect();
+        let mut ports: Vec<FoundPort> = cards.clone().filter(has_cable).filter_map(port).collect();
         if ports.is_empty() {
-            ports = cards.iter().filter_map(port).collect();
+            ports = cards.filter_map(port).collect();
         }
         let sizes = list("disks").into_iter().flatten();
         let disk = sizes

@@ -4,6 +4,7 @@ use super::kept::Kept;
 use super::provision::ProvisionState;
 use super::ramdisk::Ramdisk;
 use super::record::NodeRecord;
+use super::system::InstalledSystem;
 use crate::hardware::Interfaces;
 use crate::ids::NodeId;
 use crate::json::Json;
@@ -59,6 +60,9 @@ pub enum NodeEdit {
     /// Sets `rack_name`. Only the admin API makes this edit.
     #[serde(serialize_with = "Since::<3>::variant")]
     Rack(Option<Box<str>>),
+    /// Only a deployment and the report of its system make this edit.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    System(Option<Box<InstalledSystem>>),
 }
 
 /// The refusals that callers treat differently from others with the same status. Sent between
@@ -313,6 +317,7 @@ impl NodeEdit {
             Self::Keep(v) => node.kept.update(v),
             Self::Pin(v) => node.pin = v,
             Self::Rack(v) => node.rack_name = v,
+            Self::System(v) => node.system = v,
             Self::TokenGiven => {
                 if let Some(ramdisk) = Ramdisk::of(node) {
                     node.driver_internal_info = ramdisk.after_lookup(node);

@@ -27,4 +27,5 @@ pub mod rack;
 pub mod ramdisk;
 pub mod record;
 pub mod steps;
+pub mod system;
 pub mod unfinished;

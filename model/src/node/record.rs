@@ -16,6 +16,7 @@ use super::logins::{Logins, PreviousPassword, Stage};
 use super::power::{Caller, PowerCause, PowerState};
 use super::provision::ProvisionState;
 use super::queued::Queued;
+use super::system::InstalledSystem;
 use super::unfinished::Unfinished;
 use crate::hardware::Interfaces;
 use crate::ids::{
@@ -222,6 +223,9 @@ pub struct NodeRecord {
     /// See [`crate::precondition`].
     #[serde(default, with = "Since::<4>")]
     pub interventions: Interventions,
+    /// Set if `baton deploy` has installed the instance.
+    #[serde(default, with = "Since::<4>")]
+    pub system: Option<Box<InstalledSystem>>,
 
     /// `name`
     pub name: Option<Box<str>>,
@@ -383,6 +387,14 @@ impl NodeRecord {
             created_at,
             ..Self::default()
         }
+    }
+
+    /// Returns the system that `baton deploy` has installed, once its deployment has succeeded.
+    #[must_use]
+    pub fn deployed_system(&self) -> Option<&InstalledSystem> {
+        self.system
+            .as_deref()
+            .filter(|_| self.provision_state.is_deployed())
     }
 
     /// Whether power sync reads the node at all. Unlike in Ironic, child nodes are included.

@@ -156,7 +156,11 @@ impl CommandReport {
             .get("hardware_manager_version")
             .and_then(Value::as_object)
             .map_or(Json::EMPTY, Json::from_map);
-        Some(AgentSteps { steps, version })
+        Some(AgentSteps {
+            steps,
+            version,
+            port: None,
+        })
     }
 
     /// Parses the result of `get_partition_uuids`: identifiers such as `root uuid` and

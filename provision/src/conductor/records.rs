@@ -5,7 +5,7 @@
 //! contain a key, a token that grants access to the files.
 
 use super::ramdisks::Ramdisks;
-use super::{document, live, volumes};
+use super::{document, first_boot, live, volumes};
 use crate::agent::NodeDocument;
 use crate::boot::Parameters;
 use crate::config_drive::ConfigDrive;
@@ -24,6 +24,7 @@ use baton_model::node::live::Served;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::{BootMethod, Ramdisk, boots_iso};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::system::is_marked;
 use baton_model::object::Kind;
 use baton_model::port::BoxFuture;
 use baton_model::port::volume::Volumes;
@@ -97,10 +98,8 @@ impl Records {
     /// Returns the node that has a port with one of these MAC addresses.
     fn node_of(&self, macs: &[Box<str>]) -> Option<Arc<NodeRecord>> {
         let state = self.state.read();
-        macs.iter().find_map(|mac| {
-            let port = state.objects().by_address(Kind::Port, mac)?;
-            state.node(port.node?).cloned()
-        })
+        macs.iter()
+            .find_map(|mac| baton_model::nic::node_of(&state, mac).cloned())
     }
 
     /// Describes all files that the machine of `node` may fetch. The error is worded for
@@ -119,7 +118,12 @@ impl Records {
             append = format!("{append} {}", self.options.inspection_append);
         }
         let drive = node.instance_info.to_map().remove("configdrive");
-        let drive = drive.filter(|drive| !drive.is_null());
+        let mut drive = drive.filter(|drive| !drive.is_null());
+        if let (Some(drive), Some(system)) =
+            (drive.as_mut().filter(|one| is_marked(one)), &node.system)
+        {
+            first_boot::complete(drive, node.id, system, self.options.agent_files_url(node));
+        }
         let token = ramdisk.as_ref().and_then(|it| it.token_for_medium(node));
         let api_url = self.options.api_url(node);
         Ok(Attempt {

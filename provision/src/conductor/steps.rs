@@ -14,10 +14,12 @@ use baton_model::authority::authors;
 use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
 use baton_model::level::Feature;
-use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, ProvisionError};
+use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, ProvisionError, SystemPort};
+use baton_model::nic;
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, name, name_of};
+use baton_model::node::system;
 use serde_json::Value;
 
 /// Maximum number of times that a step is started. A step is started again if it fails to download
@@ -190,13 +192,39 @@ impl Inner {
         node: &NodeRecord,
         flow: Flow,
     ) -> Result<AgentSteps, ProvisionError> {
+        let agent = agent(node)?;
+        // This comes first, because `StepDecision` expects the list to be the last command.
+        let port = self.system_port(node, flow, &agent).await.map(Box::new);
         let command = Command::GetSteps {
             kind: flow,
             document: self.records.document(node),
         };
-        let report = self.client.run(&agent(node)?, &command).await?;
-        let steps = report.steps(flow);
+        let report = self.client.run(&agent, &command).await?;
+        let steps = report.steps(flow).map(|steps| AgentSteps { port, ..steps });
         steps.ok_or_else(|| ProvisionError::transient("the deploy agent sent no list of steps"))
+    }
+
+    /// Asks the agent for its network ports if `baton deploy` needs them, and chooses one.
+    async fn system_port(
+        &self,
+        node: &NodeRecord,
+        flow: Flow,
+        agent: &Agent,
+    ) -> Option<SystemPort> {
+        if flow != Flow::Deploy || node.system.is_some() || system::marked_drive(node).is_none() {
+            return None;
+        }
+        let found = match self.client.run(agent, &Command::GetHardwareInfo).await {
+            Ok(report) => report.inventory(),
+            // If the agent is unreachable, the request for its steps fails too, and both are retried.
+            Err(error) => {
+                tracing::warn!(node = %node.id, %error, "could not ask the deploy agent for its network ports");
+                None
+            }
+        };
+        let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
+        let state = self.records.state.read();
+        nic::for_system(&state, node, &inventory, &agent.url)
     }
 
     /// Starts the step with this `number` in the agent unless it was already started, and returns

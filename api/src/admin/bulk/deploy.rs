@@ -55,6 +55,9 @@ impl Checked {
             .as_ref()
             .ok_or_else(|| AdminError::bad(missing))?;
         let wanted = deploy::parse(request).map_err(AdminError::bad)?;
+        if request.wait_minutes.is_some() {
+            admin.needs(Feature::SystemReports, "Waiting for the installed system")?;
+        }
         let unable = "This conductor does not deploy: run `baton setup`, or set `[deploy] listen`.";
         let images = admin
             .ports

@@ -18,7 +18,7 @@ use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use baton_admin_types::{BulkLine, BulkPreview, BulkRequest, SelectQuery};
 use baton_fleet::bulk::{Item, Limits};
-use baton_fleet::kinds::{ACTIONS, Action, Arguments};
+use baton_fleet::kinds::{self, ACTIONS, Action, Arguments};
 use baton_model::level::Feature;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
@@ -37,6 +37,9 @@ use without_majority::{NO_MAJORITY, has_majority, until_lost};
 /// How long an action waits for the newest records: an election. With older ones, it takes a recent
 /// intervention for a newer one, and leaves that machine alone.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Each plan of a deployment parses an inventory, as the details of the fleet do.
+const PLANS_MAX: usize = 200;
 
 /// Returns the records in which an action selects its nodes.
 async fn records(admin: &Admin, action: Action) -> ClusterState {
@@ -124,7 +127,8 @@ fn describe(
     query: &SelectQuery,
 ) -> JsonResult<BulkPreview> {
     let plan = Plan::new(admin, records, action, &query.select)?;
-    let listed = plan.nodes.iter().take(query.limit.unwrap_or(usize::MAX));
+    let limit = query.limit.unwrap_or(usize::MAX);
+    let listed = plan.nodes.iter().take(limit);
     let is_active: fn(&NodeRecord) -> bool = match action {
         Action::Deploy => NodeRecord::has_instance,
         _ => |node| node.provision_state == ProvisionState::Active,
@@ -140,6 +144,8 @@ fn describe(
         locked: count(NodeRecord::is_locked),
         skipped: plan.skipped,
         digest: plan.digest(),
+        deploy: (action == Action::Deploy)
+            .then(|| kinds::deploy::preview(records, &plan.nodes, limit.min(PLANS_MAX))),
         warning: plan.warning,
         as_of: records
             .has(Feature::Preconditions)

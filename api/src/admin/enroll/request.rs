@@ -97,6 +97,7 @@ impl Request {
                 detector: Arc::clone(&admin.detector),
                 provided: options.provided,
                 serves_files: options.serves_files,
+                enabled: options.enabled.clone(),
                 default_resource_class: options.default_resource_class.clone(),
                 trust,
                 retries_logins: body.retry_logins,

@@ -46,7 +46,14 @@ pub(super) async fn activity(machine: Machine, RawQuery(query): RawQuery) -> Out
 }
 
 pub(super) async fn disk(machine: Machine) -> Outcome {
-    machine.respond(|bmc, _| bmc.disk.to_json())
+    machine.respond(|bmc, now| {
+        let (mut shown, hardware) = (bmc.disk.to_json(), bmc.core.hardware);
+        let mac = hardware.cabled_mac(bmc.core.number);
+        let runs = bmc.disk.has_system && bmc.disk.is_booted && bmc.core.machine.is_on(now);
+        let address = crate::installed::address(&shown["config_drive"], &mac, hardware.cabled == 1);
+        shown["network"] = json!({"cabled_port": mac, "address": address.filter(|_| runs)});
+        shown
+    })
 }
 
 pub(super) async fn image(Path(name): Path<String>) -> Outcome {

@@ -111,6 +111,8 @@ pub struct FarmConfig {
     pub kg: Option<Secret<Vec<u8>>>,
     /// The vendor firmware to imitate; several are assigned round-robin.
     pub personalities: Vec<&'static Personality>,
+    /// Each machine has the ports and disks of a real server of its vendor.
+    pub vendor_hardware: bool,
     /// Recorded Redfish responses of real BMCs, assigned round-robin to the Redfish machines. If
     /// empty, each BMC generates its responses according to its entry of `personalities`.
     pub trees: Vec<Arc<Tree>>,
@@ -156,6 +158,7 @@ impl Default for FarmConfig {
             accounts: vec![Account::administrator("admin", "password")],
             kg: None,
             personalities: vec![&personality::GENERIC],
+            vendor_hardware: false,
             trees: Vec::new(),
             limits: Limits::default(),
             timing: Timing::INSTANT,

@@ -324,7 +324,10 @@ fn build(config: &FarmConfig, counts: MachineCounts) -> Box<[Mutex<Bmc>]> {
                 Initial::Alternate => number % 2 == 0,
                 Initial::Recorded => tree.is_some_and(|tree| tree.is_on()),
             };
-            let bmc = Bmc::new(number, &blueprint);
+            let mut bmc = Bmc::new(number, &blueprint);
+            if config.vendor_hardware {
+                bmc.core.hardware = crate::hardware::Hardware::of(personality);
+            }
             Mutex::new(match tree {
                 Some(tree) => bmc.replaying(Arc::clone(tree)),
                 None => bmc,

@@ -9,7 +9,9 @@ use super::Guest;
 use super::boot::{Kernel, send_request};
 use crate::activity::{Device, Event};
 use crate::certificate::self_signed;
+use crate::hardware::Hardware;
 use api::Agent;
+use baton_model::url::Url;
 use hyper::Method;
 use serde_json::{Value, json};
 use std::net::IpAddr;
@@ -75,22 +77,43 @@ pub(super) async fn run(
 fn inventory(guest: &Guest) -> Value {
     let number = guest.number;
     let machine = guest.shared.info(number);
-    let bmc = machine.and_then(|machine| machine.ipmi).map(|bmc| bmc.ip());
+    let hardware = guest.hardware;
+    let bmc = machine.and_then(|machine| match machine.ipmi {
+        Some(bmc) => Some(bmc.ip().to_string()),
+        None if hardware == Hardware::PLAIN => None,
+        None => Some(
+            Url::split(machine.redfish.as_deref()?)
+                .host_and_port()
+                .0
+                .to_owned(),
+        ),
+    });
     let personality = guest.shared.bmc(number).map(|bmc| bmc.core.personality);
-    let macs = guest.macs();
-    let booted_from = macs.first().filter(|_| guest.device == Device::Network);
+    let booted_from = (guest.device == Device::Network).then(|| hardware.cabled_mac(number));
+    let interface = |(port, mac): (u32, String)| {
+        let is_usb = port > hardware.ports;
+        let address = guest.address.filter(|_| port == hardware.cabled);
+        // An inspection would take a card with a loopback address for the device `lo`.
+        let address = address.filter(|_| hardware != Hardware::PLAIN);
+        json!({
+            "name": format!("eth{}", port - 1), "mac_address": mac, "has_carrier": is_usb || hardware.has_link(port),
+            "ipv4_address": address.filter(IpAddr::is_ipv4), "ipv6_address": address.filter(IpAddr::is_ipv6),
+            "driver": if is_usb { "cdc_ether" } else { "ice" },
+        })
+    };
+    let disk = |(letter, (gib, serial)): (char, (u64, String))| {
+        json!({
+            "name": format!("/dev/sd{letter}"), "size": gib << 30, "rotational": false,
+            "model": "Simulated Disk", "serial": serial,
+        })
+    };
     json!({
-        "interfaces": macs.iter().enumerate().map(|(card, mac)| json!({
-            "name": format!("eth{card}"), "mac_address": mac, "has_carrier": true,
-        })).collect::<Vec<_>>(),
+        "interfaces": (1..).zip(guest.macs()).map(interface).collect::<Value>(),
         "cpu": {
             "count": 8, "architecture": "x86_64", "model_name": "Simulated Processor",
             "frequency": "3000.0000",
         },
-        "disks": [{
-            "name": "/dev/sda", "size": 100u64 << 30, "rotational": false,
-            "model": "Simulated Disk", "serial": format!("DISK{number:07}"),
-        }],
+        "disks": ('a'..='z').zip(hardware.disks(number, 100)).map(disk).collect::<Value>(),
         "memory": {"physical_mb": 16384},
         "boot": {"current_boot_mode": "uefi", "pxe_interface": booted_from},
         "bmc_address": bmc,

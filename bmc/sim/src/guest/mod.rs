@@ -15,7 +15,10 @@ use crate::bmc::BootSource;
 use crate::disk::Disk;
 use crate::farm::Shared;
 use crate::farm::config::Guests;
+use crate::hardware::Hardware;
+use crate::installed;
 use crate::redfish::parts::mac;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -29,6 +32,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of machines that download their boot files at the same time. The limit bounds
 /// memory use, because each downloading machine holds a boot image in memory.
 const LOADING_MAX: usize = 16;
+/// Maximum number of attempts to report a start, one a second: enough for a conductor's restart.
+const REPORTS_MAX: u32 = 120;
 
 /// Starts a guest whenever a machine is switched on or reset, and stops the guest when the machine
 /// is switched off.
@@ -71,12 +76,19 @@ pub(crate) async fn run(shared: Arc<Shared>, config: Guests, stop: CancellationT
                 Some(BootSource::Media(_)) => Device::Medium,
             };
             bmc.core.activity.write(now, Event::Boot { device });
+            bmc.disk.is_booted = device == Device::Disk;
+            let hardware = bmc.core.hardware;
             drop(bmc);
             let end = CancellationToken::new();
             *guard = Some(end.clone().drop_guard());
             let guest = Guest {
                 number,
                 device,
+                hardware,
+                address: match *config {
+                    Guests::Agents { address, .. } => Some(address),
+                    Guests::Program(_) => None,
+                },
                 shared: Arc::clone(&shared),
             };
             let (config, loading) = (Arc::clone(&config), Arc::clone(&loading));
@@ -99,15 +111,17 @@ struct Guest {
     number: u32,
     /// The device that it has booted from.
     device: Device,
+    hardware: Hardware,
+    /// The address of its cabled port, if it runs simulated agents.
+    address: Option<IpAddr>,
     shared: Arc<Shared>,
 }
 
 impl Guest {
-    /// The MAC addresses of the machine's network cards.
+    /// The MAC addresses of all network interfaces.
     fn macs(&self) -> Vec<String> {
-        [1, 2]
-            .map(|card| mac(self.number, card).to_lowercase())
-            .into()
+        let ports = (1..=self.hardware.ports).map(|port| mac(self.number, port).to_lowercase());
+        ports.chain(self.hardware.usb_mac(self.number)).collect()
     }
 
     /// Adds an event to the machine's activity log.
@@ -150,15 +164,42 @@ impl Guest {
             Guests::Program(program) => return self.execute(program, source).await,
         };
         let Some(source) = source else {
-            // The machine boots from its disk. The operating system there is not simulated, so
-            // there is nothing to run.
-            return Ok(());
+            return self.run_installed().await;
         };
         let kernel = match &source {
             BootSource::Media(image) => boot::from_medium(image, loading).await?,
-            BootSource::Network => boot::from_network(scripts, &self.macs(), loading).await?,
+            BootSource::Network => {
+                // iPXE names the port from which it has booted first.
+                let (mut macs, cabled) = (self.macs(), self.hardware.cabled_mac(self.number));
+                macs.sort_by_key(|mac| *mac != cabled);
+                boot::from_network(scripts, &macs, loading).await?
+            }
         };
         agent::run(self, &kernel, address, version, step, tls).await
+    }
+
+    /// Boots the system on the disk. Only its report of the start is simulated.
+    async fn run_installed(&self) -> Result<(), String> {
+        let disk = self.shared.bmc(self.number).map(|bmc| bmc.disk.to_json());
+        let drive = &disk.unwrap_or_default()["config_drive"];
+        let mac = self.hardware.cabled_mac(self.number);
+        let address = installed::address(drive, &mac, self.hardware.cabled == 1);
+        let (Some(address), Some(url)) = (address, installed::report_url(drive)) else {
+            return Ok(());
+        };
+        // The range for benchmarks (RFC 2544) has room for all machines.
+        let leased = Ipv4Addr::from_bits(Ipv4Addr::new(198, 18, 0, 1).to_bits() + self.number);
+        let address = address.parse().unwrap_or(IpAddr::from(leased));
+        for _ in 0..REPORTS_MAX {
+            if boot::get(&format!("{url}?addresses={address},"))
+                .await
+                .is_ok()
+            {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        Err("the installed system could not report its start".to_owned())
     }
 
     async fn execute(&self, program: &Path, source: Option<BootSource>) -> Result<(), String> {

@@ -248,9 +248,10 @@ impl RedfishService {
             (("Managers", _, Some("Actions")), (Some("Manager.Reset"), None)) if is_manager => {
                 self.reset_part(core, now, request, "ResetType")
             }
-            (("Systems", None, None), _) => only_get(request, || {
-                collection(prefix, "ComputerSystem", "Systems", personality.system)
-            }),
+            (("Systems", None, None), _) => only_get(request, || parts::systems(core, prefix)),
+            (("Systems", Some(parts::GPU_BOARD), None), _) if core.hardware.has_gpu_board => {
+                only_get(request, || parts::gpu_board(prefix))
+            }
             (("Managers", _, Some("NetworkProtocol")), (None, None)) if is_manager => {
                 only_get(request, || resource::protocols(core, prefix))
             }

@@ -1,5 +1,4 @@
-//! The hardware of a simulated machine: processors, network interfaces and a disk. Machines differ
-//! only in serial numbers and MAC addresses.
+//! The hardware of a simulated machine in Redfish: processors, network interfaces and disks.
 
 use super::ROOT;
 use super::message::{RedfishResponse, Request, only_get};
@@ -9,16 +8,23 @@ use crate::sensors::health_of;
 use serde_json::{Value, json};
 use std::fmt::Display;
 
-/// Number of network interfaces of each machine; the last one is disabled.
-pub const INTERFACES: u32 = 3;
+pub use crate::hardware::mac;
 
-/// The MAC address of an interface: locally administered, different for every machine and
-/// interface.
-#[must_use]
-pub fn mac(machine: u32, interface: u32) -> String {
-    let [_, a, b, c] = machine.to_be_bytes();
-    let [.., last] = interface.to_be_bytes();
-    format!("02:5A:{a:02X}:{b:02X}:{c:02X}:{last:02X}")
+/// The id of the system that is the board of a server's GPUs.
+pub(super) const GPU_BOARD: &str = "HGX_Baseboard_0";
+
+pub(super) fn systems(core: &Core, prefix: &str) -> Value {
+    let board = core.hardware.has_gpu_board.then_some(GPU_BOARD);
+    let ids = board.into_iter().chain([core.personality.system]);
+    collection(&format!("{prefix}{ROOT}/Systems"), "ComputerSystem", ids)
+}
+
+pub(super) fn gpu_board(prefix: &str) -> Value {
+    json!({
+        "@odata.id": format!("{prefix}{ROOT}/Systems/{GPU_BOARD}"),
+        "@odata.type": "#ComputerSystem.v1_17_0.ComputerSystem",
+        "Id": GPU_BOARD, "Name": GPU_BOARD, "SystemType": "Physical", "PowerState": "On",
+    })
 }
 
 /// The names of the hardware collections below `Systems/{id}`.
@@ -35,14 +41,20 @@ pub(super) fn handle(
         "{}{ROOT}/Systems/{}/{place}",
         request.prefix, core.personality.system
     );
-    let count = if place == "EthernetInterfaces" {
-        INTERFACES
-    } else if place == "Storage" {
+    let count = if place == "Storage" {
         core.personality.storage_count()
     } else {
         1
     };
     let body = match (place, below) {
+        ("EthernetInterfaces", (id, None, None)) => {
+            let all = interfaces(&base, core);
+            let ids = all.iter().filter_map(|one| one["Id"].as_str());
+            match id {
+                Some(id) => all.iter().find(|one| one["Id"] == id).cloned(),
+                None => Some(collection(&base, "EthernetInterface", ids)),
+            }
+        }
         // The member type is the collection's name without the plural "s": `Processors` contains
         // resources of type `Processor`.
         (_, (None, None, None)) => Some(collection(
@@ -51,23 +63,14 @@ pub(super) fn handle(
             1..=count,
         )),
         ("Processors", (Some("1"), None, None)) => Some(processor(&base)),
-        ("EthernetInterfaces", (Some(id), None, None)) => id
-            .parse()
-            .ok()
-            .filter(|number| (1..=count).contains(number))
-            .map(|number| interface(&base, core.number, number)),
         ("Storage", (Some("1"), None, None)) => Some(json!({
             "@odata.id": format!("{base}/1"),
             "@odata.type": "#Storage.v1_10_0.Storage", "Id": "1", "Name": "Storage",
-            "Drives": [{"@odata.id": format!("{base}/1/Drives/1")}],
+            "Drives": drives(&base, core).iter().map(|one| json!({"@odata.id": one["@odata.id"]})).collect::<Value>(),
         })),
-        ("Storage", (Some("1"), Some("Drives"), Some("1"))) => Some(json!({
-            "@odata.id": format!("{base}/1/Drives/1"),
-            "@odata.type": "#Drive.v1_12_0.Drive", "Id": "1", "Name": "Disk 1",
-            "CapacityBytes": 480_u64 << 30, "MediaType": "SSD", "Manufacturer": "Baton",
-            "Model": "Simulated Disk", "SerialNumber": format!("DISK{:07}", core.number),
-            "Status": {"State": "Enabled", "Health": health_of(core, Part::Disk).as_str()},
-        })),
+        ("Storage", (Some("1"), Some("Drives"), Some(id))) => {
+            drives(&base, core).into_iter().find(|one| one["Id"] == id)
+        }
         _ => None,
     };
     match body {
@@ -97,17 +100,56 @@ fn processor(base: &str) -> Value {
     })
 }
 
-fn interface(base: &str, machine: u32, number: u32) -> Value {
-    let state = if number == INTERFACES {
-        "Disabled"
-    } else {
-        "Enabled"
+fn drives(base: &str, core: &Core) -> Vec<Value> {
+    let drive = |(id, (gib, serial)): (u32, (u64, String))| {
+        let health = if id == 1 {
+            health_of(core, Part::Disk).as_str()
+        } else {
+            "OK"
+        };
+        json!({
+            "@odata.id": format!("{base}/1/Drives/{id}"),
+            "@odata.type": "#Drive.v1_12_0.Drive", "Id": id.to_string(), "Name": format!("Disk {id}"),
+            "CapacityBytes": gib << 30, "MediaType": "SSD", "Manufacturer": "Baton",
+            "Model": "Simulated Disk", "SerialNumber": serial,
+            "Status": {"State": "Enabled", "Health": health},
+        })
     };
-    json!({
-        "@odata.id": format!("{base}/{number}"),
-        "@odata.type": "#EthernetInterface.v1_6_0.EthernetInterface",
-        "Id": number.to_string(), "Name": "Ethernet Interface",
-        "MACAddress": mac(machine, number), "SpeedMbps": 25_000,
-        "Status": {"State": state, "Health": "OK"},
-    })
+    (1..)
+        .zip(core.hardware.disks(core.number, 480))
+        .map(drive)
+        .collect()
+}
+
+fn interfaces(base: &str, core: &Core) -> Vec<Value> {
+    let interface = |id: &str, mac: &str, speed: u32| {
+        json!({
+            "@odata.id": format!("{base}/{id}"),
+            "@odata.type": "#EthernetInterface.v1_6_0.EthernetInterface",
+            "Id": id, "Name": "Ethernet Interface", "MACAddress": mac, "SpeedMbps": speed,
+            "Status": {"State": "Enabled", "Health": "OK"},
+        })
+    };
+    let mut all = Vec::new();
+    for (number, link) in (1_u32..).zip(core.hardware.listed) {
+        let mut port = interface(&number.to_string(), &mac(core.number, number), 25_000);
+        if let Some(link) = *link {
+            port["LinkStatus"] = link.into();
+        }
+        if number > core.hardware.ports {
+            port["Status"]["State"] = "Disabled".into();
+        }
+        all.push(port);
+    }
+    if let Some(mac) = core.hardware.usb_mac(core.number) {
+        let mut usb = interface("ToManager", &mac, 100);
+        let other_end = format!(
+            "{ROOT}/Managers/{}/HostInterfaces/1",
+            core.personality.manager
+        );
+        usb["LinkStatus"] = "LinkUp".into();
+        usb["Links"] = json!({"HostInterface": {"@odata.id": other_end}});
+        all.push(usb);
+    }
+    all
 }

@@ -89,6 +89,7 @@ fn steps(flow: Flow) -> AgentSteps {
     AgentSteps {
         steps: STEPS.map(describe).into(),
         version: Json::EMPTY,
+        port: None,
     }
 }
 

@@ -58,6 +58,7 @@ impl Agent {
             step("create_configuration", 0),
         ];
         AgentSteps {
+            port: None,
             steps: usual
                 .into_iter()
                 .chain(self.offers.iter().cloned().map(object))

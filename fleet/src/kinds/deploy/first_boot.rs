@@ -1,16 +1,17 @@
-//! The config drive of `baton deploy`: SSH keys, host name and static address, for the program that
-//! configures an image at its first boot.
+//! The config drive of `baton deploy`: SSH keys, host name, network and user data, for the program
+//! that configures an image at its first boot. The conductor completes it when the agent runs.
 //!
-//! Sources of the formats: cloud-init's `sources/helpers/openstack.py`, Ignition's configuration
-//! 3.3, nm-settings-keyfile(5) and systemd.network(5).
+//! Source of Ignition's format: its configuration specification 3.3.
 
+use super::network::{Address, Network};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::FirstBoot;
 use baton_model::node::record::NodeRecord;
-use serde::Deserialize;
+use baton_model::node::system::{MARKER, PLACEHOLDER};
+use baton_model::rollout::Deployment;
+use baton_model::url::data_url;
 use serde_json::{Map, Value, json};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Chooses by the names that the distributions with Ignition give their files.
 pub(super) fn of_image(url: &str) -> FirstBoot {
@@ -72,124 +73,27 @@ fn is_key(kind: &str, encoded: &str) -> bool {
     first == kind.as_bytes() && (rest.is_empty() || kind.contains("-cert-"))
 }
 
-/// `extra.static_address` of a node.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct StaticAddress {
-    /// With the length of the prefix.
-    address: String,
-    gateway: Option<IpAddr>,
-    #[serde(default)]
-    nameservers: Vec<IpAddr>,
-    mac: Option<String>,
-    vlan: Option<u16>,
-}
-
-/// A checked static address.
-struct Network {
-    ip: IpAddr,
-    prefix: u32,
-    gateway: Option<IpAddr>,
-    nameservers: Vec<IpAddr>,
-    mac: String,
-    vlan: Option<u16>,
-}
-
-impl Network {
-    fn read(value: Value, macs: &[String]) -> Result<Self, String> {
-        let given: StaticAddress =
-            serde_json::from_value(value).map_err(|error| error.to_string())?;
-        let parsed = given.address.split_once('/').and_then(|(ip, prefix)| {
-            let (ip, prefix): (IpAddr, u32) = (ip.parse().ok()?, prefix.parse().ok()?);
-            let bits = if ip.is_ipv4() { 32 } else { 128 };
-            (1..=bits).contains(&prefix).then_some((ip, prefix))
-        });
-        let (ip, prefix) = parsed.ok_or("`address` must look like 192.0.2.101/24")?;
-        if given.gateway.is_some_and(|to| to.is_ipv4() != ip.is_ipv4()) {
-            return Err("`gateway` and `address` are of different IP versions".to_owned());
+/// Returns user data without what editors on Windows add, which hides its first line from
+/// cloud-init and from the kernel. An error never quotes the text, which can have passwords.
+pub(super) fn user_data(text: &str, tool: FirstBoot) -> Result<Box<str>, String> {
+    let text = text.trim_start_matches('\u{feff}');
+    let has_version = |config: Value| config["ignition"]["version"].is_string();
+    let is_ignition = serde_json::from_str(text).is_ok_and(has_version);
+    let first_line = text.split('\n').next().unwrap_or_default();
+    let error = match tool {
+        _ if text.trim().is_empty() => "The user data is empty.",
+        FirstBoot::Ignition if !is_ignition => {
+            "The image has Ignition, so the user data must be JSON with `ignition.version`; convert Butane's YAML first."
         }
-        // Before the inspection, a node has no ports yet.
-        let mac = given.mac.map(|mac| mac.to_lowercase());
-        if !macs.is_empty() && mac.as_ref().is_some_and(|mac| !macs.contains(mac)) {
-            return Err("`mac` is no port of the node".to_owned());
+        FirstBoot::CloudInit if is_ignition => {
+            "The user data is for Ignition; if the image has that, add `--first-boot ignition`."
         }
-        Ok(Self {
-            ip,
-            prefix,
-            gateway: given.gateway,
-            nameservers: given.nameservers,
-            mac: mac.or_else(|| macs.first().cloned()).unwrap_or_default(),
-            vlan: given.vlan,
-        })
-    }
-
-    fn family(&self) -> &'static str {
-        if self.ip.is_ipv4() { "ipv4" } else { "ipv6" }
-    }
-
-    /// Returns OpenStack's `network_data.json`.
-    fn for_cloud_init(&self) -> Value {
-        let (netmask, any): (IpAddr, &str) = if self.ip.is_ipv4() {
-            let mask = Ipv4Addr::from_bits(u32::MAX << (32 - self.prefix));
-            (mask.into(), "0.0.0.0")
-        } else {
-            let mask = Ipv6Addr::from_bits(u128::MAX << (128 - self.prefix));
-            (mask.into(), "::")
-        };
-        let mut links =
-            vec![json!({"id": "card", "type": "phy", "ethernet_mac_address": self.mac})];
-        links.extend(self.vlan.map(|id| {
-            json!({"id": "tagged", "type": "vlan", "vlan_link": "card", "vlan_id": id, "vlan_mac_address": self.mac})
-        }));
-        let route = |gateway| json!({"network": any, "netmask": any, "gateway": gateway});
-        let service = |address| json!({"type": "dns", "address": address});
-        json!({
-            "links": links,
-            "networks": [{
-                "id": "static", "type": self.family(), "link": self.vlan.map_or("card", |_| "tagged"),
-                "ip_address": self.ip, "netmask": netmask, "routes": Vec::from_iter(self.gateway.map(route)),
-            }],
-            "services": self.nameservers.iter().map(service).collect::<Value>(),
-        })
-    }
-
-    /// Returns the profile for NetworkManager, which Fedora CoreOS uses.
-    fn for_network_manager(&self) -> String {
-        let Self {
-            ip, prefix, mac, ..
-        } = self;
-        let kind = match self.vlan {
-            Some(id) => format!("type=vlan\ninterface-name=vlan{id}\n[vlan]\nid={id}"),
-            None => "type=ethernet".to_owned(),
-        };
-        let gateway = self.gateway.map(|to| format!(",{to}")).unwrap_or_default();
-        let servers = self.nameservers.iter();
-        let servers = servers.filter(|server| server.is_ipv4() == ip.is_ipv4());
-        let servers: String = servers.map(|server| format!("{server};")).collect();
-        format!(
-            "[connection]\nid=baton\n{kind}\n[ethernet]\nmac-address={mac}\n\
-             [{}]\nmethod=manual\naddress1={ip}/{prefix}{gateway}\ndns={servers}\n",
-            self.family()
-        )
-    }
-
-    /// Returns the names and contents of the files for systemd-networkd, which Flatcar uses.
-    fn for_networkd(&self) -> Vec<(&'static str, String)> {
-        let card = format!("[Match]\nMACAddress={}\nType=ether\n[Network]\n", self.mac);
-        let mut addresses = format!("Address={}/{}\n", self.ip, self.prefix);
-        addresses.extend(self.gateway.map(|to| format!("Gateway={to}\n")));
-        addresses.extend(self.nameservers.iter().map(|ip| format!("DNS={ip}\n")));
-        let Some(id) = self.vlan else {
-            return vec![("10-baton.network", card + &addresses)];
-        };
-        let device = format!("[NetDev]\nName=vlan{id}\nKind=vlan\n[VLAN]\nId={id}\n");
-        let tagged = format!("[Match]\nName=vlan{id}\n[Network]\n{addresses}");
-        vec![
-            ("10-baton.network", format!("{card}VLAN=vlan{id}\n")),
-            ("10-baton-vlan.netdev", device),
-            ("10-baton-vlan.network", tagged),
-        ]
-    }
+        _ if text.starts_with('#') && first_line.ends_with('\r') => {
+            return Ok(text.replace("\r\n", "\n").into());
+        }
+        _ => return Ok(text.into()),
+    };
+    Err(error.to_owned())
 }
 
 /// Converts the name of a node to a host name (RFC 1123), within the 64 bytes that Linux allows.
@@ -207,59 +111,63 @@ fn host_name(name: &str) -> String {
     }
 }
 
-/// Returns `configdrive` for the provision request. `macs` are the ports of the node; a static
-/// address goes to the first one unless it names another.
+/// Returns `configdrive` for the provision request.
 pub(super) fn config_drive(
     node: &NodeRecord,
-    macs: &[String],
-    keys: &[String],
-    tool: FirstBoot,
+    network: Network,
+    wanted: &Deployment,
 ) -> Result<Value, String> {
-    let field = |name| serde_json::from_str::<Value>(node.kept.get(name)?).ok();
-    let mut extra = field("extra").unwrap_or_default();
-    let address = extra.get_mut("static_address").map(Value::take);
-    let address = address.filter(|address| !address.is_null());
-    let network = address.map(|address| Network::read(address, macs));
-    let network = network.transpose();
-    let network = network.map_err(|reason| format!("extra.static_address is invalid: {reason}"))?;
     let name = node.name.as_deref().map(host_name);
     let name = name.filter(|name| !name.is_empty());
     let name = name.unwrap_or_else(|| format!("node-{}", node.id));
-    let labelled = keys.iter().enumerate();
+    let labelled = wanted.ssh_keys.iter().enumerate();
     let labelled = labelled.map(|(number, key)| (number.to_string(), key.as_str().into()));
-    let mut drive =
-        json!({"meta_data": {"hostname": name, "public_keys": labelled.collect::<Map<_, _>>()}});
-    match tool {
-        FirstBoot::CloudInit => {
-            let data = network.map(|network| network.for_cloud_init());
-            if let Some(data) = data.or_else(|| field("network_data")) {
-                drive["network_data"] = data;
-            }
-        }
-        FirstBoot::Ignition => drive["user_data"] = ignition(&name, keys, network.as_ref()),
+    let (address, marker) = match &network {
+        Network::Static(address) => (Some(address), json!({PLACEHOLDER: address.mac})),
+        _ => (None, json!({})),
+    };
+    let keys: Map<_, _> = labelled.collect();
+    let mut drive = json!({"meta_data": {"hostname": name, "public_keys": keys, MARKER: marker}});
+    if !wanted.has_ignition {
+        drive["network_data"] = network.for_cloud_init();
+        drive["user_data"] = json!(wanted.user_data);
+    } else if matches!(network, Network::Bond(..)) && wanted.user_data.is_none() {
+        return Err(
+            "Ignition does not read the bond in its network_data; configure it with --user-data"
+                .to_owned(),
+        );
+    } else {
+        drive["user_data"] = ignition(&name, address, wanted);
+    }
+    if let Some(files) = drive.as_object_mut() {
+        files.retain(|_, content| !content.is_null());
     }
     Ok(drive)
 }
 
-fn ignition(name: &str, keys: &[String], network: Option<&Network>) -> Value {
-    let file = |path: &str, mode: u32, text: &str| {
-        let source = format!("data:;base64,{}", STANDARD.encode(text));
-        json!({"path": path, "mode": mode, "overwrite": true, "contents": {"source": source}})
-    };
+fn ignition(name: &str, address: Option<&Address>, wanted: &Deployment) -> Value {
+    let file = |path: &str, mode: u32, text: &str| json!({"path": path, "mode": mode, "overwrite": true, "contents": {"source": data_url(text)}});
     let mut files = vec![file("/etc/hostname", 0o644, &format!("{name}\n"))];
-    if let Some(network) = network {
+    if let Some(address) = address {
         // NetworkManager ignores a profile that others can read.
         let profile = "/etc/NetworkManager/system-connections/baton.nmconnection";
-        files.push(file(profile, 0o600, &network.for_network_manager()));
-        for (name, text) in network.for_networkd() {
+        files.push(file(profile, 0o600, &address.for_network_manager()));
+        for (name, text) in address.for_networkd() {
             files.push(file(&format!("/etc/systemd/network/{name}"), 0o644, &text));
         }
     }
-    json!({
+    let mut config = json!({
         "ignition": {"version": "3.3.0"},
-        "passwd": {"users": [{"name": "core", "sshAuthorizedKeys": keys}]},
+        "passwd": {"users": [{"name": "core", "sshAuthorizedKeys": wanted.ssh_keys}]},
         "storage": {"files": files},
-    })
+        "systemd": {"units": []},
+    });
+    if let Some(text) = &wanted.user_data {
+        // In base64, a MAC address of the user is not taken for the placeholder.
+        let source = format!("data:;base64,{}", STANDARD.encode(&**text));
+        config["ignition"]["config"] = json!({"merge": [{"source": source}]});
+    }
+    config
 }
 
 #[cfg(test)]
@@ -274,11 +182,71 @@ mod tests {
     const MAC: &str = "00:00:5e:00:53:01";
 
     fn drive(address: &Value, tool: FirstBoot) -> Result<Value, String> {
+        drive_with(address, &Value::Null, None, tool)
+    }
+
+    fn drive_with(
+        address: &Value,
+        network_data: &Value,
+        user_data: Option<&str>,
+        tool: FirstBoot,
+    ) -> Result<Value, String> {
         let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
         node.name = Some("Web_01".into());
         let extra = json!({"static_address": address});
         node.kept.update(Kept::field("extra", &extra));
-        config_drive(&node, &[MAC.to_owned()], &[KEY.to_owned()], tool)
+        node.kept.update(Kept::field("network_data", network_data));
+        let wanted = Deployment {
+            ssh_keys: vec![KEY.to_owned()],
+            has_ignition: tool == FirstBoot::Ignition,
+            user_data: user_data.map(Into::into),
+            ..Deployment::default()
+        };
+        let network = Network::read(&node, &[MAC.to_owned()], Some(MAC.to_owned()))?;
+        config_drive(&node, network, &wanted)
+    }
+
+    #[test]
+    fn a_static_address_goes_to_the_vlan_of_a_bond() {
+        let bond = json!({"id": "b", "type": "bond", "bond_links": ["x", "y"], "ethernet_mac_address": MAC});
+        let tag = json!({"id": "v", "type": "vlan", "vlan_link": "b", "vlan_id": 12});
+        for (links, vlan, link, count) in [
+            (json!([bond]), None, "b", 1),
+            (json!([bond]), Some(7), "tagged", 2),
+            (json!([bond, tag]), None, "v", 2),
+            (json!([bond, tag]), Some(12), "v", 2),
+        ] {
+            let address = json!({"address": "192.0.2.7/24", "vlan": vlan});
+            let given = json!({"links": links});
+            let drive = drive_with(&address, &given, None, FirstBoot::CloudInit).unwrap();
+            let data = &drive["network_data"];
+            assert_eq!(data["networks"][0]["link"], link);
+            assert_eq!(data["links"].as_array().unwrap().len(), count);
+            assert_eq!(drive["meta_data"][MARKER], json!({}));
+            let again = drive_with(&address, data, None, FirstBoot::CloudInit);
+            assert_eq!(again.unwrap()["network_data"], *data);
+            let refused = drive_with(&address, &given, None, FirstBoot::Ignition);
+            assert!(refused.unwrap_err().contains("bond"));
+        }
+    }
+
+    #[test]
+    fn user_data_is_used_or_refused() {
+        use FirstBoot::{CloudInit, Ignition};
+        let config = r#"{"ignition": {"version": "3.4.0"}}"#;
+        let saved = user_data("\u{feff}#!/bin/sh\r\ntrue\r\n", CloudInit).unwrap();
+        let drive = drive_with(&Value::Null, &Value::Null, Some(&saved), CloudInit);
+        assert_eq!(drive.unwrap()["user_data"], "#!/bin/sh\ntrue\n");
+        let drive = drive_with(&Value::Null, &Value::Null, Some(config), Ignition).unwrap();
+        let source = &drive["user_data"]["ignition"]["config"]["merge"][0]["source"];
+        assert_eq!(*source, format!("data:;base64,{}", STANDARD.encode(config)));
+        for (text, tool, expected) in [
+            (" \n", CloudInit, "empty"),
+            (config, CloudInit, "--first-boot ignition"),
+            ("variant: fcos\n", Ignition, "Butane"),
+        ] {
+            assert!(user_data(text, tool).unwrap_err().contains(expected));
+        }
     }
 
     #[test]
@@ -301,7 +269,7 @@ mod tests {
         let address = json!({"address": "192.0.2.101/23", "gateway": "192.0.2.1", "nameservers": ["192.0.2.2"]});
         let route = json!({"network": "0.0.0.0", "netmask": "0.0.0.0", "gateway": "192.0.2.1"});
         let expected = json!({
-            "meta_data": {"hostname": "web-01", "public_keys": {"0": KEY}},
+            "meta_data": {"hostname": "web-01", "public_keys": {"0": KEY}, MARKER: {PLACEHOLDER: MAC}},
             "network_data": {
                 "links": [{"id": "card", "type": "phy", "ethernet_mac_address": MAC}],
                 "networks": [{
@@ -314,6 +282,9 @@ mod tests {
         assert_eq!(drive(&address, FirstBoot::CloudInit), Ok(expected));
         let without = drive(&Value::Null, FirstBoot::CloudInit).unwrap();
         assert_eq!(without.get("network_data"), None);
+        let tagged = json!({"address": "192.0.2.101/23", "vlan": 4000});
+        let tagged = drive(&tagged, FirstBoot::CloudInit).unwrap();
+        assert_eq!(tagged["network_data"]["links"][0]["name"], "uplink");
     }
 
     #[test]
@@ -321,15 +292,18 @@ mod tests {
         let address = json!({"address": "2001:db8::7/64", "gateway": "2001:db8::1", "vlan": 12});
         let config = drive(&address, FirstBoot::Ignition).unwrap()["user_data"].take();
         assert_eq!(config["passwd"]["users"][0]["sshAuthorizedKeys"][0], KEY);
-        let text = |number: usize| {
+        let has = |number: usize, text: &str| {
             let source = &config["storage"]["files"][number]["contents"]["source"];
-            let (_, encoded) = source.as_str().unwrap().split_once(',').unwrap();
-            String::from_utf8(STANDARD.decode(encoded).unwrap()).unwrap()
+            let encoded = data_url(text).replace("data:,", "");
+            source.as_str().unwrap().contains(&encoded)
         };
-        assert_eq!(text(0), "web-01\n");
-        assert!(text(1).contains("[ipv6]\nmethod=manual\naddress1=2001:db8::7/64,2001:db8::1\n"));
-        assert!(text(2).ends_with("VLAN=vlan12\n"));
-        assert!(text(4).ends_with("Address=2001:db8::7/64\nGateway=2001:db8::1\n"));
+        assert!(has(0, "web-01\n"));
+        assert!(has(
+            1,
+            "[ipv6]\nmethod=manual\naddress1=2001:db8::7/64,2001:db8::1\n"
+        ));
+        assert!(has(2, "VLAN=vlan12\n"));
+        assert!(has(4, "Address=2001:db8::7/64\nGateway=2001:db8::1\n"));
     }
 
     #[test]

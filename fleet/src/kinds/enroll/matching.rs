@@ -10,9 +10,9 @@ use baton_inventory::{Place, Row};
 use baton_model::driver::BmcTarget;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::{NodeId, parse_uuid};
+use baton_model::nic;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::Kind;
 use baton_model::state::ClusterState;
 use baton_model::url::Url;
 use std::collections::HashMap;
@@ -202,10 +202,11 @@ impl Matcher {
             ("name", state.node_by_name(wanted_name)),
             ("UUID", uuid.and_then(|uuid| state.node(NodeId(uuid)))),
         ];
-        named.extend(wanted.macs().map(|mac| {
-            let port = state.objects().by_address(Kind::Port, mac);
-            ("MAC address", port.and_then(|port| state.node(port.node?)))
-        }));
+        named.extend(
+            wanted
+                .macs()
+                .map(|mac| ("MAC address", nic::node_of(state, mac))),
+        );
         let mut others = named.iter().filter_map(|(_, node)| *node);
         let node = by_bmc.as_ref();
         let node = node.or_else(|| others.find(|node| !is_verified(node)));

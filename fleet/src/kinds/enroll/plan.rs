@@ -6,9 +6,13 @@ use super::matching::{Entry, is_verified};
 use super::row::{Wanted, protocol_of, word};
 use crate::backend::Request;
 use baton_admin_types::{Certificate, EnrollAction, EnrollMachine};
-use baton_model::hardware::{InspectInterface, Provided, Slot, Validation, bmc_target, validate};
+use baton_model::boot_report::has_port;
+use baton_model::hardware::{
+    Enabled, InspectInterface, Provided, Slot, Validation, bmc_target, validate,
+};
 use baton_model::ids::NodeId;
 use baton_model::machine::BmcError;
+use baton_model::nic;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -30,6 +34,8 @@ pub struct Planner {
     pub provided: Provided,
     /// Whether the conductor serves boot files.
     pub serves_files: bool,
+    /// The interfaces that nodes can have.
+    pub enabled: Enabled,
     /// `[DEFAULT] default_resource_class`
     pub default_resource_class: Option<Box<str>>,
     /// The certificates that the user has accepted.
@@ -78,7 +84,7 @@ impl Planner {
     }
 
     pub(super) fn inspection(&self, state: &ClusterState, node: &NodeRecord) -> Inspection {
-        Inspection::of(self, node, has_port(state, node))
+        Inspection::of(self, state, node)
     }
 
     /// Returns the preview of one row.
@@ -114,7 +120,7 @@ impl Planner {
     fn is_done(&self, node: &NodeRecord) -> bool {
         let has_failed = node.provision_state == ProvisionState::InspectFailed && !node.maintenance;
         let inspection = self.inspection(&self.state.read(), node);
-        let is_inspected = !matches!(inspection, Inspection::InBand | Inspection::OutOfBand);
+        let is_inspected = matches!(inspection, Inspection::Unneeded | Inspection::Impossible(_));
         is_verified(node) && is_inspected && !has_failed && !is_enrolling(node)
     }
 }
@@ -125,10 +131,6 @@ pub(super) const fn is_enrolling(node: &NodeRecord) -> bool {
         node.provision_state,
         ProvisionState::Verifying | ProvisionState::Inspecting | ProvisionState::InspectWait
     )
-}
-
-pub(super) fn has_port(state: &ClusterState, node: &NodeRecord) -> bool {
-    state.objects().count_of_node(node.id, Kind::Port) > 0
 }
 
 /// Returns the requests for the rack, the ports and the traits that a node lacks.
@@ -173,10 +175,10 @@ fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &Login) -> Va
         let class = options.default_resource_class.as_deref();
         body["resource_class"] = class.unwrap_or(RESOURCE_CLASS).into();
     }
-    if let Some(address) = &wanted.static_address {
+    for (key, value) in wanted.extra() {
         let extra = body["extra"].as_object().cloned();
         body["extra"] = extra.unwrap_or_default().into();
-        body["extra"]["static_address"] = address.clone();
+        body["extra"][key] = value;
     }
     body
 }
@@ -206,9 +208,8 @@ fn patch(node: &NodeRecord, name: &str, wanted: &Wanted, login: &Login) -> Optio
     }
     let extra = node.kept.get("extra").map(serde_json::from_str::<Value>);
     let extra = extra.and_then(Result::ok).unwrap_or_default();
-    let address = wanted.static_address.as_ref();
-    if let Some(address) = address.filter(|address| extra["static_address"] != **address) {
-        patch.push(add("/extra/static_address", address));
+    for (key, value) in wanted.extra().filter(|(key, value)| extra[*key] != *value) {
+        patch.push(add(&format!("/extra/{key}"), &value));
     }
     let own = bmc_target(node).ok();
     if own.as_ref().and_then(protocol_of) != Some(login.protocol) {
@@ -240,6 +241,8 @@ pub(super) enum Inspection {
     OutOfBand,
     /// The machine boots the ramdisk.
     InBand,
+    /// The BMC lists no network card, so the node needs the inspect interface `agent`.
+    NeedsAgent,
     /// Its MAC addresses stay unknown, for this reason.
     Impossible(&'static str),
 }
@@ -249,7 +252,11 @@ pub(super) const IS_RUNNING: &str =
     "the machine is running, and is not restarted; `baton deploy` will find them";
 
 impl Inspection {
-    fn of(options: &Planner, node: &NodeRecord, has_port: bool) -> Self {
+    fn of(options: &Planner, state: &ClusterState, node: &NodeRecord) -> Self {
+        let enabled = options.enabled.interfaces.get(&Slot::Inspect);
+        let has_agent = enabled.is_some_and(|all| all.iter().any(|name| &**name == "agent"));
+        // If a card was found, another node has its port, and its machine must not be booted.
+        let has_no_card = || !nic::was_any_found(state, node.id);
         let is_free = matches!(
             node.provision_state,
             ProvisionState::Manageable | ProvisionState::InspectFailed
@@ -258,7 +265,11 @@ impl Inspection {
         match node.interfaces.inspect {
             _ if !is_free || node.maintenance => Self::Unneeded,
             InspectInterface::Redfish if is_first => Self::OutOfBand,
-            _ if has_port => Self::Unneeded,
+            _ if has_port(state, node) => Self::Unneeded,
+            InspectInterface::Redfish if has_agent && has_no_card() => Self::NeedsAgent,
+            InspectInterface::Agent if !is_first && has_no_card() => {
+                Self::Impossible("the BMC lists none; `baton deploy` will find them")
+            }
             _ if !is_first => Self::Impossible("the inspection found none; add one to the file"),
             InspectInterface::Agent => {
                 let boot = validate(node, Slot::Boot, options.provided);

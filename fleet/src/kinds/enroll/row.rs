@@ -3,6 +3,7 @@
 use baton_inventory::{Bmc, Machine, Protocol, StaticAddress};
 use baton_model::driver::{BmcTarget, ipmi, redfish};
 use baton_model::ids::{NodeId, is_name};
+use baton_model::nic::NAMED_MAC;
 use baton_model::node::rack;
 use baton_model::secret::Secret;
 use serde_json::{Map, Value, json};
@@ -31,7 +32,7 @@ pub(super) struct Wanted {
     pub(super) rack: Option<Box<str>>,
     pub(super) ports: Vec<Map<String, Value>>,
     /// The value of `extra.static_address`.
-    pub(super) static_address: Option<Value>,
+    static_address: Option<Value>,
     /// Further fields of the node, as an object.
     pub(super) fields: Secret<Value>,
 }
@@ -91,6 +92,18 @@ impl Wanted {
         let further = self.field("driver_info").as_object().cloned();
         info.extend(further.unwrap_or_default());
         info
+    }
+
+    /// The keys of `extra` that configure the network of the installed system. A row with several
+    /// MAC addresses only lists the cards, and chooses none.
+    pub(super) fn extra(&self) -> impl Iterator<Item = (&'static str, Value)> {
+        let only = self.macs().next().filter(|_| self.ports.len() == 1);
+        let named = self.field("extra")[NAMED_MAC].as_str().or(only);
+        let address = self.static_address.clone();
+        let address = address.map(|address| ("static_address", address));
+        address
+            .into_iter()
+            .chain(named.map(|mac| (NAMED_MAC, Value::from(mac))))
     }
 
     /// The MAC addresses of the ports.

@@ -1,0 +1,41 @@
+//! Creates the RAID volumes of `target_raid_config` in a deployment, before the image is written.
+
+use baton_model::json::Json;
+use baton_model::machine::BootMode;
+use baton_model::node::boot::wanted_mode;
+use baton_model::node::record::NodeRecord;
+use serde_json::{Value, json};
+
+/// After the start of the agent (100), and before `write_image` (80).
+const PRIORITY: u32 = 90;
+
+fn volumes(config: &Json) -> Vec<Value> {
+    match config.to_map().remove("logical_disks") {
+        Some(Value::Array(volumes)) => volumes,
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the volumes that the operator wants, if any.
+pub(super) fn wanted(node: &NodeRecord) -> Option<Vec<Value>> {
+    Some(volumes(&node.target_raid_config)).filter(|all| !all.is_empty())
+}
+
+/// Returns `deploy_steps` for the provision request, unless the machine has volumes of the wanted
+/// levels already.
+pub(super) fn steps(node: &NodeRecord) -> Result<Option<Value>, String> {
+    let (wanted, made) = (wanted(node).unwrap_or_default(), volumes(&node.raid_config));
+    let count = |all: &[Value], level| all.iter().filter(|one| one["raid_level"] == level).count();
+    let mut levels = wanted.iter().map(|one| one["raid_level"].clone());
+    if levels.all(|level| count(&made, level.clone()) >= count(&wanted, level)) {
+        return Ok(None);
+    }
+    let is_software = wanted.iter().any(|one| one["controller"] == "software");
+    if is_software && wanted_mode(node) == BootMode::Bios {
+        return Err("its target_raid_config is a software RAID, which `baton deploy` can boot only with UEFI".to_owned());
+    }
+    Ok(Some(json!([{
+        "interface": "raid", "step": "apply_configuration", "priority": PRIORITY,
+        "args": {"raid_config": node.target_raid_config.to_map(), "delete_existing": true},
+    }])))
+}

@@ -1,0 +1,77 @@
+//! The operating system that `baton deploy` has installed: its network port, and whether it has
+//! reported its first start (ADR 58).
+
+use super::ramdisk::{Randomness, secret};
+use super::record::NodeRecord;
+use crate::ids::WallMs;
+use crate::machine::SystemPort;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::fmt;
+use std::net::IpAddr;
+
+/// The key in `meta_data` of a config drive that the conductor completes when the agent fetches it.
+/// Its value is an object.
+pub const MARKER: &str = "baton_first_boot";
+
+/// The key below [`MARKER`] for a MAC address in the drive that stands for the chosen port.
+pub const PLACEHOLDER: &str = "port";
+
+/// The start of the path at which a system reports: `/started/NODE/TOKEN`.
+pub const REPORT_PATH: &str = "/started/";
+
+/// The report of a system.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Started {
+    /// When it arrived.
+    pub at: WallMs,
+    /// The address of the system.
+    pub address: IpAddr,
+}
+
+/// It exists from the start of the deploy agent until the node is undeployed or deployed again.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InstalledSystem {
+    /// Authenticates the report.
+    pub token: Box<str>,
+    /// `None` if the image or the operator's `network_data` chooses.
+    pub port: Option<SystemPort>,
+    /// `None` until the system reports.
+    pub started: Option<Started>,
+}
+
+impl fmt::Debug for InstalledSystem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("InstalledSystem")
+            .field("port", &self.port)
+            .field("started", &self.started)
+            .finish_non_exhaustive()
+    }
+}
+
+impl InstalledSystem {
+    /// Returns the record of a system that is about to be written.
+    #[must_use]
+    pub fn new(randomness: &Randomness, port: Option<SystemPort>) -> Self {
+        Self {
+            token: secret(&randomness[..2]).into(),
+            port,
+            started: None,
+        }
+    }
+}
+
+/// Whether a config drive has the [`MARKER`].
+#[must_use]
+pub fn is_marked(drive: &Value) -> bool {
+    drive["meta_data"][MARKER].is_object()
+}
+
+/// Returns the config drive of a node if it has the [`MARKER`].
+#[must_use]
+pub fn marked_drive(node: &NodeRecord) -> Option<Value> {
+    // Other drives can be large, and are not parsed.
+    node.instance_info.as_str().find(MARKER)?;
+    let drive = node.instance_info.to_map().remove("configdrive");
+    drive.filter(is_marked)
+}
