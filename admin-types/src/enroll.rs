@@ -20,6 +20,9 @@ pub struct EnrollRequest {
     pub trust_changed: Vec<String>,
     #[serde(default)]
     pub retry_logins: bool,
+    /// Stop after the first login of each node, which shows whether its BMC demands a new password.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub logins_only: bool,
     /// Send the preview as lines of JSON.
     #[serde(default)]
     pub lines: bool,
@@ -58,6 +61,8 @@ pub struct EnrollMachine {
     pub rack: Option<Box<str>>,
     pub action: EnrollAction,
     pub error: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     pub certificate: Option<Certificate>,
 }
 

@@ -45,6 +45,13 @@ pub struct EnrollArgs {
     /// Try credentials again that a BMC has refused, after you have corrected the BMC.
     #[arg(long)]
     retry_logins: bool,
+    /// Give a new password to each BMC that demands one, and first write it to this CSV file. The
+    /// passwords that the file already has are used, so this also continues an interrupted run.
+    #[arg(long, value_name = "FILE")]
+    new_passwords: Option<PathBuf>,
+    /// Length of those passwords. Default: 16, or the nearest length that the BMC reports.
+    #[arg(long, value_name = "N", requires = "new_passwords", value_parser = clap::value_parser!(u8).range(8..=32))]
+    password_length: Option<u8>,
 }
 
 fn fingerprint(text: &str) -> Result<String, &'static str> {
@@ -136,7 +143,7 @@ fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
             let [sha256, subject] = cells![certificate.sha256, certificate.subject];
             certificates.push([bmc, sha256, subject]);
         }
-        match machine.error.as_deref() {
+        match machine.error.as_ref().or(machine.warning.as_ref()) {
             Some(error) if node == place => errors.push_str(&format!("{place}: {error}\n")),
             Some(error) => errors.push_str(&format!("{place}: {node}: {error}\n")),
             None => {}
@@ -171,6 +178,7 @@ impl AdminClient {
             trust: Vec::new(),
             trust_changed: args.trust.clone(),
             retry_logins: args.retry_logins,
+            logins_only: false,
             lines: true,
         };
         let (mut head, mut machines) = (None, Vec::new());
@@ -194,7 +202,7 @@ impl AdminClient {
 
         let is_changing = |one: &&wire::EnrollMachine| !matches!(one.action, Unchanged | Error);
         let changing: Vec<_> = machines.iter().filter(is_changing).collect();
-        if args.dry_run || changing.is_empty() {
+        if args.dry_run || (changing.is_empty() && args.new_passwords.is_none()) {
             let failed = machines.iter().filter(|one| one.action == Error);
             return match (failed.count(), machines.len()) {
                 (0, _) => Ok(()),
@@ -206,6 +214,19 @@ impl AdminClient {
         let trusted = args.review(&changing)?;
         let trusted = trusted.ok_or_else(|| ClientError::new("cancelled; nothing was changed"))?;
         body.trust = Vec::from_iter(trusted);
-        self.run_bulk("/admin/v1/enroll", &body, print).await
+        let (path, mut rotated) = ("/admin/v1/enroll", Ok(()));
+        if let Some(file) = &args.new_passwords {
+            // The last request reports the rows that still fail.
+            body.logins_only = true;
+            print("logging in to find the BMCs that demand a new password");
+            self.follow_bulk(path, &body, &|_| {}).await?;
+            (body.logins_only, body.retry_logins) = (false, false);
+            let valid = machines.iter().filter(|one| one.action != Error);
+            let nodes = valid.map(|one| one.node.as_str()).collect();
+            let rotation = self.rotate_expired(&nodes, file, args.password_length, print);
+            rotated = rotation.await;
+        }
+        let enrolled = self.run_bulk(path, &body, print).await;
+        rotated.and(enrolled)
     }
 }

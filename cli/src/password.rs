@@ -5,7 +5,7 @@
 use super::args::{AdminArgs, names};
 use super::screen::confirm;
 use super::status::{cells, display_text};
-use super::{ClientError, enroll};
+use super::{AdminClient, ClientError, enroll};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use baton_admin_types as wire;
@@ -24,6 +24,10 @@ const PATH: &str = "/admin/v1/bulk/passwords";
 
 /// Maximum number of BMCs that are asked for their password rules at once. Each takes a connection.
 const READS_MAX: usize = 50;
+
+/// Maximum number of accounts whose nodes one selector names. A selector has at most 2000 terms,
+/// and the BMC of a chassis often has four nodes.
+const ACCOUNTS_MAX: usize = 500;
 
 /// The classes of characters, without those that look alike. Dell, HPE and Lenovo all accept these
 /// symbols (ironcore-dev/metal-operator, `manufacturerPasswordConfigs`).
@@ -166,6 +170,19 @@ fn create(path: &Path, text: &str) -> io::Result<()> {
     File::open(absolute.parent().unwrap_or(&absolute))?.sync_all()
 }
 
+/// Appends the rows of the CSV `new` to a file with the content `saved`. A file with other columns
+/// is the operator's own, and stays as it is.
+fn extend(path: &Path, saved: &[u8], new: &str) -> io::Result<()> {
+    let (header, rows) = new.split_at(new.find('\n').map_or(0, |end| end + 1));
+    if rows.is_empty() || !saved.starts_with(header.as_bytes()) {
+        return Ok(());
+    }
+    let mut file = File::options().append(true).open(path)?;
+    let start = if saved.ends_with(b"\n") { "" } else { "\n" };
+    file.write_all(format!("{start}{rows}").as_bytes())?;
+    file.sync_all()
+}
+
 /// Returns the content of a file in base64.
 fn read(path: &Path) -> Result<String, ClientError> {
     enroll::read(path).map(|bytes| BASE64_STANDARD.encode(bytes))
@@ -282,18 +299,8 @@ impl PasswordCommand {
             return operator.run_bulk(PATH, &body, print).await;
         };
         let (name, accounts) = (path.display(), &preview.accounts);
-        let lengths = stream::iter(accounts).map(async |account| {
-            if let Some(length) = length {
-                return length;
-            }
-            let node = display_text(&account.nodes.first());
-            let path = format!("/admin/v1/nodes/{node}/redfish?path=/redfish/v1/AccountService");
-            // IPMI has no such resource, and the rotation reports any other error.
-            let service = operator.ask_bmc(Method::GET, &path, Value::Null).await;
-            allowed_length(&service.unwrap_or_default())
-        });
-        let lengths = lengths.buffered(run.at_once.clamp(1, READS_MAX));
-        let file = generate_file(accounts, lengths.collect().await)?;
+        let lengths = operator.lengths(accounts, length, run.at_once).await;
+        let file = generate_file(accounts, lengths)?;
         let failed = format!("could not create {name}; nothing was changed");
         create(&path, &file).map_err(ClientError::because(failed))?;
         print(&format!(
@@ -301,6 +308,86 @@ impl PasswordCommand {
         ));
         body.file = BASE64_STANDARD.encode(file).into();
         operator.run_bulk(PATH, &body, print).await
+    }
+}
+
+impl AdminClient {
+    /// Returns the length of the password for each account: `length`, or one that its BMC allows.
+    async fn lengths(
+        &self,
+        accounts: &[wire::BmcAccount],
+        length: Option<u8>,
+        at_once: usize,
+    ) -> Vec<u8> {
+        let lengths = stream::iter(accounts).map(async |account| {
+            if let Some(length) = length {
+                return length;
+            }
+            let node = display_text(&account.nodes.first());
+            let path = format!("/admin/v1/nodes/{node}/redfish?path=/redfish/v1/AccountService");
+            // IPMI has no such resource, and the rotation reports any other error.
+            let service = self.ask_bmc(Method::GET, &path, Value::Null).await;
+            allowed_length(&service.unwrap_or_default())
+        });
+        lengths
+            .buffered(at_once.clamp(1, READS_MAX))
+            .collect()
+            .await
+    }
+
+    /// Rotates the passwords of those of `nodes` whose BMCs demand it. Takes the passwords from the
+    /// file at `path`, after it has added those that the file lacks.
+    pub(super) async fn rotate_expired(
+        &self,
+        nodes: &HashSet<&str>,
+        path: &Path,
+        length: Option<u8>,
+        print: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let mut body = wire::PasswordRequest {
+            action: wire::PasswordAction::Rotate,
+            select: Some("login=expired".to_owned()),
+            file: None,
+            at_once: READS_MAX,
+            failures: u32::MAX as usize,
+        };
+        let mut preview: wire::PasswordPreview =
+            self.call(&format!("{PATH}/preview"), &body).await?;
+        preview.rejected.retain(|one| nodes.contains(&*one.node));
+        print_rejected(&preview, print);
+        let mut accounts = preview.accounts;
+        accounts.retain(|one| one.nodes.iter().any(|node| nodes.contains(&**node)));
+        if accounts.is_empty() {
+            return Ok(());
+        }
+        let selectors = accounts.chunks(ACCOUNTS_MAX).map(|accounts| {
+            let nodes = accounts.iter().flat_map(|one| &one.nodes);
+            nodes.map(|node| &**node).collect::<Vec<_>>().join(" ")
+        });
+        let selectors: Vec<String> = selectors.collect();
+
+        let saved = path.exists().then(|| enroll::read(path)).transpose()?;
+        let rows = saved.as_deref().map(baton_inventory::read_with_repeats);
+        let (name, rows) = (path.display(), rows.transpose());
+        let rows = rows.map_err(ClientError::because(format!("could not read {name}")))?;
+        let rows = rows.into_iter().flat_map(|file| file.rows);
+        let listed: HashSet<String> = rows.filter_map(|row| row.machine.ok()?.name).collect();
+        accounts.retain(|one| !one.nodes.iter().any(|node| listed.contains(&**node)));
+        let new = generate_file(&accounts, self.lengths(&accounts, length, READS_MAX).await)?;
+        let written = match saved {
+            None => create(path, &new),
+            Some(saved) => extend(path, &saved, &new),
+        };
+        let failed = format!("could not write {name}; no password was changed");
+        written.map_err(ClientError::because(failed))?;
+        print(&format!("{name} has the new passwords; keep it"));
+        body.file = Some(read(path)?);
+        let mut result = Ok(());
+        for select in selectors {
+            body.select = Some(select);
+            result = result.and(self.run_bulk(PATH, &body, print).await);
+        }
+        result
     }
 }
 

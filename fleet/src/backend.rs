@@ -43,6 +43,10 @@ pub enum Request {
     ChangeDriver(Value),
     /// Creates a port of the node.
     CreatePort(Map<String, Value>),
+    /// A JSON patch of the port with this UUID.
+    PatchPort(String, Value),
+    /// Deletes the port with this UUID.
+    DeletePort(String),
     /// Replaces the traits.
     SetTraits(Vec<Value>),
     /// Sets the rack.
@@ -53,6 +57,8 @@ pub enum Request {
     Sync,
     /// Asks the BMC for the power state.
     ReadPower,
+    /// Asks the BMC for the hardware.
+    ReadInventory,
     /// Asks the node's conductor what it waits for.
     ReadLive,
     /// Compares the machine with a baseline.
@@ -88,11 +94,14 @@ impl Request {
             | Self::Patch(_)
             | Self::ChangeDriver(_)
             | Self::CreatePort(_)
+            | Self::PatchPort(..)
+            | Self::DeletePort(_)
             | Self::SetTraits(_)
             | Self::SetRack(_)
             | Self::Password(_)
             | Self::Sync
             | Self::ReadPower
+            | Self::ReadInventory
             | Self::ReadLive
             | Self::Compare { .. } => return None,
         };

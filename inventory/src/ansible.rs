@@ -5,10 +5,12 @@
 mod groups;
 pub(crate) mod ini;
 
+use crate::address;
 use crate::draft::{Draft, Field};
 use crate::entry::{self, Entries, Object, object};
 use crate::list::{FileError, Inventory, List, joined};
-use crate::machine::{Machine, Place};
+use crate::machine::{Machine, Place, Protocol};
+use crate::metal3;
 use crate::title::{self, Rank};
 use crate::tree::{self, Tree};
 use groups::Groups;
@@ -141,7 +143,7 @@ fn meaning(key: &str) -> Option<(Field, Rank)> {
         Field::BmcPort | Field::Username | Field::Password | Field::Protocol | Field::SystemId => {
             *rank == Rank::Certain
         }
-        Field::Mac | Field::Rack => true,
+        Field::Mac | Field::Rack | Field::RootDevice | Field::RootHint(_) => true,
         _ => key.starts_with("ipv4_"),
     })
 }
@@ -177,17 +179,24 @@ fn machine(
 ) -> Result<Machine, String> {
     let (mut draft, mut used) = (Draft::default(), Vec::new());
     draft.set(Field::Name, name)?;
+    let mut variables = object("the host", Value::Object(variables))?;
+    drop_second_protocol(&mut variables);
     // `ipmi_address` alone says nothing: playbooks use it for Redfish too.
     if variables.contains_key("redfish_address") {
         draft.set(Field::Protocol, "redfish")?;
     } else if variables.contains_key("ipmi_port") {
         draft.set(Field::Protocol, "ipmi")?;
     }
-    for (key, value) in object("the host", Value::Object(variables))? {
-        if meaning(&key).is_some() {
+    for (key, value) in variables {
+        if value.is_object() && key == "root_device" && value.get("__ansible_unsafe").is_none() {
+            add_hints(&mut draft, &key, object(&key, value)?)?;
+        } else if ["root_device_hints", "rootDeviceHints"].contains(&key.as_str()) {
+            let hints = metal3::root_device(value).map_err(|cause| format!("`{key}`: {cause}"))?;
+            add_hints(&mut draft, &key, hints)?;
+        } else if meaning(&key).is_some() {
             let value = literal(value).map_err(|cause| format!("`{key}`: {cause}"))?;
             used.push((key, value));
-        } else if ["ipmi_target_address", "root_device"].contains(&key.as_str()) {
+        } else if ["ipmi_target_address", "root_device_hint"].contains(&key.as_str()) {
             // Without it, baton would switch another machine or overwrite another disk.
             let text = "is not read from an Ansible inventory: enroll this host in another format";
             return Err(format!("`{key}` {text}"));
@@ -197,6 +206,38 @@ fn machine(
     }
     entries.set_by_title(&mut draft, used)?;
     Ok(draft.finish(list)?)
+}
+
+/// Of a host with addresses for both protocols, removes the variables of the one that is not used.
+/// Its credentials stay if they are the only ones.
+fn drop_second_protocol(variables: &mut Object) {
+    let field = |key: &str| meaning(key).map(|(field, _)| field);
+    let has = |prefix| {
+        variables
+            .keys()
+            .any(|key| key.starts_with(prefix) && is_bmc(key))
+    };
+    if !has("ipmi_") || !has("redfish_") {
+        return;
+    }
+    let wants_ipmi = variables.iter().any(|(key, value)| {
+        field(key) == Some(Field::Protocol)
+            && value.as_str().and_then(address::protocol) == Some(Protocol::Ipmi)
+    });
+    let unused = if wants_ipmi { "redfish_" } else { "ipmi_" };
+    let others = variables.keys().filter(|key| !key.starts_with(unused));
+    let others: Vec<_> = others.filter_map(|key| field(key)).collect();
+    variables.retain(|key, _| match field(key) {
+        _ if !key.starts_with(unused) => true,
+        Some(login @ (Field::Username | Field::Password)) => !others.contains(&login),
+        other => other.is_none(),
+    });
+}
+
+fn add_hints(draft: &mut Draft, key: &str, hints: Object) -> Result<(), String> {
+    let mut hints = hints.into_iter();
+    let added = hints.try_for_each(|(name, value)| draft.add_hint(&name, literal(value)?));
+    added.map_err(|cause| format!("`{key}`: {cause}"))
 }
 
 /// Refuses a value that Ansible would first decrypt or render.

@@ -3,6 +3,7 @@
 use crate::address::{self, Cause};
 use crate::list::List;
 use crate::machine::{Bmc, Machine, Protocol, StaticAddress};
+use baton_model::hardware::root_device::check_hints;
 use baton_model::hardware::{Slot, general_interface, known_interface};
 use baton_model::secret::Secret;
 use baton_model::text::is_printable;
@@ -36,6 +37,8 @@ pub(crate) enum Field {
     AddressMac,
     Vlan,
     RootDevice,
+    /// Another root device hint of Ironic.
+    RootHint(&'static str),
     BootInterface,
     Architecture,
     /// A text field of the node.
@@ -141,9 +144,15 @@ impl Draft {
             Field::RootDevice if text.starts_with("/dev/") => {
                 let is_path = text.starts_with("/dev/disk/by-path/");
                 let hint = if is_path { "by_path" } else { "name" };
-                self.insert_in("properties", "root_device", json!({ hint: text }));
+                self.add_hint(hint, text.into())?;
             }
             Field::RootDevice => return Err("not a device such as /dev/sda"),
+            Field::RootHint("size") => {
+                let size = whole.parse::<u64>().map_or(text.into(), Value::from);
+                let cause = "not a number of GiB, such as 447 or >= 400";
+                self.add_hint("size", size).or(Err(cause))?;
+            }
+            Field::RootHint(hint) => self.add_hint(hint, text.into())?,
             Field::BootInterface => {
                 let name = text.to_ascii_lowercase();
                 let known = interface(Slot::Boot, &name).or(address::boot_interface(text));
@@ -177,6 +186,19 @@ impl Draft {
         if let Some(map) = entry.as_object_mut() {
             map.insert(key.into(), value.into());
         }
+    }
+
+    /// Adds a root device hint. The disk must match all of them.
+    pub(crate) fn add_hint(&mut self, name: &str, value: Value) -> Result<(), Cause> {
+        check_hints(&json!({ name: value })).or(Err("not a root device hint of Ironic"))?;
+        let hints = self.fields.get("properties").map(|all| &all["root_device"]);
+        let mut hints = hints
+            .and_then(Value::as_object)
+            .cloned()
+            .unwrap_or_default();
+        hints.insert(name.into(), value);
+        self.insert_in("properties", "root_device", hints);
+        Ok(())
     }
 
     fn boot_as_in(&mut self, scheme: &str) {

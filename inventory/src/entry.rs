@@ -299,7 +299,7 @@ fn capabilities(value: Value) -> Value {
 pub(crate) fn set(draft: &mut Draft, field: Field, key: &str, value: &Value) -> Result<(), String> {
     let is_numeric = matches!(
         field,
-        Field::BmcPort | Field::Netmask | Field::Vlan | Field::Size(_)
+        Field::BmcPort | Field::Netmask | Field::Vlan | Field::Size(_) | Field::RootHint("size")
     );
     let result = match value {
         Value::String(text) if field == Field::Password && text.contains(char::is_control) => {

@@ -47,6 +47,9 @@ const EKS: [&str; 6] = [
     "nameservers",
 ];
 
+/// The columns of Dell Omnia's `pxe_mapping_file.csv`.
+const OMNIA: [&str; 4] = ["servicetag", "adminmac", "adminip", "bmcip"];
+
 pub(crate) struct Column {
     pub(crate) index: usize,
     pub(crate) field: Field,
@@ -192,6 +195,19 @@ impl Layout {
         let is_eks = EKS.into_iter().all(has);
         let is_netbox = ["name", "status", "site"].into_iter().all(has) || has("oobip");
         let mut meanings: Vec<_> = keys.iter().map(|key| title::meaning(key)).collect();
+        // Elsewhere, `Admin` can mean any network.
+        let mut fields = meanings.iter().flatten().map(|(field, _)| field);
+        if OMNIA.into_iter().all(has)
+            && !fields.any(|one| matches!(one, Field::Mac | Field::Address))
+        {
+            for (key, meaning) in keys.iter().zip(&mut meanings) {
+                match key.as_str() {
+                    "adminmac" => *meaning = Some((Field::Mac, Rank::Certain)),
+                    "adminip" => *meaning = Some((Field::Address, Rank::Certain)),
+                    _ => {}
+                }
+            }
+        }
         for (at, key) in keys.iter().enumerate().skip(1) {
             // Elsewhere, `Port` is that of a switch, and `Disk` a size.
             if key == "port" && matches!(meanings[at - 1], Some((Field::Bmc, _))) {

@@ -252,7 +252,7 @@ fn login(mut secret: Value) -> Login {
 }
 
 /// A hint that was left out could select another disk, so an unknown one is an error.
-fn root_device(hints: Value) -> Result<Object, String> {
+pub(crate) fn root_device(hints: Value) -> Result<Object, String> {
     let mut all = Object::new();
     for (key, value) in object("`rootDeviceHints`", hints)? {
         check_rendered("rootDeviceHints", &value)?;

@@ -11,7 +11,7 @@
 pub mod fake;
 mod interfaces;
 mod power_driver;
-mod root_device;
+pub mod root_device;
 mod types;
 mod validate;
 mod vendors;

@@ -185,6 +185,8 @@ features! {
         Preconditions,
         /// The leader checks the quorum before it changes the voters.
         QuorumCheck,
+        /// A node records that its BMC demands a new password, and can get one in `enroll`.
+        RequiredPasswordChange,
         /// The API recognises Nova's stale stop of a held node.
         StaleStopCheck,
         /// The record has the port and the first start of a system that `baton deploy` installs.

@@ -6,8 +6,10 @@ use crate::deploy::{machine, reaches};
 use crate::support::{BATON, Client, Dev, Running, eventually, exchange, get};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use rustix::process::Signal;
 use serde_json::{Value, json};
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
@@ -23,6 +25,10 @@ struct Site {
 
 impl Site {
     fn start(machines: u32, conductors: &str) -> Self {
+        Self::start_with(machines, conductors, &[])
+    }
+
+    fn start_with(machines: u32, conductors: &str, more: &[&str]) -> Self {
         let data = tempfile::tempdir().expect("a directory");
         let audit = data.path().join("audit.log").display().to_string();
         // A refused login can then be retried after 3 s.
@@ -31,6 +37,7 @@ impl Site {
             variables.push(("BATON__LOG__AUDIT_FILE", &audit));
         }
         let arguments = ["--conductors", conductors, "--step-delay", "100"];
+        let arguments = [&arguments, more].concat();
         let dev = Dev::start_configured(machines, &data.path().join("dev"), &arguments, &variables);
         for name in dev.nodes(1).keys() {
             let path = format!("/v1/nodes/{name}");
@@ -84,9 +91,37 @@ impl Site {
         get(self.dev.admin(1), &format!("/admin/v1/nodes/{name}")).expect("it is enrolled")
     }
 
-    fn macs(&self, name: &str) -> usize {
+    fn ports(&self, name: &str) -> Vec<String> {
         let ports = get(self.dev.api(1), &format!("/v1/nodes/{name}/ports")).expect("a list");
-        ports["ports"].as_array().map_or(0, Vec::len)
+        let ports = ports["ports"].as_array().into_iter().flatten();
+        let macs = ports.filter_map(|port| port["address"].as_str());
+        macs.map(str::to_owned).collect()
+    }
+
+    fn macs(&self, name: &str) -> usize {
+        self.ports(name).len()
+    }
+
+    fn set(&self, name: &str, values: &[(&str, Value)]) {
+        let add =
+            |(path, value): &(&str, Value)| json!({"op": "add", "path": path, "value": value});
+        let patch = Value::from_iter(values.iter().map(add)).to_string();
+        let path = format!("/v1/nodes/{name}");
+        eventually("a patch", || {
+            exchange(self.dev.api(1), "PATCH", &path, &patch)
+        });
+    }
+
+    /// Checks at the BMCs that they have the passwords of a file, by enrolling them anew from it.
+    fn assert_passwords(&self, saved: &Path, names: &[&str]) {
+        for name in names {
+            let path = format!("/v1/nodes/{name}");
+            eventually("a deletion", || {
+                exchange(self.dev.api(1), "DELETE", &path, "")
+            });
+        }
+        let all = format!("{0} of {0} machines succeeded", names.len());
+        assert_line(&self.enroll(1, saved, &["--yes"], 0), &[&all]);
     }
 }
 
@@ -116,8 +151,9 @@ fn a_spreadsheet_becomes_nodes_that_deploy_and_a_second_run_changes_nothing() {
     let machines = &preview.expect("one document")["machines"];
     let ipmi = json!({
         "place": "line 2", "node": "off", "bmc": site.bmc(0), "protocol": "ipmi", "rack": "rack-12",
-        "action": "create", "error": null, "certificate": null,
+        "action": "create", "error": null, "certificate": null, "warning": machines[0]["warning"],
     });
+    assert_line(&ipmi["warning"].to_string(), &["uses IPMI", "Redfish: "]);
     assert_eq!(machines[0], ipmi);
     assert_eq!(machines[2]["protocol"], "redfish");
     let sha256 = machines[2]["certificate"]["sha256"].as_str().expect("TLS");
@@ -179,7 +215,7 @@ fn a_spreadsheet_becomes_nodes_that_deploy_and_a_second_run_changes_nothing() {
 #[test]
 fn bad_rows_are_reported_and_a_wrong_password_is_tried_once() {
     let site = Site::start(6, "1");
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
+    let closed = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
     let closed = closed.expect("a free port");
     let file = |password: &str| {
         site.write(&[
@@ -350,6 +386,7 @@ fn a_bmc_with_several_systems_needs_a_row_for_each() {
     let line = printed.find_map(|line| line.ok().filter(|line| line.contains("https://")));
     let line = line.expect("its address");
     let bmc = line.split_whitespace().nth(1).expect("a URL");
+    let bmc = bmc.trim_start_matches("https://");
 
     let header = "name,bmc,user,password,system id,mac".to_owned();
     let row =
@@ -357,7 +394,10 @@ fn a_bmc_with_several_systems_needs_a_row_for_each() {
     let (a, b) = ("/redfish/v1/Systems/A", "/redfish/v1/Systems/B");
     let vague = [header.clone(), row("chassis", "", "")];
     let printed = site.enroll(1, &site.write(&vague), &["--yes"], 1);
-    assert_line(&printed, &["line 2: chassis: ", a, b]);
+    assert_line(
+        &printed,
+        &["line 2: chassis: ", a, b, "the protocol `ipmi`"],
+    );
 
     // These systems report no hardware, which matters only to a row without a MAC address.
     let mut rows = [header, row("a", a, "00:00:5e:00:53:0a"), row("b", b, "")];
@@ -376,5 +416,259 @@ fn a_bmc_with_several_systems_needs_a_row_for_each() {
 
     let printed = site.enroll(1, &site.write(&vague), &["--yes"], 1);
     assert_line(&printed, &["line 2: chassis: ", a, b]);
+    site.dev.stop();
+}
+
+#[test]
+#[ignore = "slow"]
+fn factory_passwords_are_changed_on_request_and_never_stored_again() {
+    let site = Site::start_with(8, "1", &["--personality", "generic,dell-idrac10"]);
+    let login = json!({"machines": "all", "username": "root", "password": PASSWORD});
+    site.control("credentials", &login);
+    let row = |number| format!("n{number},{},root,{PASSWORD}", site.bmc(number));
+    let file = |numbers: &[u32]| {
+        let rows = numbers.iter().copied().map(row);
+        site.write(&Vec::from_iter(
+            ["name,bmc,user,password".to_owned()]
+                .into_iter()
+                .chain(rows),
+        ))
+    };
+    for number in 4..7 {
+        let fault = json!({"kind": "factory-password"});
+        site.control(&format!("machines/{number}/faults"), &fault);
+    }
+    let printed = site.enroll(1, &file(&[4, 5, 7]), &["--yes"], 1);
+    for name in ["n4: ", "n5: "] {
+        assert_line(
+            &printed,
+            &[name, "demands a new password", "--new-passwords"],
+        );
+    }
+
+    let saved = site.data.path().join("new.csv");
+    let path = saved.to_str().expect("UTF-8");
+    let rotation = site
+        .dev
+        .baton(1, &["password", "rotate", "n4", "--save", path]);
+    assert!(rotation.status.success(), "{rotation:?}");
+    let options = ["--yes", "--new-passwords", path];
+    let mut printed = site.enroll(1, &file(&[4, 5, 6, 7]), &options, 0);
+    let passwords = std::fs::read_to_string(&saved).expect("a file");
+    printed += &site.enroll(1, &file(&[4, 5, 6, 7]), &options, 0);
+    assert_eq!(std::fs::read_to_string(&saved).expect("a file"), passwords);
+    for name in ["n4", "n5", "n6", "n7"] {
+        assert!(site.macs(name) > 0, "{name}");
+    }
+    printed += &site.dev.logs();
+    printed += &std::fs::read_to_string(site.data.path().join("audit.log")).expect("a log");
+    for row in passwords.lines().skip(1) {
+        assert!(!printed.contains(row.rsplit(',').next().expect("a password")));
+    }
+    site.assert_passwords(&saved, &["n4", "n5", "n6"]);
+    site.dev.stop();
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_factory_password_is_replaced_although_the_conductor_is_killed() {
+    for is_sent in [false, true] {
+        let mut site = Site::start(2, "3");
+        let (hold, saved) = (
+            site.data.path().join("hold"),
+            site.data.path().join("new.csv"),
+        );
+        let command = site.dev.kill(3);
+        site.dev
+            .restart_with(&command, &[("BATON_HOLD_WRITES", &hold)]);
+        eventually("it to respond", || get(site.dev.api(3), "/v1/nodes"));
+        site.control("machines/1/faults", &json!({"kind": "factory-password"}));
+        let row = format!("red,{},admin,{PASSWORD}", site.bmc(1));
+        let file = site.write(&["name,bmc,user,password".to_owned(), row]);
+        site.enroll(1, &file, &["--yes"], 1);
+        site.dev.pin("red", 3);
+
+        std::fs::write(&hold, "").expect("it is written");
+        let options = ["--yes", "--new-passwords", saved.to_str().expect("UTF-8")];
+        let mut command = Command::new(BATON);
+        command.arg("enroll").arg(&file).args(options);
+        command.arg("--config").arg(site.dev.config(3));
+        let mut first = Running(command.spawn().expect("baton starts"));
+        let has = |suffix| hold.with_extension(suffix).exists().then_some(());
+        eventually("the command to be due", || has("reached"));
+        let passwords = std::fs::read(&saved).expect("the file comes first");
+        if is_sent {
+            std::fs::remove_file(&hold).expect("it is removed");
+            eventually("the command to be sent", || has("ended"));
+        }
+        site.dev.signal_restarted(Signal::KILL);
+        assert!(!first.0.wait().expect("it ends").success());
+        eventually("a leader", || get(site.dev.api(1), "/v1/nodes"));
+
+        site.enroll(1, &file, &options, 0);
+        assert_eq!(site.node("red")["provision_state"], "manageable");
+        assert_eq!(std::fs::read(&saved).expect("a file"), passwords);
+        site.assert_passwords(&saved, &["red"]);
+    }
+}
+
+#[test]
+fn a_changed_row_is_used_or_refused_by_name() {
+    let site = Site::start(2, "1");
+    let (old, new) = ("00:00:5e:00:53:01", "00:00:5e:00:53:02");
+    let enroll = |titles: &str, values: &str, code| {
+        let row = format!("n,{},admin,{PASSWORD},192.0.2.9/24,{values}", site.bmc(0));
+        let file = site.write(&[format!("name,bmc,user,password,os address,{titles}"), row]);
+        site.enroll(1, &file, &["--yes"], code)
+    };
+    assert_line(&enroll("mac", old, 0), &["n: uses IPMI", "Redfish: "]);
+    assert_eq!(site.node("n")["extra"]["static_address"]["mac"], old);
+
+    let titles = "mac,root disk serial,conductor group";
+    let printed = enroll(titles, &format!("{new},S3Z9,"), 0);
+    assert_line(&printed, &["loses the port", old]);
+    let node = site.node("n");
+    assert_eq!(node["properties"]["root_device"], json!({"serial": "S3Z9"}));
+    assert_eq!(node["extra"]["primary_mac"], new);
+    assert_eq!(node["extra"]["static_address"]["mac"], new);
+    assert_eq!(site.ports("n"), [new]);
+
+    // The operator's choice among the ports stays.
+    enroll("mac", &format!("{new} {old}"), 0);
+    site.set("n", &[("/extra/primary_mac", old.into())]);
+    assert_line(
+        &enroll(titles, &format!("{new},S3Z9,"), 0),
+        &["1 unchanged"],
+    );
+    assert_line(
+        &enroll("protocol", "redfish", 1),
+        &["n: ", "another protocol"],
+    );
+    let uuid = "00000000-0000-4000-8000-000000000001";
+    assert_line(&enroll("uuid", uuid, 1), &["n: ", "another `uuid`"]);
+
+    let (host, port) = site
+        .bmc(0)
+        .split_once(':')
+        .map(|(host, port)| (host.to_owned(), port.to_owned()))
+        .expect("a port");
+    let document = |key: &str, value: &str| {
+        let nodes = json!({"nodes": [{
+            "name": "n", "driver": "ipmi", "owner": "p1", "description": "new", "automated_clean": "False",
+            "driver_info": {"ipmi_address": host, "ipmi_port": port, key: value},
+            "properties": {"capabilities": "a:b"}, "extra": {"c": 1},
+            "ports": [{"address": new, "pxe_enabled": false}],
+        }]});
+        site.write(&[nodes.to_string()])
+    };
+    let file = document("ipmi_priv_level", "OPERATOR");
+    assert_line(
+        &site.enroll(1, &file, &["--yes"], 0),
+        &["another `owner`", "such as n"],
+    );
+    assert_line(&site.enroll(1, &file, &["--yes"], 0), &["1 unchanged"]);
+    let node = site.node("n");
+    let port = get(site.dev.api(1), &format!("/v1/ports/detail?address={new}")).expect("a list");
+    let stored = json!([
+        node["description"],
+        node["automated_clean"],
+        node["driver_info"]["ipmi_priv_level"],
+        node["extra"]["c"],
+        node["properties"]["capabilities"],
+        node["owner"],
+        port["ports"][0]["pxe_enabled"],
+    ]);
+    assert_eq!(
+        stored,
+        json!(["new", false, "OPERATOR", 1, "a:b", null, false])
+    );
+    let printed = site.enroll(1, &document("ipmi_protocol_version", "1.5"), &["--yes"], 1);
+    assert_line(&printed, &["n: ", "another `ipmi_protocol_version`"]);
+    site.dev.stop();
+}
+
+#[test]
+fn a_node_follows_a_new_mainboard() {
+    let site = Site::start(6, "1");
+    let file = |number, mac: &str| {
+        let row = format!("red,{},admin,{PASSWORD},{mac}", site.bmc(number));
+        site.write(&["name,bmc,user,password,mac".to_owned(), row])
+    };
+    // The BMC of another machine stands for that of a new board.
+    let replace = |number| {
+        let address = format!("https://{}", site.bmc(number)).into();
+        let password = ("/driver_info/redfish_password", PASSWORD.into());
+        site.set(
+            "red",
+            &[("/driver_info/redfish_address", address), password],
+        );
+    };
+    let mac = |number: u32| format!("02:5a:00:00:{number:02x}:01");
+    let assert_ports_of = |number| {
+        let ports = site.ports("red");
+        assert!(
+            ports.contains(&mac(number)) && ports.iter().all(|one| one[..15] == mac(number)[..15]),
+            "{ports:?}"
+        );
+    };
+    site.enroll(1, &file(3, &mac(3)), &["--yes"], 0);
+    site.set("red", &[("/properties/memory_mb", 1.into())]);
+
+    replace(4);
+    site.control("machines/4/faults", &json!({"kind": "changed-certificate"}));
+    let printed = site.enroll(1, &file(4, ""), &["--yes"], 1);
+    let (_, rest) = printed.split_once("FILE --trust ").expect("the advice");
+    let printed = site.enroll(1, &file(4, &mac(3)), &["--trust", &rest[..64]], 1);
+    assert_line(&printed, &["red: ", "no longer has", &mac(3)]);
+    site.enroll(1, &file(4, ""), &[], 0);
+    assert_ports_of(4);
+    let node = site.node("red");
+    assert!(node["properties"]["memory_mb"].as_u64() > Some(1));
+    assert_eq!(node["extra"], json!({}));
+    assert_line(&site.enroll(1, &file(4, ""), &[], 0), &["1 unchanged"]);
+
+    // A node that cannot be inspected still gets the right ports.
+    site.control("machines/5/faults", &json!({"kind": "changed-certificate"}));
+    replace(5);
+    exchange(site.dev.api(1), "PUT", "/v1/nodes/red/maintenance", "{}").expect("accepted");
+    let printed = site.enroll(1, &file(5, &mac(5)), &[], 0);
+    assert_line(&printed, &["red: ", "until its next inspection"]);
+    assert_ports_of(5);
+    assert_eq!(site.node("red")["extra"], json!({"primary_mac": mac(5)}));
+    site.dev.stop();
+}
+
+#[test]
+fn a_bmc_that_is_busy_at_first_and_reports_no_memory_gets_its_port() {
+    const MAC: &str = "00:00:5e:00:53:01";
+    let site = Site::start(1, "1");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address");
+    std::thread::spawn(move || {
+        let link = |path: &str| json!({"@odata.id": format!("/redfish/v1/{path}")});
+        for (count, mut stream) in listener.incoming().flatten().enumerate() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            let path = head.first().and_then(|line| line.split(' ').nth(1));
+            let (status, body) = match path.unwrap_or_default().trim_start_matches("/redfish/v1/") {
+                _ if count < 2 => (503, json!({})),
+                "" => (200, json!({"Systems": link("Systems")})),
+                "Systems" => (200, json!({"Members": [link("Systems/1")]})),
+                "Systems/1" => (
+                    200,
+                    json!({"PowerState": "Off", "EthernetInterfaces": link("Cards")}),
+                ),
+                "Cards" => (200, json!({"Members": [link("Cards/1")]})),
+                "Cards/1" => (200, json!({"Id": "1", "MACAddress": MAC})),
+                _ => (404, json!({})),
+            };
+            write!(stream, "HTTP/1.0 {status} Status\r\n\r\n{body}").ok();
+        }
+    });
+    let row = format!("n,http://{address},admin,{PASSWORD}");
+    let file = site.write(&["name,bmc,user,password".to_owned(), row]);
+    site.enroll(1, &file, &["--yes"], 0);
+    assert_eq!(site.node("n")["provision_state"], "manageable");
+    assert_eq!(site.ports("n"), [MAC]);
     site.dev.stop();
 }

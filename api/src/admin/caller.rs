@@ -14,7 +14,7 @@ use crate::http::policy::{Access, Action};
 use crate::http::query::{Arguments, Query};
 use crate::http::request_id;
 use crate::http::service::PublicApi;
-use crate::resource::edit::{apply_patch, insert};
+use crate::resource::edit::{apply_patch, delete, insert};
 use crate::v1::nodes::fields::NODES;
 use crate::v1::nodes::power::Source;
 use crate::v1::nodes::traits::TraitEdit;
@@ -115,6 +115,13 @@ impl Equivalent {
             Request::ChangeDriver(body) => patch("/nodes/{node}?reset_interfaces=true", body),
             Request::Create(body) => post("/nodes", body.clone()),
             Request::CreatePort(port) => post("/ports", with(port, "node_uuid", &node.to_string())),
+            Request::PatchPort(_, body) => patch("/ports/{port}", body),
+            Request::DeletePort(_) => Self(
+                Method::DELETE,
+                "/ports/{port}",
+                Value::Null,
+                StatusCode::NO_CONTENT,
+            ),
             Request::SetTraits(traits) => Self(
                 Method::PUT,
                 "/nodes/{node}/traits",
@@ -211,14 +218,23 @@ impl Caller {
         };
         let id = HeaderValue::from_str(&id.0).map_err(|_| ApiError::unexpected_reply())?;
         let (pattern, query) = path.split_once('?').unwrap_or((path, ""));
+        let ident = match &request {
+            Request::PatchPort(port, _) | Request::DeletePort(port) => port.clone(),
+            _ => node.to_string(),
+        };
         let served = async {
             let is_compute = self.user.is_some() && self.user == self.api.options().compute_user;
             let access = self
                 .api
                 .access(&self.identity, &method, pattern)?
                 .of_compute(is_compute);
-            let mut call =
-                Call::of_operation(method.clone(), access, self.user.clone(), node, id.clone());
+            let mut call = Call::of_operation(
+                method.clone(),
+                access,
+                self.user.clone(),
+                ident.clone(),
+                id.clone(),
+            );
             (call.query, call.guard) = (Query::parse(Some(query)), guard);
             Box::pin(self.serve_as_v1(&call, request, &body)).await
         };
@@ -226,7 +242,10 @@ impl Caller {
         let status = result
             .as_ref()
             .map_or_else(|error| error.status, |_| success);
-        let path = format!("/v1{}", path.replace("{node}", &node.to_string()));
+        let path = format!(
+            "/v1{}",
+            path.replace("{node}", &ident).replace("{port}", &ident)
+        );
         let response = (status, [(request_id::HEADER, id)]).into_response();
         self.audit(AuditLog::line(self.peer, &method, &path), &body, response);
         result
@@ -265,6 +284,10 @@ impl Caller {
                 return Ok(Response::Created(NodeId(id)));
             }
             Request::CreatePort(_) => drop(insert(cluster, call, &PORTS, body.clone()).await?),
+            Request::PatchPort(_, patch) => {
+                drop(apply_patch(cluster, call, &PORTS, Patch::new(patch)?).await?)
+            }
+            Request::DeletePort(_) => drop(delete(cluster, call, &PORTS).await?),
             Request::SetTraits(names) => {
                 traits::store(cluster, call, TraitEdit::Replace(traits::parse(&names)?)).await?
             }
@@ -286,6 +309,7 @@ impl Caller {
         let request = match request {
             Request::Sync => NodeRequest::SyncNow,
             Request::ReadPower => NodeRequest::Ask(machine::Call::ReadPower),
+            Request::ReadInventory => NodeRequest::Ask(machine::Call::ReadInventory),
             Request::ReadLive => NodeRequest::Inspect,
             Request::Password(work) => {
                 self.check("baremetal:node:update:driver_info", &record)?;

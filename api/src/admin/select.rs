@@ -160,6 +160,7 @@ impl FilterKey {
                 .map_or("none", |held| held_for(held).as_str())
                 .to_owned(),
             Self::Login if node.login_refused.is_some() => "refused".to_owned(),
+            Self::Login if node.has_expired_password() => "expired".to_owned(),
             Self::Login if node.relies_on_previous_password().is_some() => "previous".to_owned(),
             Self::Route if without_route(state.conductors(), node).next().is_some() => {
                 "broken".to_owned()
@@ -191,7 +192,7 @@ impl FilterKey {
             Self::Health => vec!["ok", "warning", "critical", "unknown"],
             Self::Event => vec!["critical", "none"],
             Self::Maintenance | Self::Locked => vec!["yes", "no"],
-            Self::Login => vec!["ok", "previous", "refused"],
+            Self::Login => vec!["ok", "previous", "refused", "expired"],
             Self::Route => vec!["ok", "broken"],
             Self::Held => {
                 let all = HoldReason::ALL.iter().map(|one| one.as_str());

@@ -12,7 +12,7 @@ use crate::options::ApiOptions;
 use axum::extract::{FromRequestParts, MatchedPath, RawPathParams};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
-use baton_model::ids::{NodeId, RequestId};
+use baton_model::ids::RequestId;
 use baton_model::rollout::Guard;
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -61,7 +61,7 @@ impl Call {
         method: Method,
         access: Access,
         user: Option<Box<str>>,
-        node: NodeId,
+        ident: String,
         request_id: HeaderValue,
     ) -> Self {
         Self {
@@ -76,7 +76,7 @@ impl Call {
             access,
             guard: None,
             request_id,
-            params: vec![node.to_string()],
+            params: vec![ident],
         }
     }
 

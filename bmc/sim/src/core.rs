@@ -268,6 +268,7 @@ impl Core {
             return false;
         };
         account.password = Secret::new(password.into());
+        self.faults.clear(FaultKind::FactoryPassword);
         true
     }
 

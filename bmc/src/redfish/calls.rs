@@ -58,14 +58,18 @@ impl RedfishClient {
 }
 
 impl Conversation<'_> {
+    /// Returns the BMC session in which the next command would be sent.
+    pub(super) fn open_session(&self) -> BmcSession {
+        let path = self.link.session_path();
+        path.map_or(BmcSession::Unbound, |path| BmcSession::Redfish(path.into()))
+    }
+
     /// Reads the power state. The result also names the BMC session that is open after the read.
     async fn power(&mut self) -> Result<CallResponse, BmcError> {
         let (power, health) = self.read_power().await?;
-        let path = self.link.session_path();
-        let session = path.map_or(BmcSession::Unbound, |path| BmcSession::Redfish(path.into()));
         Ok(CallResponse::Power(PowerRead {
             power,
-            session: Some(session),
+            session: Some(self.open_session()),
             health,
         }))
     }

@@ -175,6 +175,7 @@ impl Conversation<'_> {
                 self.link.basic_works = is_basic;
                 return Ok(response);
             }
+            self.check_expiry(&response)?;
             match status {
                 StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
                     let message = decode::error_message(&response.body);
@@ -254,7 +255,7 @@ impl Conversation<'_> {
     pub(super) fn uses_basic(&self) -> bool {
         match self.auth() {
             RedfishAuth::Basic => true,
-            RedfishAuth::Session => false,
+            RedfishAuth::Session => self.basic_this_call,
             RedfishAuth::Auto => self.basic_this_call || self.link.login == LoginMethod::Basic,
         }
     }

@@ -243,6 +243,16 @@ pub(super) fn text(resource: &Value, key: &str) -> Option<Box<str>> {
     (!text.is_empty()).then(|| text.into_boxed_str())
 }
 
+/// Returns the messages of an object. Some iDRACs send one message in place of a list (sushy
+/// release note fix-extended-info-error-handling).
+pub(super) fn extended_info(object: &Value) -> &[Value] {
+    match object.get("@Message.ExtendedInfo") {
+        Some(Value::Array(list)) => list,
+        Some(one) => std::slice::from_ref(one),
+        None => &[],
+    }
+}
+
 /// Returns the text of an error response: code, message and the extended messages. Empty if the
 /// body is not a Redfish error.
 #[must_use]
@@ -254,14 +264,7 @@ pub(super) fn error_message(body: &[u8]) -> String {
     let error = response.get("error").unwrap_or(&response);
     let texts = ["code", "message"].map(|key| error[key].as_str());
     let mut parts: Vec<&str> = texts.into_iter().flatten().collect();
-    // Some iDRACs send one message in place of a list (sushy release note
-    // fix-extended-info-error-handling).
-    let extended = match error.get("@Message.ExtendedInfo") {
-        Some(Value::Array(list)) => list.as_slice(),
-        Some(one) => std::slice::from_ref(one),
-        None => &[],
-    };
-    for message in extended.iter().take(MESSAGES_MAX) {
+    for message in extended_info(error).iter().take(MESSAGES_MAX) {
         for key in ["MessageId", "Message"] {
             if let Some(text) = message.get(key).and_then(Value::as_str)
                 && !parts.contains(&text)

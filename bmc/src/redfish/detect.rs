@@ -2,6 +2,7 @@
 //! login. The service root must be readable without one (DSP0266 §Service root).
 
 use super::conversation::Conversation;
+use super::failure::{RETRY_AFTER_MIN, retry_after};
 use super::pool::{Link, RepeatSafety};
 use super::stream::Endpoint;
 use super::{CallScope, RedfishClient, certificate, decode};
@@ -43,8 +44,17 @@ impl Conversation<'_> {
         let chain = stream.certificates().to_vec();
         self.link.stream = Some(stream);
         let path = self.root_path()?;
-        let read = self.fetch(&Method::GET, &path, &None, &None, RepeatSafety::Harmless);
-        let response = read.await?;
+        let response = loop {
+            let read = self.fetch(&Method::GET, &path, &None, &None, RepeatSafety::Harmless);
+            let response = read.await?;
+            if !matches!(response.status.as_u16(), 429 | 503) {
+                break response;
+            }
+            let pause = retry_after(&response.headers).unwrap_or(RETRY_AFTER_MIN);
+            if !self.sleep_if_time_left(pause).await {
+                return Err(self.busy(&response));
+            }
+        };
         let root = decode::resource(&response.body).unwrap_or_default();
         let is_confirmed = response.status.is_success()
             && (root["RedfishVersion"].is_string() || root["Systems"].is_object());

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Lower bound for `Retry-After`: with 0, a busy BMC would be retried without a delay.
-const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
+pub(super) const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
 /// Upper bound for `Retry-After`. One hour is ample, because even a reboot of a BMC takes at most
 /// ten minutes.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
@@ -234,7 +234,7 @@ impl Conversation<'_> {
 
 /// `Retry-After` in seconds (RFC 9110 §10.2.3). A date is not read: BMC clocks are often wrong by
 /// years.
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+pub(super) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?;
     let seconds: u64 = text.trim().parse().ok()?;
     Some(Duration::from_secs(seconds).clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX))

@@ -98,6 +98,11 @@ impl Conversation<'_> {
                 RepeatSafety::Harmless,
             )
             .await?;
+        // A BMC that opens no session for an expired password must still take its change.
+        if self.check_expiry(&response).is_err() {
+            self.basic_this_call = true;
+            return Ok(());
+        }
         match self.opened(&response) {
             Ok(session) => {
                 Counters::add(&self.shared.counters.logins);

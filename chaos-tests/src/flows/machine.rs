@@ -182,6 +182,7 @@ impl FlowMachine {
             password: password(&target).into(),
             ends_sessions: false,
             declines: false,
+            is_expired: false,
         });
         self
     }

@@ -14,7 +14,7 @@
 use super::{AfterCommit, NodeCore};
 use crate::interface::{CallError, Effect};
 use baton_model::command::NodeChange;
-use baton_model::machine::CallResponse;
+use baton_model::machine::{BmcError, CallResponse};
 use baton_model::node::record::RefusedLogin;
 
 /// The result of the last BMC login that this `NodeCore` has observed.
@@ -36,6 +36,9 @@ impl NodeCore {
     pub(super) fn update_login_status(&mut self, result: &Result<CallResponse, CallError>) {
         match result {
             Ok(response) if response.proves_login() => self.login = LoginStatus::Accepted,
+            Err(CallError::Bmc(BmcError::PasswordChangeRequired { .. })) => {
+                self.login = LoginStatus::Accepted;
+            }
             Err(CallError::Bmc(error)) => {
                 if let Some(refusal) = RefusedLogin::of(error) {
                     self.login = LoginStatus::Refused(refusal);

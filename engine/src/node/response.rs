@@ -5,6 +5,7 @@ use crate::interface::{CallError, Context, Effect, LogEvent};
 use crate::work::WorkEvent;
 use baton_model::ids::Ticket;
 use baton_model::machine::{BmcError, CallResponse};
+use baton_model::node::logins::RequiredChange;
 use baton_model::node::power::PowerState;
 use std::time::Duration;
 
@@ -51,6 +52,10 @@ impl NodeCore {
         if let Some(purpose) = purpose {
             self.on_read(context, purpose, result, out);
         } else if is_work {
+            if self.logins().required_change == Some(RequiredChange::Pending) {
+                // The login has read no power state that the next work could use.
+                self.contact.keep_session(context.now);
+            }
             if let Ok(CallResponse::Power(read)) = &result
                 && PowerState::from_reading(read.power).is_some()
             {

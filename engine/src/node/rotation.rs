@@ -17,8 +17,9 @@ use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::level::Feature;
-use baton_model::machine::{BmcError, Call, CallResponse};
-use baton_model::node::logins::{LoginReport, Stage, age};
+use baton_model::machine::{BmcError, Call, CallResponse, PowerRead, PowerReading};
+use baton_model::node::logins::{LoginReport, RequiredChange, Stage, age};
+use baton_model::node::provision::ProvisionState::{Enroll, Verifying};
 use baton_model::node::record::NodeRecord;
 use std::time::Duration;
 
@@ -144,7 +145,18 @@ impl NodeCore {
         let is_repeated = match &result {
             Ok(response) if is_current && response.proves_login() => {
                 if self.resets_budget(context, response) {
-                    self.on_login_accepted(out);
+                    self.on_login_accepted(context, false, out);
+                }
+                false
+            }
+            Err(CallError::Bmc(BmcError::PasswordChangeRequired { session, .. })) => {
+                if is_current {
+                    self.on_login_accepted(context, true, out);
+                }
+                // To change the password, baton needs no more than this login.
+                if matches!(&self.phase, Phase::Working(work) if work.logs_in(ticket)) {
+                    let read = PowerRead::new(PowerReading::Unknown, Some(session.clone()));
+                    result = Ok(CallResponse::Power(read));
                 }
                 false
             }
@@ -192,12 +204,19 @@ impl NodeCore {
     }
 
     /// Records that the BMC has accepted the password in use.
-    fn on_login_accepted(&mut self, out: &mut Vec<Effect>) {
+    fn on_login_accepted(&mut self, context: Context<'_>, is_expired: bool, out: &mut Vec<Effect>) {
         self.refusals = None;
-        if self.record.logins.is_none() && self.rotation.report.is_none() {
+        if self.record.logins.is_none() && self.rotation.report.is_none() && !is_expired {
             return;
         }
         let mut report = self.logins();
+        let is_unverified = matches!(self.record.provision_state, Enroll | Verifying);
+        report.required_change = match report.required_change {
+            _ if !context.has(Feature::RequiredPasswordChange) => None,
+            _ if is_expired => Some(RequiredChange::Pending),
+            Some(_) if is_unverified => Some(RequiredChange::Done),
+            _ => None,
+        };
         (report.refused, report.reason) = Default::default();
         if self.rotation.uses_previous {
             report.stage = Some(Stage::InUse);
@@ -205,7 +224,8 @@ impl NodeCore {
             out.push(Effect::Log(LogEvent::NewPasswordWorks));
         }
         self.rotation.switched_at = None;
-        self.rotation.wants_read |= self.failures > 0 || sync::needs_recovery(&self.record);
+        self.rotation.wants_read |=
+            !is_expired && (self.failures > 0 || sync::needs_recovery(&self.record));
         self.set_logins(report);
     }
 

@@ -98,7 +98,7 @@ impl Contact {
     }
 
     /// Notes that another call has just used the BMC session of the last read.
-    pub(super) const fn keep_session(&mut self, now: Mono) {
+    pub(crate) const fn keep_session(&mut self, now: Mono) {
         if let Some(seen) = &mut self.last_read {
             (seen.at, seen.reading) = (now, None);
         }

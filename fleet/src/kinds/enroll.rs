@@ -1,9 +1,11 @@
 //! Enrolls the machine of one row. Each step is chosen from the node as it is, so a later run
 //! continues an interrupted one, and finds nothing to do after a complete one.
 
+mod fields;
 mod login;
 mod matching;
 mod plan;
+mod ports;
 mod row;
 
 pub use login::{Detector, Trust};
@@ -18,19 +20,28 @@ use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_model::boot_report::has_port;
 use baton_model::ids::NodeId;
-use baton_model::machine::{CallResponse, PowerReading};
+use baton_model::machine::{CallResponse, Inventory, PowerReading};
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use login::{AUTH_TYPE, Found};
 use matching::is_verified;
-use plan::{IS_RUNNING, Inspection, Node, Plan, is_enrolling, refusal};
+use plan::{IS_RUNNING, Inspection, Node, Plan, can_be_inspected, is_enrolling, refusal};
+use ports::NewHardware;
+use row::Wanted;
 use serde_json::json;
+use std::collections::BTreeSet;
 use tokio::sync::Semaphore;
 
 /// Maximum number of machines that one run has booted for an inspection: the default of the other
 /// operations.
 const BOOTS_MAX: usize = 50;
+
+const EXPIRED: &str =
+    "the BMC demands a new password; `baton enroll FILE --new-passwords NEW.csv` gives it one";
+
+/// A BMC can serve its service root and nothing else, for example without a license.
+const TRY_IPMI: &str = "to use IPMI instead, give the row the protocol `ipmi`";
 
 impl Planner {
     /// Enrolls all rows.
@@ -45,7 +56,9 @@ impl Planner {
         if let Some(node) = self.node(&entry).filter(|node| is_enrolling(node)) {
             runner.run(node.id, &Resume).await?;
         }
-        let plan = self.plan(&entry, &mut Found::default()).await?;
+        let mut found = Found::default();
+        let plan = self.plan(&entry, &mut found).await?;
+        let wanted = entry.wanted?;
         if let Some(sha256) = &plan.login.unaccepted {
             let text = "no known CA has issued the certificate of the BMC";
             return Err(format!("{text}; accept it with `--trust {sha256}`").into());
@@ -61,14 +74,77 @@ impl Planner {
                 _ => return Err("the API has not named the new node".into()),
             },
         };
+        if let Some(warning) = &found.warning {
+            runner.report(warning);
+        }
         runner.run(node, &Verify(self, plan)).await?;
+        if self.logins_only {
+            return Ok(());
+        }
+        if ports::is_check_due(&*runner.record(node)?) {
+            self.check_hardware(&runner, node, &wanted).await?;
+        }
         let record = runner.record(node)?;
         let inspection = self.inspection(&self.state.read(), &record);
         let _permit = match inspection {
             Inspection::InBand => Some(boots.acquire().await),
             _ => None,
         };
-        runner.run(node, &Inspect(self)).await
+        let result = runner.run(node, &Inspect::new(self)).await;
+        // As in Ironic, an inspection stores nothing if the BMC reports no memory.
+        if result.is_err()
+            && inspection == Inspection::OutOfBand
+            && let Ok(found) = read_inventory(&runner, node).await
+            && found.memory_mb.is_none()
+            && !found.ports.is_empty()
+        {
+            let ports = ports::of_cards(&self.state.read(), &found, &BTreeSet::new());
+            send_all(&runner, node, ports).await?;
+            return runner.run(node, &Inspect::new(self)).await;
+        }
+        result
+    }
+
+    /// Makes a node follow its machine, if that has other network cards than at its inspection.
+    async fn check_hardware(
+        &self,
+        runner: &Runner,
+        node: NodeId,
+        wanted: &Wanted,
+    ) -> Result<(), Failure> {
+        let found = match read_inventory(runner, node).await {
+            Ok(found) => found,
+            Err(Failure { text, .. }) => {
+                runner.report(&format!("the next run checks its hardware: {text}"));
+                return Ok(());
+            }
+        };
+        let record = runner.record(node)?;
+        let new = NewHardware::of(&self.state.read(), &record, &found);
+        if let Some(new) = new {
+            if let Some(mac) = wanted
+                .macs()
+                .find(|mac| new.removed.iter().any(|one| one == mac))
+            {
+                return Err(format!("the machine no longer has {mac}; correct the row").into());
+            }
+            runner.report(&match &new.removed[..] {
+                [] => "has a new network card".to_owned(),
+                removed => format!("has new network cards in place of {}", removed.join(" ")),
+            });
+            send_all(runner, node, new.deletions).await?;
+            if can_be_inspected(&record) {
+                let again = Inspect {
+                    planner: self,
+                    is_forced: true,
+                };
+                runner.run(node, &again).await?;
+            } else {
+                send_all(runner, node, new.creations).await?;
+                runner.report("its inventory and properties stay until its next inspection");
+            }
+        }
+        send_all(runner, node, vec![ports::end_of_check()]).await
     }
 
     /// Returns why `verb` has not left the node `manageable`.
@@ -79,6 +155,23 @@ impl Planner {
         let state = node.provision_state;
         error.unwrap_or_else(|| format!("`{verb}` has left the node in state `{state}`"))
     }
+}
+
+async fn read_inventory(runner: &Runner, node: NodeId) -> Result<Box<Inventory>, Failure> {
+    let response = runner.request(node, Request::ReadInventory, Retries::RESTART);
+    if let Response::Machine(response) = response.await?
+        && let CallResponse::Inventory(found) = *response
+    {
+        return Ok(found);
+    }
+    Err("the BMC has sent no inventory".into())
+}
+
+async fn send_all(runner: &Runner, node: NodeId, requests: Vec<Request>) -> Result<(), Failure> {
+    for request in requests {
+        runner.request(node, request, Retries::RESTART).await?;
+    }
+    Ok(())
 }
 
 /// Waits for the work of an interrupted run, whose result the plan depends on.
@@ -123,7 +216,12 @@ impl Kind for Verify<'_> {
             },
             (Verifying::Login, Some(activity)) => view.wait_for(activity)?,
             (Verifying::Login, None) if is_new => {
-                return Err(planner.error_of(Verb::Manage, view.node).into());
+                let error = planner.error_of(Verb::Manage, view.node);
+                return Err(match view.node.login_refused {
+                    None if view.node.has_expired_password() => EXPIRED.into(),
+                    None if plan.may_try_ipmi => format!("{error}; {TRY_IPMI}").into(),
+                    _ => error.into(),
+                });
             }
             (Verifying::Login, None) if plan.login.has_no_fallback => {
                 let patch = json!([{"op": "remove", "path": format!("/driver_info/{AUTH_TYPE}")}]);
@@ -135,7 +233,18 @@ impl Kind for Verify<'_> {
 }
 
 /// Finds the hardware and the ports of a verified node, and leaves it `manageable`.
-struct Inspect<'a>(&'a Planner);
+struct Inspect<'a> {
+    planner: &'a Planner,
+    /// Whether a node that has been inspected is inspected again.
+    is_forced: bool,
+}
+
+impl<'a> Inspect<'a> {
+    const fn new(planner: &'a Planner) -> Self {
+        let is_forced = false;
+        Self { planner, is_forced }
+    }
+}
 
 enum Inspecting {
     Start,
@@ -157,7 +266,8 @@ impl Kind for Inspect<'_> {
         if let (Result, Some(activity)) = (stage, view.activity()) {
             return view.wait_for(activity);
         }
-        Ok(match (stage, self.0.inspection(view.state, node)) {
+        Ok(match (stage, self.planner.inspection(view.state, node)) {
+            (Start, _) if self.is_forced => Step::Send(Request::verb(Verb::Inspect), Result),
             // The recorded power state can be a minute old.
             (Start, Inspection::InBand) if view.response.is_none() => {
                 Step::Read(Request::ReadPower)
@@ -169,7 +279,7 @@ impl Kind for Inspect<'_> {
                 Step::Send(Request::verb(Verb::Inspect), Result)
             }
             (Result, _) if has_failed => {
-                let error = self.0.error_of(Verb::Inspect, node);
+                let error = self.planner.error_of(Verb::Inspect, node);
                 if !has_port(view.state, node) {
                     return Err(format!("{error}; or add a MAC address to the row").into());
                 }

@@ -150,6 +150,9 @@ fn check_accepted(node: &NodeRecord, wanted: &Credentials) -> Result<(), String>
     check_stored(node, wanted)?;
     match node.previous_password() {
         Some(_) => Err("the BMC refuses the new password; baton uses the previous one".to_owned()),
+        None if node.has_expired_password() => {
+            Err("the BMC demands a password other than that of the file".to_owned())
+        }
         None => Ok(()),
     }
 }

@@ -1,6 +1,6 @@
 //! Inventories of Ansible.
 
-use crate::{assert_has, machines, messages, refusal, rows};
+use crate::{assert_has, fields, machines, messages, refusal, rows};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
@@ -123,6 +123,42 @@ proptest! {
         file.replace_range(at..=at, &text);
         let shown = messages(file);
         prop_assert!(!shown.contains("Hunter2"), "{}", shown);
+    }
+}
+
+#[test]
+fn a_host_with_both_protocols_uses_one_of_them() {
+    let both = "ipmi_address=192.0.2.1 ipmi_port=6230 ipmi_user=a ipmi_password=Hunter2 \
+        redfish_address=192.0.2.2 redfish_user=b";
+    let expected = [
+        "line 2: n1 Redfish 192.0.2.2 b <Hunter2>",
+        "line 3: n2 Ipmi 192.0.2.1 port=6230 a <Hunter2>",
+    ];
+    assert_eq!(
+        rows(format!("[a]\nn1 {both}\nn2 {both} bmc_protocol=ipmi\n")),
+        expected
+    );
+}
+
+#[test]
+fn root_device_hints_are_read_in_the_forms_of_ironic_and_metal3() {
+    let file = |variable| {
+        format!("all:\n  hosts:\n    n1:\n      bmc_address: 192.0.2.1\n      {variable}\n")
+    };
+    for (variable, hints) in [
+        ("root_device: /dev/sda", r#"{"name":"/dev/sda"}"#),
+        ("root_device: {size: 447}", r#"{"size":447}"#),
+        ("root_disk_serial: S3Z9", r#"{"serial":"S3Z9"}"#),
+        (
+            "root_device_hints: {serialNumber: S3Z9}",
+            r#"{"serial":"s== S3Z9"}"#,
+        ),
+    ] {
+        let read = fields(&machines(file(variable))[0]);
+        assert_eq!(read["properties"]["root_device"].to_string(), hints);
+    }
+    for variable in ["root_device: {color: red}", "root_device: {wwn: '{{ a }}'}"] {
+        assert_has(&messages(file(variable)), "`root_device`: ");
     }
 }
 

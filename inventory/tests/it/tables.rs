@@ -410,3 +410,34 @@ fn written_cells_stay_text_in_a_spreadsheet() {
         assert_eq!(written(cell), format!("a\n{cell}\n"));
     }
 }
+
+#[test]
+fn the_columns_of_omnia_count_only_in_its_file() {
+    let (header, row) = (
+        "SERVICE_TAG,HOSTNAME,ADMIN_MAC,ADMIN_IP,BMC_IP",
+        "T1,n1,00:00:5e:00:53:01,192.0.2.101,192.0.2.1",
+    );
+    assert_eq!(
+        one(header, row),
+        "n1 192.0.2.1 00:00:5e:00:53:01 192.0.2.101/24"
+    );
+    assert_eq!(
+        one(&header.replace("SERVICE_TAG", "Notes"), row),
+        "n1 192.0.2.1"
+    );
+    for (title, value) in [("MAC", "00:00:5e:00:53:02"), ("Address", "192.0.2.7/24")] {
+        let read = one(&format!("{header},{title}"), &format!("{row},{value}"));
+        assert_eq!(read, format!("n1 192.0.2.1 {value}"));
+    }
+}
+
+#[test]
+fn the_columns_of_the_root_disk_become_one_set_of_hints() {
+    let file = "bmc,Root disk serial,Root disk WWN,Root disk size,Root disk model,Root device\n\
+        192.0.2.1,S3Z9,0x5002538e,447,MZ7 LH480,/dev/sda\n192.0.2.2,,,>= 400,,\n";
+    let hints = machines(file).into_iter();
+    let hints = hints.map(|machine| fields(&machine)["properties"]["root_device"].take());
+    let all = json!({"serial": "S3Z9", "wwn": "0x5002538e", "size": 447, "model": "MZ7 LH480", "name": "/dev/sda"});
+    assert_eq!(Vec::from_iter(hints), [all, json!({"size": ">= 400"})]);
+    assert_has(&one("bmc,root disk size", "192.0.2.1,480 GB"), "GiB");
+}

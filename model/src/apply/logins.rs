@@ -15,7 +15,8 @@ use serde_json::{Map, Value};
 const ADDRESSES: [&str; 3] = ["ipmi_address", "ipmi_port", "redfish_address"];
 
 fn store(node: &mut NodeRecord, logins: Logins) {
-    let is_empty = logins.refused.is_empty() && logins.previous.is_none();
+    let is_empty =
+        logins.refused.is_empty() && logins.previous.is_none() && logins.required_change.is_none();
     node.logins = (!is_empty).then(|| Box::new(logins));
 }
 
@@ -23,7 +24,7 @@ fn store(node: &mut NodeRecord, logins: Logins) {
 /// the Raft log entry with the report.
 pub(super) fn report(node: &mut NodeRecord, report: LoginReport, index: LogIndex) {
     let mut logins = *node.logins.take().unwrap_or_default();
-    logins.reason = report.reason;
+    (logins.reason, logins.required_change) = (report.reason, report.required_change);
     if report.refused != logins.refused {
         (logins.refused, logins.refused_index) = (report.refused, index);
     }
@@ -59,11 +60,12 @@ pub(super) fn follow_edit(old: &NodeRecord, new: &mut NodeRecord, index: LogInde
             value.clone(),
         )])))
     };
-    // A node in `enroll` has not been verified, so its old password is not known to work and is not
-    // kept.
-    let is_kept = is_same_interface
-        && is_same_target(key, &before, &after)
-        && old.provision_state != ProvisionState::Enroll;
+    let is_same_login = is_same_interface && is_same_target(key, &before, &after);
+    logins.required_change.take_if(|_| !is_same_login);
+    // The old password of a node in `enroll` is known to work only if the BMC has demanded its
+    // change.
+    let is_kept = is_same_login
+        && (old.provision_state != ProvisionState::Enroll || logins.required_change.is_some());
     let kept = logins.previous.take();
     logins.previous = match (entry(&before), entry(&after)) {
         (Some(replaced), Some(current)) if is_kept && replaced == current => kept,

@@ -62,7 +62,11 @@ pub(super) fn check(node: &NodeRecord) -> Result<(), String> {
     Ok(())
 }
 
-fn check_hints(hints: &Value) -> Result<(), String> {
+/// Checks the value of `root_device`.
+///
+/// # Errors
+/// What is wrong, with the value.
+pub fn check_hints(hints: &Value) -> Result<(), String> {
     let hints = hints.as_object();
     let hints = hints.ok_or(r#"root_device must be an object, such as {"name": "/dev/sda"}"#)?;
     for (name, value) in hints {

@@ -1,5 +1,6 @@
 //! The errors of BMC calls.
 
+use super::BmcSession;
 use std::time::Duration;
 
 /// How the caller should react to an error; see [`BmcError::class`].
@@ -59,6 +60,16 @@ pub enum BmcError {
         username: Box<str>,
         /// The protocol's error message, such as `RAKP 2 HMAC is invalid` or `HTTP 401`.
         reason: Box<str>,
+    },
+    /// The BMC has accepted a factory or expired password, and allows nothing but its change.
+    #[error("BMC {bmc} demands a new password; `baton password rotate` gives it one")]
+    PasswordChangeRequired {
+        /// Address and port.
+        bmc: Box<str>,
+        /// The path of the Redfish resource that takes the password, if it is known.
+        account: Option<Box<str>>,
+        /// The BMC session in which the password can be changed.
+        session: BmcSession,
     },
     /// The BMC has no free session, or asks the client to retry later.
     #[error("BMC {bmc} is busy: {reason}")]
@@ -139,7 +150,9 @@ impl BmcError {
             Self::Refused { .. } | Self::Tls { .. } | Self::Misconfigured { .. } => {
                 ErrorClass::NeedsOperator
             }
-            Self::Declined { .. } | Self::Unsupported { .. } => ErrorClass::Declined,
+            Self::Declined { .. }
+            | Self::Unsupported { .. }
+            | Self::PasswordChangeRequired { .. } => ErrorClass::Declined,
         }
     }
 }

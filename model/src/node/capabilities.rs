@@ -41,7 +41,8 @@ fn is_json(text: &str) -> bool {
 }
 
 /// Returns one capability from `fields`, which are `properties` or `instance_info`.
-pub(super) fn capability(fields: &Map<String, Value>, name: &str) -> Option<String> {
+#[must_use]
+pub fn capability(fields: &Map<String, Value>, name: &str) -> Option<String> {
     parse(fields)?.get(name)?.as_str().map(str::to_owned)
 }
 

@@ -3,6 +3,7 @@
 
 use crate::ids::{LogIndex, WallMs};
 use crate::json::Json;
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -31,6 +32,19 @@ pub struct Logins {
     /// The password that `driver_info` had before. It is kept until a login with the new password
     /// succeeds.
     pub previous: Option<PreviousPassword>,
+    /// Whether the BMC demands a new password. It has accepted the present one then.
+    #[serde(with = "Since::<4>")]
+    pub required_change: Option<RequiredChange>,
+}
+
+/// How far the replacement of a factory or expired password has got.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum RequiredChange {
+    /// The BMC allows nothing else.
+    Pending,
+    /// The BMC works. This is kept until the node is verified, so that `baton enroll` does not
+    /// store the factory password of its file again.
+    Done,
 }
 
 /// A password that was replaced in `driver_info`.
@@ -70,6 +84,9 @@ pub struct LoginReport {
     /// The new value of `PreviousPassword::stage`; `None` after a login with the new password has
     /// succeeded.
     pub stage: Option<Stage>,
+    /// Replaces [`Logins::required_change`].
+    #[serde(with = "Since::<4>")]
+    pub required_change: Option<RequiredChange>,
 }
 
 impl LoginReport {
@@ -82,6 +99,7 @@ impl LoginReport {
             reason: logins.map(|one| one.reason.clone()).unwrap_or_default(),
             index: previous.map_or(LogIndex(0), |previous| previous.index),
             stage: previous.map(|previous| previous.stage),
+            required_change: logins.and_then(|one| one.required_change),
         }
     }
 

@@ -12,7 +12,7 @@ use super::error_info::ErrorInfo;
 use super::held::Held;
 use super::intent::{BmcWrite, Intent, IntentKind};
 use super::kept::Kept;
-use super::logins::{Logins, PreviousPassword, Stage};
+use super::logins::{Logins, PreviousPassword, RequiredChange, Stage};
 use super::power::{Caller, PowerCause, PowerState};
 use super::provision::ProvisionState;
 use super::queued::Queued;
@@ -343,6 +343,18 @@ impl NodeRecord {
     #[must_use]
     pub fn previous_password(&self) -> Option<&PreviousPassword> {
         self.logins.as_ref()?.previous.as_ref()
+    }
+
+    /// Whether the BMC demands a new password, or has done so during the node's enrollment.
+    #[must_use]
+    pub fn required_change(&self) -> Option<RequiredChange> {
+        self.logins.as_ref()?.required_change
+    }
+
+    /// Whether the BMC allows nothing but a change of its factory or expired password.
+    #[must_use]
+    pub fn has_expired_password(&self) -> bool {
+        self.required_change() == Some(RequiredChange::Pending)
     }
 
     /// Returns when the password in `driver_info` was changed, if the BMC still has the previous

@@ -59,10 +59,16 @@ impl Request {
         let body: EnrollRequest = serde_json::from_slice(body).map_err(|_| {
             AdminError::bad(
                 "Send `file` in base64, and optionally the texts `username`, `password` and `rack`, the lists \
-                 `trust` and `trust_changed`, and the flags `retry_logins` and `lines`.",
+                 `trust` and `trust_changed`, and the flags `retry_logins`, `logins_only` and `lines`.",
             )
         })?;
         admin.needs(Feature::Enrollment, "Enrolling from a file")?;
+        if body.logins_only {
+            admin.needs(
+                Feature::RequiredPasswordChange,
+                "Changing factory passwords",
+            )?;
+        }
         let given = |text: Option<String>| text.filter(|text| !text.is_empty());
         let mut credentials = body.username.iter().chain(&body.password);
         if credentials.any(|text| text.len() > CREDENTIAL_BYTES_MAX) {
@@ -84,11 +90,11 @@ impl Request {
         let inventory =
             baton_inventory::read(&file).map_err(|error| unusable(error.to_string()))?;
         let (state, options) = (admin.ports.state.copy(), api.options());
-        let (entries, warning) = entries(&state, inventory.rows, &defaults);
+        let (entries, warnings) = entries(&state, inventory.rows, &defaults);
         Ok(Self {
             head: EnrollHead {
                 format: inventory.format.to_owned(),
-                warnings: inventory.warnings.into_iter().chain(warning).collect(),
+                warnings: inventory.warnings.into_iter().chain(warnings).collect(),
                 total: entries.len(),
             },
             entries,
@@ -101,6 +107,7 @@ impl Request {
                 default_resource_class: options.default_resource_class.clone(),
                 trust,
                 retries_logins: body.retry_logins,
+                logins_only: body.logins_only,
             },
             confirmed: state.confirm(state.nodes().map(Arc::as_ref), admin.ports.env.clock.wall()),
             wants_lines: body.lines,

@@ -247,6 +247,8 @@ pub enum Fault {
         /// The failed part.
         part: Part,
     },
+    /// Redfish allows nothing but the change of the password, which clears the fault.
+    FactoryPassword,
 }
 
 const fn always() -> f64 {
@@ -290,6 +292,7 @@ pub enum FaultKind {
     LostSubscriptions,
     EventFlood,
     Broken,
+    FactoryPassword,
 }
 
 /// An invalid parameter of a fault.
@@ -359,6 +362,7 @@ impl Fault {
             Self::LostSubscriptions => FaultKind::LostSubscriptions,
             Self::EventFlood => FaultKind::EventFlood,
             Self::Broken { .. } => FaultKind::Broken,
+            Self::FactoryPassword => FaultKind::FactoryPassword,
         }
     }
 
@@ -422,6 +426,7 @@ impl Fault {
             | Self::LostSubscriptions
             | Self::EventFlood
             | Self::Broken { .. }
+            | Self::FactoryPassword
             | Self::NoSerial => Ok(()),
         }
     }

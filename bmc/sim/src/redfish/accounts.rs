@@ -4,12 +4,13 @@
 use super::message::{RedfishResponse, Request, only_get};
 use super::parts::collection;
 use super::quirks::{AccountIds, EndedSessions};
-use super::{Caller, ROOT, RedfishService};
+use super::{Caller, ROOT, RedfishService, attributes};
 use crate::account::FIRST_ID;
 use crate::core::Core;
+use crate::fault::FaultKind;
 use baton_model::driver::ipmi::Privilege;
 use hyper::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// Returns the id of each account.
 fn ids(core: &Core) -> Vec<String> {
@@ -22,7 +23,55 @@ fn ids(core: &Core) -> Vec<String> {
     id.collect()
 }
 
+pub(super) fn has_dell_factory_password(core: &Core) -> bool {
+    core.personality.file == "idrac" && core.faults.has(FaultKind::FactoryPassword)
+}
+
+/// The message is that of dell/iDRAC-Redfish-Scripting issue 346. The status is assumed, and so is
+/// the worst case that it also refuses sessions.
+pub(super) fn dell_demand() -> RedfishResponse {
+    let text = "The default password is still in use and must be changed.";
+    RedfishResponse::error(403, "IDRAC.2.9.SWC1908", text)
+}
+
 impl RedfishService {
+    /// Serves only the caller's own account (DSP0266 §Password change required handling). A Dell
+    /// takes the password of its first account as an attribute instead.
+    pub(super) fn with_factory_password(
+        &mut self,
+        core: &mut Core,
+        request: &Request<'_>,
+        rest: &str,
+        caller: &Caller,
+    ) -> RedfishResponse {
+        if has_dell_factory_password(core) {
+            let body = request.json();
+            let is_change = request.method == Method::PATCH
+                && attributes::path(core, "") == format!("{ROOT}{rest}");
+            return match body["Attributes"]["Users.2.Password"].as_str() {
+                Some(new) if is_change => self.change_password(core, request, 0, caller, Some(new)),
+                _ => dell_demand(),
+            };
+        }
+        let mut ids = core.accounts.iter().zip(ids(core));
+        let id = ids.find_map(|(account, id)| (account.name == caller.user).then_some(id));
+        let own = format!("/AccountService/Accounts/{}", id.unwrap_or_default());
+        if rest == own
+            && let Some(response) = self.accounts(core, request, rest, caller)
+        {
+            return response;
+        }
+        let message = json!({
+            "MessageId": "Base.1.19.PasswordChangeRequired",
+            "Message": "The password of this account must be changed before access is granted.",
+            "MessageArgs": [format!("{}{ROOT}{own}", request.prefix)],
+        });
+        RedfishResponse {
+            status: 403,
+            ..RedfishResponse::json(&json!({"error": {"@Message.ExtendedInfo": [message]}}))
+        }
+    }
+
     /// Handles the request if `rest`, its path below the service root, concerns the accounts.
     pub(super) fn accounts(
         &mut self,
@@ -60,7 +109,9 @@ impl RedfishService {
         };
         let index = ids(core).iter().position(|known| known == id)?;
         if request.method == Method::PATCH {
-            return Some(self.change_password(core, request, index, caller));
+            let body = request.json();
+            let new = body["Password"].as_str();
+            return Some(self.change_password(core, request, index, caller, new));
         }
         let account = core.accounts.get(index)?;
         let role = match account.privilege {
@@ -84,6 +135,7 @@ impl RedfishService {
         request: &Request<'_>,
         index: usize,
         caller: &Caller,
+        password: Option<&str>,
     ) -> RedfishResponse {
         let rules = core.personality.quirks.accounts;
         let Some(user) = core.accounts.get(index).map(|one| one.name.clone()) else {
@@ -99,8 +151,7 @@ impl RedfishService {
             let text = "A precondition header or annotation is required to change this resource.";
             return RedfishResponse::error(428, "Base.1.8.PreconditionRequired", text);
         }
-        let body = request.json();
-        let Some(password) = body.get("Password").and_then(Value::as_str) else {
+        let Some(password) = password else {
             return RedfishResponse::missing_property("Password");
         };
         if !core.set_password(index, password) {

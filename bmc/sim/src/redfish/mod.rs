@@ -154,6 +154,9 @@ impl RedfishService {
             Ok(caller) => caller,
             Err(response) => return *response,
         };
+        if core.faults.has(FaultKind::FactoryPassword) && request.method != Method::DELETE {
+            return self.with_factory_password(core, request, rest, &caller);
+        }
         if request.method == Method::GET && core.fails_request() {
             return RedfishResponse::internal_error();
         }
@@ -333,6 +336,9 @@ impl RedfishService {
             return RedfishResponse::vendor(core.personality.session_full);
         }
         core.good_login();
+        if accounts::has_dell_factory_password(core) {
+            return accounts::dell_demand();
+        }
         let id = core.rng.nonzero_u32();
         let token = core.rng.bytes16();
         let body = session_body(request.prefix, id, &user);

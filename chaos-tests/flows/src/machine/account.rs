@@ -13,6 +13,8 @@ pub struct Account {
     pub ends_sessions: bool,
     /// Whether the BMC declines every new password.
     pub declines: bool,
+    /// Whether the BMC reports no power state until the password has changed.
+    pub is_expired: bool,
 }
 
 impl Machine {
@@ -39,6 +41,7 @@ impl Machine {
             return Err(declined("set password", "it breaks the rules"));
         };
         account.password.clone_from(new.password.expose());
+        account.is_expired = false;
         if account.ends_sessions {
             self.sessions.clear();
         }

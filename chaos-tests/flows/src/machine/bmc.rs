@@ -38,6 +38,14 @@ impl Machine {
                 }
                 let open = session.filter(|id| self.sessions.contains(id));
                 let id = *session.insert(open.unwrap_or_else(|| self.open_session()));
+                if self.account.as_ref().is_some_and(|one| one.is_expired) {
+                    let (account, session) = (None, BmcSession::Ipmi(id));
+                    return Err(BmcError::PasswordChangeRequired {
+                        bmc,
+                        account,
+                        session,
+                    });
+                }
                 let power = if self.is_on {
                     PowerReading::On
                 } else {

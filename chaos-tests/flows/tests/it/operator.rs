@@ -132,7 +132,10 @@ impl World {
                 NodeEdit::InstanceInfo(instance_info(&node)),
             ]);
         }
-        if matches!(request, NodeRequest::Password(_)) {
+        // Nothing else works until a failed change of an expired password has been repeated.
+        let account = self.machine.account.as_ref();
+        let is_expired = account.is_some_and(|account| account.is_expired);
+        if is_expired || matches!(request, NodeRequest::Password(_)) {
             request = self.store_new_password();
         }
         self.log(|| format!("request {request:?}"));

@@ -14,6 +14,7 @@ use baton_model::json::Json;
 use baton_model::machine::Call;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::intent::PasswordWork;
+use baton_model::node::logins::RequiredChange;
 use baton_model::node::provision::ProvisionState as State;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
@@ -42,14 +43,23 @@ fn give_account(machine: &mut Machine, ends_sessions: bool, declines: bool) {
         password: OLD.into(),
         ends_sessions,
         declines,
+        is_expired: false,
     });
 }
 
+fn expire(machine: &mut Machine) {
+    give_account(machine, true, false);
+    machine.account.as_mut().expect("an account").is_expired = true;
+}
+
 fn rotate(name: &str) -> Scenario {
+    rotate_in(name, State::Active)
+}
+
+fn rotate_in(name: &str, state: State) -> Scenario {
     // The operator fills in the index when it has stored the password.
     let request = NodeRequest::Password(PasswordWork::Set(LogIndex(0)));
-    flow(name, State::Active, request, State::Active)
-        .node(|node| node.driver_info = info_with(node, OLD))
+    flow(name, state, request, state).node(|node| node.driver_info = info_with(node, OLD))
 }
 
 pub(crate) fn rotation() -> Scenario {
@@ -60,6 +70,15 @@ fn declined() -> Scenario {
     rotate("declined password").prepared(|machine| give_account(machine, false, true))
 }
 
+/// A node whose verification has met the demand for a new password.
+fn factory() -> Scenario {
+    let scenario = rotate_in("factory password", State::Enroll).prepared(expire);
+    scenario.node(|node| {
+        node.driver_info = info_with(node, OLD);
+        node.logins.get_or_insert_default().required_change = Some(RequiredChange::Pending);
+    })
+}
+
 pub(crate) fn scenarios() -> Vec<Scenario> {
     vec![
         rotation(),
@@ -67,6 +86,8 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         rotation().node(|node| node.maintenance = true),
         rotate("rotate, sessions end").prepared(|machine| give_account(machine, true, false)),
         declined(),
+        rotate("expired password").prepared(expire),
+        factory(),
     ]
 }
 
@@ -118,6 +139,15 @@ fn a_rotation_costs_one_refused_login_and_its_lock_has_no_password() {
     assert!(world.has_rotated() && world.node().last_error.is_none());
     assert_eq!(world.count(&Event::LoginRefused), 1);
     assert_eq!(world.count(&Event::PasswordSet), 1);
+}
+
+#[test]
+fn a_node_in_enroll_remembers_that_its_factory_password_is_replaced() {
+    let mut world = World::new(&factory());
+    assert_eq!(world.error_of_work(), "");
+    assert!(world.has_rotated());
+    assert_eq!(world.count(&Event::PasswordSet), 1);
+    assert_eq!(world.node().required_change(), Some(RequiredChange::Done));
 }
 
 #[test]

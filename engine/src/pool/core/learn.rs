@@ -58,7 +58,11 @@ impl<T> SyncPool<T> {
                 self.counters.auth_refused += 1;
             }
             Outcome::Answered
-            | Outcome::Failed(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => {
+            | Outcome::Failed(
+                BmcError::Declined { .. }
+                | BmcError::Unsupported { .. }
+                | BmcError::PasswordChangeRequired { .. },
+            ) => {
                 answered = true;
                 let inflation = state.record_response(Some(rtt), now);
                 self.counters.answered += 1;

@@ -61,6 +61,18 @@ impl Work {
             if *sent == ticket && matches!(pending.command, BmcCommand::SetPassword(_)))
     }
 
+    /// Whether the call with this ticket only logs in, before or after a change of the password.
+    pub(crate) fn logs_in(&self, ticket: Ticket) -> bool {
+        let is_login = match &self.state {
+            WorkState::Calling { call, .. } => *call == Call::LogIn,
+            WorkState::OpeningSession { pending, .. } => {
+                matches!(pending.command, BmcCommand::SetPassword(_))
+            }
+            _ => false,
+        };
+        is_login && self.awaits(ticket)
+    }
+
     pub(super) fn send_now(
         &mut self,
         pending: PendingCommand,

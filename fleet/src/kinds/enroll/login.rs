@@ -4,9 +4,10 @@
 use super::matching::{Address, has_other_credentials, is_verified};
 use super::row::{Info, Wanted, protocol_of, target, word};
 use baton_inventory::Protocol;
-use baton_model::driver::passwords::is_same_target;
+use baton_model::driver::passwords::{self, is_same_target};
 use baton_model::driver::redfish::CERTIFICATE_KEY;
 use baton_model::hardware::bmc_target;
+use baton_model::node::logins::RequiredChange;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::machine::{Certificate, Machines, Service};
 use futures_util::StreamExt as _;
@@ -56,6 +57,8 @@ pub struct Trust {
 pub(super) struct Found {
     pub(super) protocol: Option<Protocol>,
     pub(super) certificate: Option<Certificate>,
+    /// What the operator may not expect of the result.
+    pub(super) warning: Option<String>,
 }
 
 /// How a node is to log in.
@@ -87,7 +90,7 @@ impl Login {
     }
 
     /// Keeps the login of a verified node, whose password may have been rotated since the file was
-    /// written. Only its certificate can change.
+    /// written. Only its certificate and further keys of `driver_info` can change.
     async fn kept(
         detector: &Detector,
         wanted: &Wanted,
@@ -99,9 +102,17 @@ impl Login {
         let protocol = protocol_of(&target).ok_or("the node has no BMC")?;
         let mut info = node.driver_info.to_map();
         found.protocol = Some(protocol);
+        if !wanted.protocols().contains(&protocol) {
+            return Err(format!(
+                "the row has another protocol than the node, which uses {}; correct the row, or delete the node first",
+                word(protocol)
+            ));
+        }
+        add_further_keys(&mut info, wanted)?;
         // Power sync reports a BMC that does not respond; the node is enrolled all the same.
         if protocol == Protocol::Redfish
-            && let Ok((_, _, service)) = detect(detector, vec![(protocol, info.clone())]).await
+            && let Ok((_, _, service)) =
+                detect(detector, vec![(protocol, info.clone())], found).await
         {
             found.certificate = service.certificate;
         }
@@ -152,7 +163,7 @@ impl Login {
             info.extend(wanted.info(protocol));
             (protocol, info)
         });
-        let (protocol, mut info, service) = detect(detector, candidates.collect()).await?;
+        let (protocol, mut info, service) = detect(detector, candidates.collect(), found).await?;
         (found.protocol, found.certificate) = (Some(protocol), service.certificate);
 
         let mut unaccepted = None;
@@ -172,10 +183,12 @@ impl Login {
             info.insert(key("username"), username.as_str().into());
         }
         let password = key("password");
-        if let Some(own) = &wanted.password {
-            info.insert(password, own.expose().as_str().into());
-        } else if !info.contains_key(&password) || !is_same_target(&password, &stored, &info) {
-            return Err(NO_CREDENTIALS.to_owned());
+        let can_stay = info.contains_key(&password) && is_same_target(&password, &stored, &info);
+        match wanted.password.as_ref().map(|own| own.expose().as_str()) {
+            Some(own) if can_stay && node.is_some_and(|node| has_newer_password(node, own)) => {}
+            Some(own) => drop(info.insert(password, own.into())),
+            None if can_stay => {}
+            None => return Err(NO_CREDENTIALS.to_owned()),
         }
         target(protocol, &info)?;
         Ok(Self {
@@ -185,6 +198,43 @@ impl Login {
             has_no_fallback,
         })
     }
+}
+
+/// Whether an unverified node has a password that has replaced that of its row, or is about to.
+fn has_newer_password(node: &NodeRecord, of_row: &str) -> bool {
+    let is_unrefuted = node.login_refused.is_none();
+    match node.previous_password() {
+        Some(previous) => is_unrefuted || previous.entry.to_map().values().any(|one| one == of_row),
+        None => is_unrefuted && node.required_change() == Some(RequiredChange::Done),
+    }
+}
+
+/// Adds the row's `driver_info` to that of a verified node, which keeps the credentials it has.
+fn add_further_keys(info: &mut Info, wanted: &Wanted) -> Result<(), String> {
+    let stored = info.clone();
+    for (key, value) in wanted
+        .field("driver_info")
+        .as_object()
+        .into_iter()
+        .flatten()
+    {
+        let is_credential = ["_username", "_password", "_kg_key"]
+            .iter()
+            .any(|end| key.ends_with(end));
+        if is_credential && stored.contains_key(key) {
+            continue;
+        }
+        let mut edited = stored.clone();
+        edited.insert(key.clone(), value.clone());
+        passwords::edit(&stored, &mut edited, |_| false);
+        if stored.keys().any(|key| !edited.contains_key(key)) {
+            return Err(format!(
+                "the row has another `{key}` than the node, which would send a password elsewhere; correct the row, or the node"
+            ));
+        }
+        info.insert(key.clone(), value.clone());
+    }
+    Ok(())
 }
 
 /// Returns the protocol of a node, unless the row names another BMC or another protocol.
@@ -214,6 +264,7 @@ fn check_changed(sha256: &str, trust: &Trust) -> Result<(), String> {
 async fn detect(
     detector: &Detector,
     candidates: Vec<(Protocol, Info)>,
+    found: &mut Found,
 ) -> Result<(Protocol, Info, Service), String> {
     let _permit = detector.permits.acquire().await;
     let mut results = FuturesOrdered::new();
@@ -227,7 +278,14 @@ async fn detect(
     let (mut unconfirmed, mut errors) = (None, Vec::new());
     while let Some((protocol, info, result)) = results.next().await {
         match result {
-            Ok(service) if service.is_confirmed => return Ok((protocol, info, service)),
+            Ok(service) if service.is_confirmed => {
+                let locked =
+                    unconfirmed.map(|_| "Redfish: the service root demands a login".into());
+                found.warning = errors.pop().or(locked).map(|cause: String| {
+                    format!("uses IPMI, without virtual media, BIOS settings and firmware updates. {cause}")
+                });
+                return Ok((protocol, info, service));
+            }
             Ok(service) => unconfirmed = Some((protocol, info, service)),
             Err(error) => errors.push(match protocol {
                 Protocol::Redfish => format!("Redfish: {error}"),

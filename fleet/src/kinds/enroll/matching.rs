@@ -4,6 +4,7 @@
 //! that has never logged in to a BMC) with its name, UUID or MAC address, so that a corrected file
 //! can correct the address.
 
+use super::fields::{OF_USERS, differs};
 use super::row::{Defaults, Wanted, authority, default_name, protocol_of, target, word};
 use crate::bulk::Item;
 use baton_inventory::{Place, Row};
@@ -15,7 +16,7 @@ use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use baton_model::url::Url;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -111,15 +112,17 @@ struct Matcher {
     claims: HashMap<Claim, Place>,
     /// The verified nodes for which the file has other credentials.
     other_credentials: Vec<String>,
+    /// The nodes for which the file has another value of a field in [`OF_USERS`], by the field.
+    other_values: BTreeMap<&'static str, Vec<String>>,
 }
 
-/// Returns an entry for each row, and a warning. Takes seconds for a large file.
+/// Returns an entry for each row, and warnings. Takes seconds for a large file.
 #[must_use]
 pub fn entries(
     state: &ClusterState,
     rows: Vec<Row>,
     defaults: &Defaults,
-) -> (Vec<Entry>, Option<String>) {
+) -> (Vec<Entry>, Vec<String>) {
     let mut matcher = Matcher::default();
     for node in state.nodes() {
         if let Ok(target) = bmc_target(node)
@@ -140,7 +143,13 @@ pub fn entries(
             kept.len()
         )
     });
-    (entries, warning)
+    let others = matcher.other_values.iter().filter_map(|(field, nodes)| {
+        let (count, first) = (nodes.len(), nodes.first()?);
+        Some(format!(
+            "the file has another `{field}` for {count} of the enrolled nodes, such as {first}; they keep theirs"
+        ))
+    });
+    (entries, warning.into_iter().chain(others).collect())
 }
 
 impl Matcher {
@@ -159,6 +168,12 @@ impl Matcher {
                 }
                 if is_verified(&found) && has_other_credentials(&found, &wanted) {
                     self.other_credentials.push(name.clone());
+                }
+                for field in OF_USERS {
+                    if differs(state, &found, field, wanted.field(field)) {
+                        let nodes = self.other_values.entry(field).or_default();
+                        nodes.push(name.clone());
+                    }
                 }
                 node = Some(found.id);
             }

@@ -1,12 +1,16 @@
 //! Compares a row with its node, and lists the requests that make them equal. The preview shows the
 //! result, and the kind carries it out.
 
+use super::fields::{self, add, differs, pointer};
 use super::login::{Detector, Found, Login, Trust};
 use super::matching::{Entry, is_verified};
+use super::ports;
 use super::row::{Wanted, protocol_of, word};
 use crate::backend::Request;
 use baton_admin_types::{Certificate, EnrollAction, EnrollMachine};
+use baton_inventory::Protocol;
 use baton_model::boot_report::has_port;
+use baton_model::driver::redfish::CERTIFICATE_KEY;
 use baton_model::hardware::{
     Enabled, InspectInterface, Provided, Slot, Validation, bmc_target, validate,
 };
@@ -16,9 +20,8 @@ use baton_model::nic;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::Kind;
 use baton_model::state::{ClusterState, StateView};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// The resource class of a node if neither the file nor the configuration has one.
@@ -42,6 +45,8 @@ pub struct Planner {
     pub trust: Trust,
     /// Whether credentials that a BMC has refused are tried again.
     pub retries_logins: bool,
+    /// Whether a row ends when its node is verified.
+    pub logins_only: bool,
 }
 
 /// What has to be done for a row before its node is verified and inspected.
@@ -49,6 +54,8 @@ pub(super) struct Plan {
     pub(super) login: Login,
     pub(super) node: Node,
     pub(super) edits: Vec<Request>,
+    /// Whether baton has chosen Redfish, and the row has not.
+    pub(super) may_try_ipmi: bool,
 }
 
 #[derive(Clone)]
@@ -73,14 +80,24 @@ impl Planner {
         if let Some(error) = repeated.filter(|_| !self.retries_logins).and_then(refusal) {
             return Err(error);
         }
-        let mut edits =
-            Vec::from_iter(node.and_then(|node| patch(node, &entry.name, wanted, &login)));
-        edits.extend(additions(&self.state.read(), wanted, node));
+        let (state, mut edits) = (self.state.read(), Vec::new());
+        if let Some(node) = node {
+            edits.extend(ports::replaced(&state, node, wanted, &mut found.warning));
+            edits.extend(patch(&state, node, &entry.name, wanted, &login)?);
+        }
+        edits.extend(ports::of_row(&state, node, wanted));
+        edits.extend(additions(wanted, node));
         let node = match node {
             Some(node) => Node::Existing(node.id),
             None => Node::New(creation(self, &entry.name, wanted, &login)),
         };
-        Ok(Plan { login, node, edits })
+        let may_try_ipmi = wanted.bmc.protocol.is_none() && login.protocol == Protocol::Redfish;
+        Ok(Plan {
+            login,
+            node,
+            edits,
+            may_try_ipmi,
+        })
     }
 
     pub(super) fn inspection(&self, state: &ClusterState, node: &NodeRecord) -> Inspection {
@@ -112,6 +129,7 @@ impl Planner {
             rack: entry.wanted.ok().and_then(|wanted| wanted.rack),
             action,
             error: plan.err(),
+            warning: found.warning,
             certificate,
         }
     }
@@ -121,8 +139,20 @@ impl Planner {
         let has_failed = node.provision_state == ProvisionState::InspectFailed && !node.maintenance;
         let inspection = self.inspection(&self.state.read(), node);
         let is_inspected = matches!(inspection, Inspection::Unneeded | Inspection::Impossible(_));
-        is_verified(node) && is_inspected && !has_failed && !is_enrolling(node)
+        is_verified(node)
+            && is_inspected
+            && !has_failed
+            && !is_enrolling(node)
+            && !ports::is_check_due(node)
     }
+}
+
+pub(super) const fn can_be_inspected(node: &NodeRecord) -> bool {
+    let is_free = matches!(
+        node.provision_state,
+        ProvisionState::Manageable | ProvisionState::InspectFailed
+    );
+    is_free && !node.maintenance
 }
 
 /// Whether work is running that an interrupted enrollment may have started.
@@ -133,28 +163,17 @@ pub(super) const fn is_enrolling(node: &NodeRecord) -> bool {
     )
 }
 
-/// Returns the requests for the rack, the ports and the traits that a node lacks.
-fn additions(state: &ClusterState, wanted: &Wanted, node: Option<&NodeRecord>) -> Vec<Request> {
+/// Returns the requests for the rack and the traits that a node lacks.
+fn additions(wanted: &Wanted, node: Option<&NodeRecord>) -> impl Iterator<Item = Request> {
     let rack = wanted.rack.clone();
     let has_rack = node.is_some_and(|node| node.rack_name == rack);
-    let is_new = |port: &&Map<String, Value>| {
-        let mac = port.get("address").and_then(Value::as_str);
-        let known = mac.and_then(|mac| state.objects().by_address(Kind::Port, mac));
-        known.is_none_or(|known| known.node != node.map(|node| node.id))
-    };
     let own = node.iter().flat_map(|node| &node.traits);
     let own: Vec<Value> = own.map(|name| json!(name)).collect();
     let new = wanted.field("traits").as_array().into_iter().flatten();
     let new: Vec<Value> = new.filter(|name| !own.contains(name)).cloned().collect();
     let rack = rack.filter(|_| !has_rack).map(Request::SetRack);
-    let ports = wanted
-        .ports
-        .iter()
-        .filter(is_new)
-        .cloned()
-        .map(Request::CreatePort);
     let traits = (!new.is_empty()).then(|| Request::SetTraits([own, new].concat()));
-    rack.into_iter().chain(ports).chain(traits).collect()
+    rack.into_iter().chain(traits)
 }
 
 /// Returns the driver for a node: that of the file, such as `idrac`, or that of the protocol.
@@ -175,18 +194,25 @@ fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &Login) -> Va
         let class = options.default_resource_class.as_deref();
         body["resource_class"] = class.unwrap_or(RESOURCE_CLASS).into();
     }
-    for (key, value) in wanted.extra() {
-        let extra = body["extra"].as_object().cloned();
-        body["extra"] = extra.unwrap_or_default().into();
-        body["extra"][key] = value;
+    let extra = wanted.extra(true);
+    if !extra.is_empty() {
+        body["extra"] = extra.into();
     }
     body
 }
 
-fn patch(node: &NodeRecord, name: &str, wanted: &Wanted, login: &Login) -> Option<Request> {
-    let add = |path: &str, value: &Value| json!({"op": "add", "path": path, "value": value});
-    let path_of = |key: &str| format!("/driver_info/{}", key.replace('~', "~0").replace('/', "~1"));
-    let (stored, mut patch) = (node.driver_info.to_map(), Vec::new());
+fn patch(
+    state: &ClusterState,
+    node: &NodeRecord,
+    name: &str,
+    wanted: &Wanted,
+    login: &Login,
+) -> Result<Option<Request>, String> {
+    let path_of = |key: &str| pointer("/driver_info", key);
+    let (stored, mut patch) = (
+        node.driver_info.to_map(),
+        fields::patch(state, node, wanted, is_verified(node))?,
+    );
     if stored != login.info {
         // The API removes a password whose target changes, unless the same patch sets it.
         let password = format!("{}_password", word(login.protocol));
@@ -202,21 +228,16 @@ fn patch(node: &NodeRecord, name: &str, wanted: &Wanted, login: &Login) -> Optio
     if node.name.as_deref() != Some(name) {
         patch.push(add("/name", &name.into()));
     }
-    let class = wanted.field("resource_class");
-    if class.is_string() && class.as_str() != node.resource_class.as_deref() {
-        patch.push(add("/resource_class", class));
-    }
-    let extra = node.kept.get("extra").map(serde_json::from_str::<Value>);
-    let extra = extra.and_then(Result::ok).unwrap_or_default();
-    for (key, value) in wanted.extra().filter(|(key, value)| extra[*key] != *value) {
-        patch.push(add(&format!("/extra/{key}"), &value));
-    }
+    let has_new_certificate = stored.get(CERTIFICATE_KEY) != login.info.get(CERTIFICATE_KEY);
+    patch.extend(ports::patch(state, node, wanted, has_new_certificate));
     let own = bmc_target(node).ok();
-    if own.as_ref().and_then(protocol_of) != Some(login.protocol) {
+    if own.as_ref().and_then(protocol_of) != Some(login.protocol)
+        || differs(state, node, "driver", wanted.field("driver"))
+    {
         patch.push(add("/driver", &driver(wanted, login).into()));
-        return Some(Request::ChangeDriver(patch.into()));
+        return Ok(Some(Request::ChangeDriver(patch.into())));
     }
-    (!patch.is_empty()).then(|| Request::Patch(patch.into()))
+    Ok((!patch.is_empty()).then(|| Request::Patch(patch.into())))
 }
 
 /// Returns the error for an unverified node whose credentials the BMC has refused. To try them
@@ -257,13 +278,9 @@ impl Inspection {
         let has_agent = enabled.is_some_and(|all| all.iter().any(|name| &**name == "agent"));
         // If a card was found, another node has its port, and its machine must not be booted.
         let has_no_card = || !nic::was_any_found(state, node.id);
-        let is_free = matches!(
-            node.provision_state,
-            ProvisionState::Manageable | ProvisionState::InspectFailed
-        );
         let is_first = node.inspection_finished_at.is_none();
         match node.interfaces.inspect {
-            _ if !is_free || node.maintenance => Self::Unneeded,
+            _ if !can_be_inspected(node) => Self::Unneeded,
             InspectInterface::Redfish if is_first => Self::OutOfBand,
             _ if has_port(state, node) => Self::Unneeded,
             InspectInterface::Redfish if has_agent && has_no_card() => Self::NeedsAgent,

@@ -8,6 +8,9 @@ use baton_model::node::rack;
 use baton_model::secret::Secret;
 use serde_json::{Map, Value, json};
 
+/// The key of `extra` for the address of the installed system.
+pub(super) const STATIC_ADDRESS: &str = "static_address";
+
 /// The content of `driver_info`.
 pub(super) type Info = Map<String, Value>;
 
@@ -44,6 +47,9 @@ impl Wanted {
             return Err("a name has at most 255 letters from A to Z, digits and `-._~`".into());
         }
         let rack = machine.rack.as_ref().or(defaults.rack.as_ref());
+        let first_mac = machine.ports.first().and_then(|port| port.get("address"));
+        let address = machine.address.as_ref();
+        let static_address = address.map(|address| static_address(address, first_mac));
         Ok(Self {
             name: machine.name,
             bmc,
@@ -51,7 +57,7 @@ impl Wanted {
             password: machine.password.or_else(|| defaults.password.clone()),
             rack: rack.map(|rack| rack::name_for(rack)).transpose()?,
             ports: machine.ports,
-            static_address: machine.address.as_ref().map(static_address),
+            static_address,
             fields: Secret::new(machine.fields.expose().clone().into()),
         })
     }
@@ -94,16 +100,19 @@ impl Wanted {
         info
     }
 
-    /// The keys of `extra` that configure the network of the installed system. A row with several
-    /// MAC addresses only lists the cards, and chooses none.
-    pub(super) fn extra(&self) -> impl Iterator<Item = (&'static str, Value)> {
-        let only = self.macs().next().filter(|_| self.ports.len() == 1);
-        let named = self.field("extra")[NAMED_MAC].as_str().or(only);
+    /// Returns `extra`, with the keys that configure the network of the installed system. The only
+    /// MAC address of a row becomes the primary one if `names_port`. Several only list the cards.
+    pub(super) fn extra(&self, names_port: bool) -> Map<String, Value> {
+        let mut extra = self.field("extra").as_object().cloned().unwrap_or_default();
         let address = self.static_address.clone();
-        let address = address.map(|address| ("static_address", address));
-        address
-            .into_iter()
-            .chain(named.map(|mac| (NAMED_MAC, Value::from(mac))))
+        extra.extend(address.map(|address| (STATIC_ADDRESS.to_owned(), address)));
+        if let Some(only) = self.macs().next()
+            && self.ports.len() == 1
+            && names_port
+        {
+            extra.entry(NAMED_MAC).or_insert(only.into());
+        }
+        extra
     }
 
     /// The MAC addresses of the ports.
@@ -161,12 +170,12 @@ pub(super) fn target(protocol: Protocol, info: &Info) -> Result<BmcTarget, Strin
     target.map_err(|error| error.to_string().replace(&named, "the node"))
 }
 
-fn static_address(wanted: &StaticAddress) -> Value {
+fn static_address(wanted: &StaticAddress, first_mac: Option<&Value>) -> Value {
     let mut value = json!({
         "address": format!("{}/{}", wanted.address, wanted.prefix),
         "gateway": wanted.gateway,
         "nameservers": wanted.nameservers,
-        "mac": wanted.mac,
+        "mac": wanted.mac.as_deref().or(first_mac.and_then(Value::as_str)),
         "vlan": wanted.vlan,
     });
     if let Some(fields) = value.as_object_mut() {

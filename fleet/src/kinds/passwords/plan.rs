@@ -159,7 +159,9 @@ impl Member {
 
     /// Checks that the BMC can be given the password without the risk of losing the present one.
     fn check_rotation(&self, login: &Login, has_file: bool) -> Result<(), &'static str> {
-        if self.node.provision_state == ProvisionState::Enroll {
+        if self.node.provision_state == ProvisionState::Enroll
+            && self.node.required_change().is_none()
+        {
             return Err("the node is in state \"enroll\"; manage it first");
         }
         if login.password.expose().is_empty() {
