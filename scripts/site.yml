@@ -154,3 +154,4 @@ nav:
           - adr/0055-use-openssl-only-for-old-bmcs.md
           - adr/0056-one-runner-and-one-precondition-for-fleet-operations.md
           - adr/0057-write-the-admin-api-once-as-rust-types.md
+          - adr/0058-complete-the-config-drive-when-it-is-served.md

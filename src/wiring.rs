@@ -112,6 +112,7 @@ impl Process {
             .map_err(anyhow::Error::msg)
             .context(Misconfigured)?;
         if let Some(deployments) = &deployments {
+            deployments.start(cluster.conductor(), member.clone());
             conductor.set_provisioner(Arc::new(deployments.clone()));
             let deployments = deployments.clone();
             redfish.set_firmware(move |address| deployments.clone().firmware(address));

@@ -342,6 +342,17 @@ impl Listeners {
             });
             let mut servers = vec![public_server];
             if let (Some(address), Some(files)) = (config.deploy.listen, files) {
+                let files = move |request: Request<Incoming>| {
+                    (files.0)(peer_of(&request), request.map(drop))
+                };
+                if let Some(address) = config.deploy.bmc_listen {
+                    let (option, options) = ("[deploy] bmc_listen", ServeOptions::deploy(None));
+                    servers.push(
+                        listen(address, option, options, files.clone(), &stop)
+                            .await?
+                            .1,
+                    );
+                }
                 let agents = api.clone();
                 let handler = move |mut request: Request<Incoming>| {
                     request.extensions_mut().insert(DeployListener);
@@ -351,14 +362,12 @@ impl Listeners {
                         if is_public(request.uri().path()) {
                             return agents.handle(request).await;
                         }
-                        let peer = request.extensions().get::<Peer>();
-                        let peer = peer.map_or(IpAddr::from([0, 0, 0, 0]), |peer| peer.0);
                         if request.uri().path().starts_with(REPORT_PATH) {
-                            let uri = request.uri().clone();
+                            let (uri, peer) = (request.uri().clone(), peer_of(&request));
                             let stored = system_report::store(&cluster, &uri, peer, now).await;
                             return stored.into_response();
                         }
-                        (files.0)(peer, request.map(drop)).await
+                        files(request).await
                     }
                 };
                 if let Some(address) = config.deploy.tls_listen {
@@ -468,4 +477,9 @@ where
     };
     let server = serve(listener, handler, options, shutdown);
     Ok((bound, tokio::spawn(server)))
+}
+
+fn peer_of(request: &Request<Incoming>) -> IpAddr {
+    let peer = request.extensions().get::<Peer>();
+    peer.map_or(IpAddr::from([0, 0, 0, 0]), |peer| peer.0)
 }

@@ -1,6 +1,6 @@
 //! [`BmcClient`]: the production implementation of the [`Machines`] trait, through which the rest
 //! of baton calls BMCs. It passes each call to the IPMI or Redfish client, depending on the node's
-//! BMC, and makes no decisions.
+//! BMC, and adds the checks that are the same for both.
 
 #[cfg(not(feature = "ssh"))]
 use crate::console::no_ssh as ssh;
@@ -11,12 +11,13 @@ use crate::ipmi::{self, IpmiClient};
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{BmcError, Call, CallResponse};
+use baton_model::machine::{BmcError, Call, CallResponse, ErrorClass};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::{EventStream, Machines, Service};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The client for all BMCs, IPMI and Redfish.
 #[derive(Clone, Debug)]
@@ -48,6 +49,58 @@ impl BmcClient {
     pub const fn redfish(&self) -> &RedfishClient {
         &self.redfish
     }
+
+    /// Makes a call if the BMC still belongs to the node's machine, and reads a boot device back.
+    async fn checked(
+        &self,
+        target: &BmcTarget,
+        call: &Call,
+        budget: Duration,
+    ) -> Result<CallResponse, BmcError> {
+        let deadline = Instant::now() + budget;
+        let left = || deadline.saturating_duration_since(Instant::now());
+        let bmc = || target.host().unwrap_or_default().into();
+        if let Some(expected) = target.system_uuid() {
+            match self.dispatch(target, &Call::ReadSystemUuid, left()).await {
+                Ok(CallResponse::SystemUuid(Some(found))) if found != expected => {
+                    return Err(BmcError::OtherMachine {
+                        bmc: bmc(),
+                        found,
+                        key: target.system_uuid_key(),
+                    });
+                }
+                Err(error) if error.class() != ErrorClass::Declined => return Err(error),
+                // Other firmware may not tell it, and a BMC with an expired password does not.
+                _ => {}
+            }
+        }
+        let response = self.dispatch(target, call, left()).await?;
+        // The command has had its effect, so the read must neither fail it nor use up its time.
+        if let Call::Send { command, .. } = call
+            && let Some(order) = command.boot_order()
+            && let Ok(CallResponse::Boot(state)) =
+                self.dispatch(target, &Call::ReadBoot, left() / 2).await
+            && state.device != Some(order.device)
+        {
+            let (bmc, device) = (bmc(), order.device);
+            return Err(BmcError::BootDeviceNotShown { bmc, device });
+        }
+        Ok(response)
+    }
+
+    /// Passes a call to the client of its protocol.
+    fn dispatch<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        call: &'a Call,
+        budget: Duration,
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
+        match target {
+            BmcTarget::Redfish(target) => Box::pin(self.redfish.call(target, call, budget)),
+            BmcTarget::Ipmi(target) => Box::pin(self.ipmi.call(target, call, budget)),
+            BmcTarget::Fake => Box::pin(async { Err(no_bmc()) }),
+        }
+    }
 }
 
 /// The error for a node with `fake-hardware`. The conductor answers the calls for such a node
@@ -66,11 +119,11 @@ impl Machines for BmcClient {
         call: &'a Call,
         budget: Duration,
     ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
-        match target {
-            BmcTarget::Redfish(target) => Box::pin(self.redfish.call(target, call, budget)),
-            BmcTarget::Ipmi(target) => Box::pin(self.ipmi.call(target, call, budget)),
-            BmcTarget::Fake => Box::pin(async { Err(no_bmc()) }),
+        // `baton doctor` reads the boot device.
+        if let Call::Send { .. } | Call::ReadBoot = call {
+            return Box::pin(self.checked(target, call, budget));
         }
+        self.dispatch(target, call, budget)
     }
 
     fn detect<'a>(

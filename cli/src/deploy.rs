@@ -32,7 +32,8 @@ pub struct DeployArgs {
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// The image of a whole disk: raw or qcow2, optionally compressed.
+    /// The image of a whole disk: raw or qcow2, optionally compressed. It can also be a file in
+    /// the directory for images of the conductor that takes the command.
     #[arg(long, value_name = "URL")]
     image: String,
     /// The checksum of the image, or the URL of a file that has it. Default: from a checksum file
@@ -178,12 +179,10 @@ impl AdminClient {
         let keys = args.ssh_key.iter().map(|path| read_keys(path));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
         let user_data = args.user_data.as_deref().map(read_user_data).transpose()?;
-        if Path::new(&args.image).is_file() {
-            return Err(ClientError::new(
-                "--image is a local file. Put it on a web server, or into /var/lib/ironic on each \
-                 conductor and write file:///var/lib/ironic/NAME",
-            ));
-        }
+        let image = match Path::new(&args.image).canonicalize() {
+            Ok(path) if path.is_file() => format!("file://{}", path.display()),
+            _ => args.image,
+        };
         let select = args.select.join(" ");
         if select.trim().is_empty() {
             let text = "the selector is empty; `*` selects all nodes";
@@ -217,7 +216,7 @@ impl AdminClient {
                 warn(describe(warning).trim_start());
             }
         }
-        image_warning(&args.image).inspect(|text| warn(text));
+        image_warning(&image).inspect(|text| warn(text));
         if !args.yes && !args.dry_run && !confirm(&question(&preview, args.overwrite)) {
             return Err(ClientError::new("nothing was changed"));
         }
@@ -227,7 +226,7 @@ impl AdminClient {
             at_once: args.at_once,
             failures: args.failures,
             deploy: Some(wire::DeployRequest {
-                image: args.image,
+                image,
                 checksum: args.checksum,
                 ssh_keys: keys,
                 first_boot: args.first_boot.map(|name| match name.as_str() {

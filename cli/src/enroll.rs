@@ -10,7 +10,7 @@ use baton_admin_types as wire;
 use baton_admin_types::EnrollAction::{Create, Error, Unchanged, Update};
 use baton_inventory::FILE_BYTES_MAX;
 use baton_model::driver::redfish::parse_fingerprint;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
@@ -136,18 +136,28 @@ fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
     }));
     let mut text = columns(&rows);
     let mut certificates = vec![["BMC", "SHA-256", "SUBJECT"].map(String::from)];
-    let mut errors = String::new();
+    let (mut errors, mut warnings) = (String::new(), BTreeMap::<_, Vec<_>>::new());
     for machine in machines {
         let [place, node, bmc] = cells![machine.place, machine.node, machine.bmc];
         if let Some(certificate) = untrusted(machine) {
             let [sha256, subject] = cells![certificate.sha256, certificate.subject];
             certificates.push([bmc, sha256, subject]);
         }
-        match machine.error.as_ref().or(machine.warning.as_ref()) {
-            Some(error) if node == place => errors.push_str(&format!("{place}: {error}\n")),
-            Some(error) => errors.push_str(&format!("{place}: {node}: {error}\n")),
-            None => {}
+        match (&machine.error, &machine.warning) {
+            (Some(error), _) if node == place => errors.push_str(&format!("{place}: {error}\n")),
+            (Some(error), _) => errors.push_str(&format!("{place}: {node}: {error}\n")),
+            (None, Some(text)) => warnings
+                .entry(text)
+                .or_default()
+                .push(format!("{place}: {node}")),
+            (None, None) => {}
         }
+    }
+    for (warning, rows) in warnings {
+        errors.push_str(&match &rows[..] {
+            [only] => format!("{only}: {warning}\n"),
+            _ => format!("{} and {} more: {warning}\n", rows[0], rows.len() - 1),
+        });
     }
     if certificates.len() > 1 {
         text.push_str("\nNo known CA has issued these certificates:\n");

@@ -1,4 +1,4 @@
-//! Implements [`Peers`]: requests between conductors over the cluster's connections.
+//! Implements [`Peers`] and [`FilePeers`]: requests over the connections between conductors.
 
 use crate::codec::peer::{PeerCall, Purpose, Request, Response, decode_message, encode_message};
 use crate::handle::Cluster;
@@ -9,8 +9,9 @@ use baton_model::port::BoxFuture;
 use baton_model::port::node::{NodeError, NodeResponse};
 use baton_model::port::peer::{Forwarded, PeerCallError, PeerHandler, Peers};
 use baton_model::port::power::PowerReportResult;
+use baton_model::port::provision::{FileHandler, FilePeers, FileRequest, FileResponse};
 use serde::de::DeserializeOwned;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 impl Cluster {
@@ -25,7 +26,11 @@ impl Cluster {
         let address = address_of(self.raft(), to.0)
             .ok_or_else(|| not_sent(format!("conductor {to} is no member of the cluster")))?;
         let body = encode_message(&call).map_err(|error| not_sent(error.to_string()))?;
-        let link = self.inner().peers.link(to.0, &address, Purpose::Call);
+        let purpose = match call {
+            PeerCall::Node(_) | PeerCall::Power { .. } => Purpose::Call,
+            PeerCall::File(_) => Purpose::Files,
+        };
+        let link = self.inner().peers.link(to.0, &address, purpose);
         match link.request(&Request::Call(body.into()), limit).await {
             Ok(Response::Called(encoded)) => {
                 decode_message(&encoded.0).map_err(|error| unknown(error.to_string()))
@@ -62,5 +67,20 @@ impl Peers for Cluster {
     fn set_handler(&self, answers: Arc<dyn PeerHandler>) {
         // This is called only once, when the conductor starts, so `set` cannot fail.
         self.inner().service.handler.set(answers).ok();
+    }
+}
+
+impl FilePeers for Cluster {
+    fn request_file(
+        &self,
+        to: ConductorId,
+        request: FileRequest,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<FileResponse, PeerCallError>> {
+        Box::pin(self.call(to, PeerCall::File(request), timeout))
+    }
+
+    fn set_file_handler(&self, handler: Weak<dyn FileHandler>) {
+        self.inner().service.files.set(handler).ok();
     }
 }

@@ -20,11 +20,12 @@ use crate::sessions::SessionBook;
 use crate::snapshot_receiver::SnapshotReceiver;
 use crate::storage::Retirement;
 use baton_model::port::peer::PeerHandler;
+use baton_model::port::provision::{FileHandler, FileResponse};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -44,6 +45,7 @@ pub(crate) struct PeerService {
     pub(crate) raft: OnceLock<Raft>,
     pub(crate) peers: Peers,
     pub(crate) handler: OnceLock<Arc<dyn PeerHandler>>,
+    pub(crate) files: OnceLock<Weak<dyn FileHandler>>,
     pub(crate) sessions: Arc<SessionBook>,
     pub(crate) health: Arc<Health>,
     lease: Arc<LeaderLease>,
@@ -122,6 +124,7 @@ impl PeerService {
             lease: peers.lease(),
             peers,
             handler: OnceLock::new(),
+            files: OnceLock::new(),
             sessions,
             health,
             snapshots: SnapshotReceiver::default(),
@@ -171,7 +174,8 @@ impl PeerService {
             if !self.processes.record_contact(caller.id, caller.nonce) {
                 return failed("a newer process of this conductor is running");
             }
-            if caller.purpose == Purpose::Call && !is_member(raft, caller.id) {
+            let is_call = matches!(caller.purpose, Purpose::Call | Purpose::Files);
+            if is_call && !is_member(raft, caller.id) {
                 return failed(format!(
                     "conductor {} is no member of the cluster",
                     caller.id
@@ -238,7 +242,10 @@ impl PeerService {
                 Err(not_done) => Response::NotDone(not_done),
             },
             Request::Call(body) => match self.handler.get() {
-                Some(answers) => handle_call(&**answers, caller.id, &body.0).await,
+                Some(handler) => {
+                    let files = self.files.get().and_then(Weak::upgrade);
+                    handle_call(&**handler, files, caller.id, &body.0).await
+                }
                 None => failed("this conductor is starting"),
             },
             // Fail instead of waiting for the lock. After a wait, the change could be made although
@@ -394,10 +401,19 @@ async fn propose(raft: &Raft, bytes: Blob) -> Response {
 }
 
 /// Decodes the body of a `Request::Call` and passes it to the conductor's handler.
-async fn handle_call(handler: &dyn PeerHandler, from: RaftId, body: &[u8]) -> Response {
+async fn handle_call(
+    handler: &dyn PeerHandler,
+    files: Option<Arc<dyn FileHandler>>,
+    from: RaftId,
+    body: &[u8],
+) -> Response {
     let encoded = match decode_message(body) {
         Ok(PeerCall::Node(request)) => encode_message(&handler.forwarded(request).await),
         Ok(PeerCall::Power { worst }) => encode_message(&handler.power_report(worst).await),
+        Ok(PeerCall::File(request)) => encode_message(&match files {
+            Some(files) => files.handle(request).await,
+            None => FileResponse::NotDeploying,
+        }),
         Err(error) => {
             tracing::warn!(conductor = from, %error, "a request of another conductor could not be read");
             return Response::Failed(

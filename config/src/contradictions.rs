@@ -443,6 +443,7 @@ const RULES: &[Contradiction] = &[
             ("admin", "listen"),
             ("cluster", "listen"),
             ("deploy", "listen"),
+            ("deploy", "bmc_listen"),
         ],
         find: |config| {
             let public = std::net::SocketAddr::new(config.api.host_ip, config.api.port);
@@ -452,6 +453,12 @@ const RULES: &[Contradiction] = &[
                 ("`cluster.listen`", config.cluster.listen),
             ];
             listeners.extend(config.deploy.listen.map(|at| ("`deploy.listen`", at)));
+            listeners.extend(
+                config
+                    .deploy
+                    .bmc_listen
+                    .map(|at| ("`deploy.bmc_listen`", at)),
+            );
             listeners
                 .iter()
                 .enumerate()

@@ -432,6 +432,9 @@ pub enum LogEvent {
         command: &'static str,
         error: Box<str>,
     },
+    BootDeviceNotShown {
+        error: Box<str>,
+    },
     TasksUnreadable {
         error: Box<str>,
     },

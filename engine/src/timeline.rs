@@ -75,6 +75,9 @@ impl NodeTimeline {
                 Effect::Log(LogEvent::WorkFailed { error }) => {
                     Entry::new(EntryKind::Failure, "failed", error)
                 }
+                Effect::Log(LogEvent::BootDeviceNotShown { error }) => {
+                    Entry::new(EntryKind::Other, "warning", error)
+                }
                 _ => continue,
             };
             self.add(at, entry);

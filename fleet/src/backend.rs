@@ -59,6 +59,8 @@ pub enum Request {
     ReadPower,
     /// Asks the BMC for the hardware.
     ReadInventory,
+    /// Asks the BMC for the UUID of the machine.
+    ReadSystemUuid,
     /// Asks the node's conductor what it waits for.
     ReadLive,
     /// Compares the machine with a baseline.
@@ -102,6 +104,7 @@ impl Request {
             | Self::Sync
             | Self::ReadPower
             | Self::ReadInventory
+            | Self::ReadSystemUuid
             | Self::ReadLive
             | Self::Compare { .. } => return None,
         };

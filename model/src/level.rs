@@ -175,6 +175,8 @@ features! {
         EjectSeveralMedia,
         /// An emergency power-off is marked as such, and can be committed afterwards.
         EmergencyOff,
+        /// Conductors copy images from each other, and check each other's boot files.
+        ImageCopies,
         /// Sensor reports include leak detectors.
         LeakDetectors,
         /// Members respond to health requests.
@@ -191,6 +193,8 @@ features! {
         StaleStopCheck,
         /// The record has the port and the first start of a system that `baton deploy` installs.
         SystemReports,
+        /// A node's conductor reads the UUID of its machine on request.
+        SystemUuids,
         /// Power commands wait for an update that the BMC runs.
         UpdateWait,
     }

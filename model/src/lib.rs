@@ -22,6 +22,7 @@ pub mod error_code;
 pub mod hardware;
 pub mod host_interface;
 pub mod ids;
+pub mod image_facts;
 pub mod inspection;
 pub mod inspection_rules;
 pub mod json;

@@ -4,6 +4,7 @@
 //! Each machine has a record of its own, so that a change writes only two small records.
 
 use crate::ids::{NodeId, RequestId, Revision, WallMs};
+use crate::image_facts::ImageFacts;
 use crate::level::Since;
 use crate::node::provision::ProvisionState;
 use crate::precondition::{Confirmation, Precondition};
@@ -85,6 +86,8 @@ pub struct Deployment {
     pub user_data: Option<Box<str>>,
     /// How long a system may take to report its start. Without this, `active` is a success.
     pub wait_minutes: Option<u16>,
+    /// What the check of the image has found.
+    pub facts: ImageFacts,
 }
 
 impl fmt::Debug for Deployment {

@@ -5,7 +5,9 @@
 //! the node's record.
 
 mod connect;
+mod dhcp_hosts;
 mod document;
+mod file_requests;
 mod first_boot;
 mod image_check;
 mod live;
@@ -18,7 +20,8 @@ mod volumes;
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};
 use crate::boot::{BootPreparer, Loaders};
 use crate::drive_keeper;
-use crate::image::{DirectDownloads, Glance, ImageRequest, ImageRules, Images, Registries};
+use crate::flight::Flights;
+use crate::image::{DirectDownloads, Glance, ImageRequest, ImageRules, Images, Peers, Registries};
 use crate::logs::Logs;
 use crate::objects::ServiceLogin;
 use crate::serve::{Attempt, Fetch, Files, HttpLoader, Item, Served};
@@ -30,15 +33,16 @@ use baton_model::boot_report::{BootReporter, is_found_by_bmc};
 use baton_model::causes::with_causes;
 use baton_model::env::Env;
 use baton_model::hardware::DeployInterface;
-use baton_model::ids::{NodeId, RequestId};
+use baton_model::ids::{ConductorId, NodeId, RequestId};
 use baton_model::machine::{AgentCall, CallResponse, ProvisionCall, ProvisionError};
+use baton_model::nic;
 use baton_model::node::live::Source;
 use baton_model::node::ramdisk::{BootMethod, HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
-use baton_model::port::provision::Provisioner;
+use baton_model::port::provision::{FilePeers, FileRequest, FileResponse, Provisioner};
 use baton_model::port::volume::Volumes;
 use baton_model::port::work::WorkRules;
 use baton_model::secret::Secret;
@@ -97,6 +101,10 @@ struct Inner {
     switches: Switches,
     work_rules: &'static dyn WorkRules,
     runtime: Handle,
+    /// The work that conductors have requested, and are waiting for.
+    requested: Flights<FileRequest, FileResponse>,
+    /// `[deploy]dhcp_hosts_directory`.
+    dhcp_hosts: Option<PathBuf>,
 }
 
 impl Deployments {
@@ -241,7 +249,22 @@ impl Deployments {
             switches: Switches::open(&config.ironic_networking)?,
             work_rules,
             runtime,
+            requested: Flights::default(),
+            dhcp_hosts: config.deploy.dhcp_hosts_directory.clone(),
         }))))
+    }
+
+    /// Begins to exchange images with the other conductors, and to tell dnsmasq about machines.
+    pub fn start(&self, me: ConductorId, port: Arc<dyn FilePeers>) {
+        let (inner, state) = (Arc::downgrade(&self.0), self.0.records.state.clone());
+        port.set_file_handler(inner.clone());
+        self.0
+            .images
+            .peers
+            .get_or_init(|| Peers { me, state, port });
+        if let Some(directory) = self.0.dhcp_hosts.clone() {
+            self.0.runtime.spawn(dhcp_hosts::maintain(inner, directory));
+        }
     }
 
     /// Opens the firmware file that is served at `address`, for an upload to a BMC.
@@ -307,12 +330,9 @@ impl Inner {
                 Ok(CallResponse::Done)
             }
             ProvisionCall::PrepareRamdisk => {
-                // A site's own PXE server can provide the ramdisk, so for a network boot the files
-                // of the node need not exist. A site that sets them by architecture uses baton's.
-                let is_network = BootMethod::of(node) == Some(BootMethod::Network);
                 if is_found_by_bmc(&self.records.state.read(), node) {
                     self.prepare_boot(node, self.records.for_unknown()).await?;
-                } else if !is_network || self.records.options.ramdisks.differ_by_arch() {
+                } else if self.boots_own_files(node) {
                     self.prepare_boot(node, self.records.attempt(node)).await?;
                 }
                 Ok(CallResponse::Done)
@@ -343,6 +363,14 @@ impl Inner {
                 found.map(CallResponse::PhysicalNetworks)
             }
         }
+    }
+
+    /// Whether the node's ramdisk certainly comes from a conductor. For a network boot, a site's
+    /// own PXE server can provide it, unless baton has files by architecture, or controls dnsmasq.
+    fn boots_own_files(&self, node: &NodeRecord) -> bool {
+        BootMethod::of(node) != Some(BootMethod::Network)
+            || self.records.options.ramdisks.differ_by_arch()
+            || self.dhcp_hosts.is_some()
     }
 
     /// Fetches and checks what a conductor has to serve for the node's instance.
@@ -383,7 +411,14 @@ impl Inner {
     ) -> Result<(), ProvisionError> {
         let attempt = attempt.map_err(ProvisionError::permanent)?;
         let (image, parameters) = (&attempt.image, &attempt.parameters);
-        let prepared = self.boots.prepare(image, parameters, BootMethod::of(node));
+        let inventory = nic::stored_inventory(&self.records.state.read(), node.id);
+        let prepared = async {
+            self.boots
+                .prepare(image, parameters, BootMethod::of(node))
+                .await?;
+            let architecture = inventory["cpu"]["architecture"].as_str();
+            self.boots.check_kernel(image, architecture).await
+        };
         let failed = |error| format!("could not prepare the boot files: {error}");
         prepared
             .await

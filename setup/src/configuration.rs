@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 use toml::{Table, Value};
 
 /// Options that describe one conductor. Edits of them are not carried over.
-const OF_ONE_CONDUCTOR: [(&str, &str); 14] = [
+const OF_ONE_CONDUCTOR: [(&str, &str); 16] = [
     ("DEFAULT", "host"),
     ("conductor", "rack"),
     ("cluster", "data_dir"),
@@ -21,6 +21,8 @@ const OF_ONE_CONDUCTOR: [(&str, &str); 14] = [
     ("admin", "listen"),
     ("deploy", "listen"),
     ("deploy", "tls_listen"),
+    ("deploy", "bmc_listen"),
+    ("deploy", "dhcp_hosts_directory"),
     ("deploy", "http_url"),
     ("pxe", "tftp_server"),
 ];
@@ -52,6 +54,17 @@ fn template(site: &Site, layout: &Layout) -> String {
     let others: Vec<_> = others
         .map(|other| format!("{}:{}", other.address, ports.cluster))
         .collect();
+    let mut more = String::new();
+    if site.fast_track {
+        more += "# Machines keep running the agent after cleaning, which saves the deployment a boot.\nfast_track = true\n";
+    }
+    if site.boots_known_only {
+        more += &format!("dhcp_hosts_directory = \"{}\"\n", layout.hosts().display());
+    }
+    if let Some(address) = site.bmc_address {
+        let listen = format!("{address}:{}", ports.deploy);
+        more += &format!("bmc_listen = \"{listen}\"\nexternal_http_url = \"http://{listen}\"\n");
+    }
     format!(
         r#"# Written by `baton setup`, which keeps your changes. `baton config sample` prints all options.
 
@@ -90,7 +103,7 @@ listen = "{address}:{deploy}"
 # Cleaning removes only partition tables and file systems. Remove this line before machines go from
 # one tenant to another: cleaning then overwrites all disks, which can take hours.
 erase_devices_priority = 0
-
+{more}
 [inspector]
 update_pxe_enabled = true
 

@@ -5,7 +5,7 @@
 use crate::files::{self, Files, Readers};
 use crate::layout::{self, Layout};
 use crate::network::{self, Network};
-use crate::site::{CONDUCTORS_WITH_FAILOVER, Dhcp, Site};
+use crate::site::{CONDUCTORS_WITH_FAILOVER, Dhcp, Relay, Site};
 use anyhow::{Context as _, ensure};
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -88,6 +88,12 @@ pub(super) fn plan(site: &Site, layout: &Layout) -> anyhow::Result<Option<Networ
     ensure!(!installed.is_empty(), "iPXE is missing; {INSTALL}");
 
     let interface = &network.interface;
+    // The conductor sets this tag.
+    let known = if site.boots_known_only {
+        "tag:baton,"
+    } else {
+        ""
+    };
     let mut text = format!(
         r#"# Written by `baton setup`, which keeps your changes. For baton-dnsmasq.service.
 
@@ -103,15 +109,16 @@ enable-tftp
 tftp-root="{tftp}"
 dhcp-no-override
 dhcp-match=set:ipxe,175
-dhcp-boot=tag:ipxe,{SCRIPT},,{address}
+dhcp-boot={known}tag:ipxe,{SCRIPT},,{address}
 
 "#,
         leases = layout.leases().display(),
         tftp = layout.tftp().display(),
     );
     let part = own_part(site, &network)?;
-    let summary = if let Some((first, last)) = part {
-        let (lines, summary) = leases(site, &network, first, last);
+    let (relayed, relayed_leases) = relays(site)?;
+    let mut summary = if let Some((first, last)) = part {
+        let (lines, summary) = leases(site, &network, (first, last), relayed_leases);
         text += &lines;
         summary
     } else {
@@ -121,6 +128,24 @@ dhcp-boot=tag:ipxe,{SCRIPT},,{address}
             "dnsmasq on {interface}, beside your DHCP server (if there is none, use --dhcp FIRST-LAST)"
         )
     };
+    text += &relayed;
+    for relay in &site.relays {
+        summary += &format!(
+            "\n              and for the network of the relay {}",
+            relay.router
+        );
+    }
+    if site.boots_known_only {
+        text += &format!(
+            "# Only the machines that the conductor lists there get a boot file.\ndhcp-hostsdir=\"{}\"\n",
+            layout.hosts().display()
+        );
+        // Firmware prefers the offer of a proxy, even one without a file.
+        if part.is_none() {
+            text += "dhcp-ignore=tag:!baton\n";
+        }
+        summary += "\n              only for enrolled machines (for all, use --network-boot all)";
+    }
     for (
         Loader {
             name,
@@ -134,7 +159,7 @@ dhcp-boot=tag:ipxe,{SCRIPT},,{address}
             text += &match part {
                 Some(_) => format!(
                     "dhcp-match=set:arch{number},option:client-arch,{number}\n\
-                     dhcp-boot=tag:!ipxe,tag:arch{number},{name}\n"
+                     dhcp-boot={known}tag:!ipxe,tag:arch{number},{name}\n"
                 ),
                 None => format!("pxe-service=tag:!ipxe,{number},baton,{name}\n"),
             };
@@ -157,12 +182,57 @@ fn own_part(site: &Site, network: &Network) -> anyhow::Result<Option<(Ipv4Addr, 
     let Dhcp::Range(first, last) = site.dhcp else {
         return Ok(None);
     };
+    let addresses = [site.own().address].into_iter().chain(site.gateway);
+    part_of(site, network, (first, last), &addresses.collect::<Vec<_>>())
+}
+
+/// Returns the options for the networks behind relays, and the number of addresses that they lease.
+fn relays(site: &Site) -> anyhow::Result<(String, u32)> {
+    let (mut lines, mut count) = (String::new(), 0_u32);
+    for (number, Relay { router, mask, dhcp }) in site.relays.iter().copied().enumerate() {
+        // The options of a proxy would change the offers with leases too.
+        ensure!(
+            (dhcp == Dhcp::Proxy) == (site.dhcp == Dhcp::Proxy),
+            "--relay {router} must have a range if --dhcp has one, and otherwise none"
+        );
+        let network = Network {
+            interface: String::new(),
+            base: router & mask,
+            mask,
+            gateway: Some(router),
+        };
+        let part = match dhcp {
+            Dhcp::Range(first, last) => part_of(site, &network, (first, last), &[router])?,
+            Dhcp::Off | Dhcp::Proxy => None,
+        };
+        lines += &match part {
+            Some((first, last)) => {
+                count = count.saturating_add(last.to_bits() - first.to_bits() + 1);
+                format!(
+                    "dhcp-range=set:relay{number},{first},{last},{mask},12h\n\
+                     dhcp-option=tag:relay{number},option:router,{router}\n"
+                )
+            }
+            None => format!("dhcp-range={router},proxy,{mask}\n"),
+        };
+    }
+    Ok((lines, count))
+}
+
+/// Returns this conductor's third of a range in `network`, which also has the `hosts`. The first of
+/// them names the network in messages.
+fn part_of(
+    site: &Site,
+    network: &Network,
+    (first, last): (Ipv4Addr, Ipv4Addr),
+    hosts: &[Ipv4Addr],
+) -> anyhow::Result<Option<(Ipv4Addr, Ipv4Addr)>> {
     let (base, prefix) = (network.base, network.mask.to_bits().count_ones());
-    for address in [first, last].into_iter().chain(site.gateway) {
+    for address in [first, last].iter().chain(hosts).copied() {
         ensure!(
             network.has_host(address),
             "{address} is no address for a host in {base}/{prefix}, the network of {}",
-            site.own().address
+            hosts[0]
         );
     }
     let conductors = site.conductors.iter().map(|conductor| conductor.address);
@@ -194,9 +264,15 @@ fn own_part(site: &Site, network: &Network) -> anyhow::Result<Option<(Ipv4Addr, 
 }
 
 /// Returns the options of a server that leases these addresses, and their description.
-fn leases(site: &Site, network: &Network, first: Ipv4Addr, last: Ipv4Addr) -> (String, String) {
+fn leases(
+    site: &Site,
+    network: &Network,
+    (first, last): (Ipv4Addr, Ipv4Addr),
+    relayed: u32,
+) -> (String, String) {
     let (interface, mask) = (&network.interface, network.mask);
     let size = last.to_bits() - first.to_bits() + 1;
+    let total = size.saturating_add(relayed);
     let gateway = site.gateway.or(network.gateway);
     // Without a value dnsmasq announces no router, and without the option it announces this host.
     let router = gateway
@@ -211,7 +287,7 @@ fn leases(site: &Site, network: &Network, first: Ipv4Addr, last: Ipv4Addr) -> (S
         "# Other conductors lease the rest of the range. Never set `dhcp-authoritative`: this server\n\
          # would then refuse their leases.\n\
          dhcp-range={first},{last},{mask},12h\n\
-         dhcp-lease-max={size}\n\
+         dhcp-lease-max={total}\n\
          # Firmware, iPXE and Linux send different client ids, and would take three addresses.\n\
          dhcp-ignore-clid\n\
          dhcp-option=option:router{router}\n\

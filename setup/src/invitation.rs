@@ -64,7 +64,7 @@ impl Invitation {
     }
 
     /// Returns the settings of the invited conductor. One that has joined `earlier` can use a newer
-    /// invitation for itself, and keeps its own choice of DHCP.
+    /// invitation for itself, and keeps its own choice of DHCP and its address for BMCs.
     pub(super) fn site(&self, earlier: Option<Site>, layout: &Layout) -> anyhow::Result<Site> {
         let mut site = self.header.site.clone();
         if let Some(earlier) = earlier {
@@ -77,6 +77,8 @@ impl Invitation {
                 layout.how_to_start_over()
             );
             (site.dhcp, site.gateway, site.dns) = (earlier.dhcp, earlier.gateway, earlier.dns);
+            (site.relays, site.bmc_address) = (earlier.relays, earlier.bmc_address);
+            site.boots_known_only = earlier.boots_known_only;
         }
         Ok(site)
     }
@@ -160,6 +162,7 @@ fn write(
 ) -> anyhow::Result<()> {
     let site = Site {
         position,
+        bmc_address: None,
         edits: configuration::edits(inviter, layout)?,
         ..inviter.clone()
     };

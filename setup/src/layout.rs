@@ -69,6 +69,7 @@ impl Layout {
             (&self.etc, 0o750, None, gid),
             (&self.data, 0o700, uid, gid),
             (&self.images(), 0o755, None, None),
+            (&self.hosts(), 0o755, uid, gid),
         ] {
             create_directory(path, mode, uid, gid)?;
         }
@@ -117,6 +118,11 @@ impl Layout {
 
     pub(super) fn tftp(&self) -> PathBuf {
         self.boot.join("tftp")
+    }
+
+    /// The conductor lists its machines there, for dnsmasq.
+    pub(super) fn hosts(&self) -> PathBuf {
+        self.boot.join("hosts")
     }
 
     pub(super) fn leases(&self) -> PathBuf {

@@ -18,13 +18,15 @@ use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
 use baton_config::{Config, Environment};
 use baton_model::env::Clock;
+use baton_provision::boot::Loaders;
 use baton_terminal::output;
 use files::{Files, Readers};
 use invitation::Invitation;
 use layout::Layout;
 use site::{Conductor, Dhcp, Site};
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 
 /// The options that an invitation decides.
 const INVITATION_OPTIONS: [&str; 6] = [
@@ -56,8 +58,20 @@ pub struct SetupArgs {
     /// With a DHCP range: a name server for the machines. Can be repeated.
     #[arg(long, value_name = "IP")]
     dns: Vec<Ipv4Addr>,
+    /// A further network of machines, by its router that relays DHCP: `10.1.0.1/24`, or with a DHCP
+    /// range `10.1.0.1/24=10.1.0.100-10.1.0.249`. Can be repeated. `none` removes all.
+    #[arg(long, value_name = "ROUTER")]
+    relay: Vec<String>,
+    /// Which machines dnsmasq offers a boot file: those that baton knows, or all in the network.
+    /// Default for a new cluster: `known`.
+    #[arg(long, value_name = "MACHINES", value_parser = ["known", "all"])]
+    network_boot: Option<String>,
+    /// The address of this host in the network of the BMCs, if they do not reach `--address`. They
+    /// fetch virtual media and firmware there.
+    #[arg(long, value_name = "IP")]
+    bmc_address: Option<Ipv4Addr>,
     /// The kernel of the deploy agent. Its checksum is read from the same name with `.sha256` at
-    /// the end, which a URL must have. Default: the OpenStack project's build for x86-64.
+    /// the end, which a URL must have. Default: the OpenStack project's stable build for x86-64.
     #[arg(long, value_name = "FILE_OR_URL", requires = "ramdisk")]
     kernel: Option<String>,
     /// The ramdisk that goes with `--kernel`.
@@ -122,6 +136,21 @@ impl SetupArgs {
         if !self.dns.is_empty() {
             site.dns.clone_from(&self.dns);
         }
+        if !self.relay.is_empty() {
+            let relays = self.relay.iter().filter(|text| *text != "none");
+            site.relays = relays.map(|text| text.parse()).collect::<Result<_, _>>()?;
+            ensure!(
+                site.dhcp != Dhcp::Off || site.relays.is_empty(),
+                "--relay needs a dnsmasq; see --dhcp"
+            );
+        }
+        if let Some(machines) = &self.network_boot {
+            site.boots_known_only = machines == "known";
+        }
+        if let Some(address) = self.bmc_address {
+            network::check_own(Conductor::new(&site.own().name, address)?.address)?;
+            site.bmc_address = Some(address).filter(|address| *address != site.own().address);
+        }
         site.virtual_media |= self.virtual_media;
         for text in &self.invite {
             site.add(text.parse()?)?;
@@ -160,7 +189,10 @@ pub async fn run(
     let boot = dnsmasq::plan(&site, &layout)?;
     match &mut invitation {
         Some(invitation) => invitation.unpack_ramdisk(&layout)?,
-        None => ramdisk::provide(&layout, args.kernel.clone().zip(args.ramdisk.clone())).await?,
+        None => {
+            let given = args.kernel.clone().zip(args.ramdisk.clone());
+            ramdisk::provide(&layout, given.map(Into::into), site.agent_branch.as_deref()).await?;
+        }
     }
 
     // Up to here, the operator can still correct every option.
@@ -204,6 +236,27 @@ pub async fn run(
     Ok(())
 }
 
+/// Tells whether the conductor's boot media will start on machines with Secure Boot.
+fn secure_boot() -> String {
+    let Some(paths) = Loaders::signed() else {
+        return "must be off. For virtual media with it, install `shim-signed` and\n\
+                \x20             `grub-efi-amd64-signed` (Debian), and restart the conductor"
+            .to_owned();
+    };
+    // The conductor does not run as root.
+    let is_private = |path: &&Path| path.metadata().is_ok_and(|found| found.mode() & 0o005 == 0);
+    match paths.into_iter().flat_map(Path::ancestors).find(is_private) {
+        Some(path) => format!(
+            "must be off, because only root can read the signed loaders in {}",
+            path.display()
+        ),
+        None => {
+            "works over virtual media, if this host's distribution has signed the agent's kernel"
+                .to_owned()
+        }
+    }
+}
+
 /// Describes the conductor, and lists the commands that come next.
 fn summary(site: &Site, config: &Config, layout: &Layout, boot: &str, start: &[String]) -> String {
     let (file, clouds) = (layout.config(), layout.clouds());
@@ -217,6 +270,9 @@ fn summary(site: &Site, config: &Config, layout: &Layout, boot: &str, start: &[S
         clouds.display(),
         config.admin.listen,
     );
+    if config.conductor.bootloader.is_none() {
+        text += &format!("Secure Boot   {}\n", secure_boot());
+    }
     if config.deploy.erase_devices_priority == Some(0) {
         text += &format!(
             "cleaning      removes partition tables and file systems, and does not overwrite data\n\

@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use baton_config::Proxy;
 use baton_provision::boot::FILE_BYTES_MAX;
 use baton_provision::image::sha256_in;
-use baton_provision::web::{HostPolicy, Web, WebAddress, WebOptions};
+use baton_provision::web::{HostPolicy, Web, WebAddress, WebError, WebOptions};
 use baton_terminal::output;
 use sha2::{Digest as _, Sha256};
 use std::fs::File;
@@ -14,10 +14,10 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
-/// The default of Bifrost (`bifrost-ironic-install/defaults/main.yml`), without the extension. Each
-/// build replaces these files, so their checksums cannot be part of baton.
+/// The default of Bifrost (`bifrost-ironic-install/defaults/main.yml`), without branch and
+/// extension. Each build replaces these files, so their checksums cannot be part of baton.
 const PUBLISHED: &str =
-    "https://tarballs.opendev.org/openstack/ironic-python-agent/dib/files/ipa-debian-master";
+    "https://tarballs.opendev.org/openstack/ironic-python-agent/dib/files/ipa-debian";
 
 /// Maximum size of a checksum file, which normally has one line.
 const CHECKSUM_BYTES_MAX: usize = 1 << 20;
@@ -122,26 +122,46 @@ pub(super) fn sha256_of(path: &Path) -> anyhow::Result<String> {
 }
 
 /// Gets kernel and ramdisk from the `given` files or URLs. Without those, keeps what is there, or
-/// downloads the published ones.
+/// downloads the ones that are published for `branch`.
 pub(super) async fn provide(
     layout: &Layout,
-    given: Option<(String, String)>,
+    given: Option<[String; 2]>,
+    branch: Option<&str>,
 ) -> anyhow::Result<()> {
+    if let Some(given) = given {
+        return install(layout, given).await;
+    }
     let targets = layout.agent();
-    if given.is_none() && targets.iter().all(|target| target.exists()) {
+    if targets.iter().all(|target| target.exists()) {
         targets.iter().for_each(|target| report("kept", target));
         return Ok(());
     }
-    let published = || {
-        (
-            format!("{PUBLISHED}.kernel"),
-            format!("{PUBLISHED}.initramfs"),
-        )
-    };
-    let (kernel, ramdisk) = given.unwrap_or_else(published);
+    install_published(layout, PUBLISHED, branch).await
+}
+
+async fn install_published(
+    layout: &Layout,
+    base: &str,
+    branch: Option<&str>,
+) -> anyhow::Result<()> {
+    let of = |branch| ["kernel", "initramfs"].map(|ending| format!("{base}-{branch}.{ending}"));
+    let is_gone = |error: &WebError| error.status == Some(404);
+    if let Some(branch) = branch {
+        match install(layout, of(branch)).await {
+            // A branch ends, and baton may be installed after that.
+            Err(error) if error.downcast_ref().is_some_and(is_gone) => output::warn(&format!(
+                "the deploy agent of {branch} is not published; taking the development build"
+            )),
+            done => return done,
+        }
+    }
+    install(layout, of("master")).await
+}
+
+async fn install(layout: &Layout, sources: [String; 2]) -> anyhow::Result<()> {
     // They belong together, so neither is installed before both are verified.
     let mut both = Vec::new();
-    for (source, target) in [kernel, ramdisk].iter().zip(&targets) {
+    for (source, target) in sources.iter().zip(&layout.agent()) {
         let incoming = if WebAddress::has_http_scheme(source) {
             let downloaded = Box::pin(download(source, target, layout)).await;
             downloaded.context(
@@ -230,4 +250,43 @@ fn copy(path: &str, target: &Path, layout: &Layout) -> anyhow::Result<Incoming> 
         )),
     }
     Ok(incoming)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::net::TcpListener;
+
+    #[tokio::test]
+    async fn the_development_build_is_taken_only_without_a_stable_one() {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let base = format!("http://{}/ipa", server.local_addr().unwrap());
+        // Each file contains its path.
+        std::thread::spawn(move || {
+            for mut stream in server.incoming().flatten() {
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+                let path = head[0].split(' ').nth(1).unwrap();
+                let sum = |file| digits(Sha256::new_with_prefix(file));
+                let body = path.strip_suffix(".sha256").map_or(path.to_owned(), sum);
+                let status = if path.contains("ended") { 404 } else { 200 };
+                let length = body.len();
+                let head = format!("HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n");
+                drop(stream.write_all((head + &body).as_bytes()));
+            }
+        });
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(Some(dir.path())).unwrap();
+        layout.create().unwrap();
+        for (branch, expected) in [
+            (None, "master"),
+            (Some("stable"), "stable"),
+            (Some("ended"), "master"),
+        ] {
+            install_published(&layout, &base, branch).await.unwrap();
+            let kernel = files::read(&layout.agent()[0]).unwrap();
+            assert_eq!(kernel, format!("/ipa-{expected}.kernel"));
+        }
+    }
 }

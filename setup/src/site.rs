@@ -5,11 +5,15 @@ use crate::layout::{self, Layout};
 use anyhow::{Context as _, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
+use std::ops::Not;
 use std::path::PathBuf;
 use std::str::FromStr;
 
 /// The smallest cluster that survives the loss of a conductor.
 pub(super) const CONDUCTORS_WITH_FAILOVER: usize = 3;
+
+/// The branch of the deploy agent that a new site takes. It gets only corrections.
+const STABLE_BRANCH: &str = "stable-2026.1";
 
 /// A conductor that has been set up or invited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +90,38 @@ impl FromStr for Dhcp {
     }
 }
 
+/// A further network of machines, whose router relays DHCP requests to the conductors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Relay {
+    pub(super) router: Ipv4Addr,
+    pub(super) mask: Ipv4Addr,
+    /// Never [`Dhcp::Off`].
+    pub(super) dhcp: Dhcp,
+}
+
+impl FromStr for Relay {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let parse = || {
+            let (network, dhcp) = text.split_once('=').unwrap_or((text, "proxy"));
+            let (router, prefix) = network.split_once('/')?;
+            let prefix = prefix
+                .parse()
+                .ok()
+                .filter(|bits: &u32| (1..=30).contains(bits))?;
+            Some(Self {
+                router: router.parse().ok()?,
+                mask: (u32::MAX << (32 - prefix)).into(),
+                dhcp: dhcp.parse().ok().filter(|dhcp| *dhcp != Dhcp::Off)?,
+            })
+        };
+        parse().with_context(|| {
+            format!("--relay is a router such as 10.1.0.1/24, or with a range 10.1.0.1/24=10.1.0.100-10.1.0.249, not `{text}`")
+        })
+    }
+}
+
 /// An option that the operator has set or removed in the configuration of the first conductor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Edit {
@@ -103,6 +139,7 @@ pub(super) struct Ports {
 }
 
 /// The content of `setup.json`. Later versions must read it, so a new field needs a default.
+/// That default is the behaviour of earlier versions, which their sites keep.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Site {
     /// In the order of their invitations, which decides their parts of a DHCP range.
@@ -116,6 +153,19 @@ pub(super) struct Site {
     pub(super) virtual_media: bool,
     /// What came with the invitation. Empty on the first conductor.
     pub(super) edits: Vec<Edit>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) relays: Vec<Relay>,
+    /// The address of this conductor in a separate network of the BMCs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) bmc_address: Option<Ipv4Addr>,
+    /// Whether dnsmasq offers a boot file only to the machines that the conductor lists.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) boots_known_only: bool,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) fast_track: bool,
+    /// The branch of the published deploy agent. `None` is `master`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) agent_branch: Option<String>,
 }
 
 impl Site {
@@ -130,6 +180,11 @@ impl Site {
             dns: Vec::new(),
             virtual_media: false,
             edits: Vec::new(),
+            relays: Vec::new(),
+            bmc_address: None,
+            boots_known_only: true,
+            fast_track: true,
+            agent_branch: Some(STABLE_BRANCH.to_owned()),
         }
     }
 
@@ -237,6 +292,16 @@ mod tests {
         }
         for text in ["c2", "c2=", "c2=::1", "c2=10.0.0.2/24", "c2=0.0.0.0"] {
             assert!(text.parse::<Conductor>().is_err(), "{text}");
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_relay_has_a_mask_with_room_for_hosts(text in "10[.]1[.]0[.]1/[0-9+-]{0,3}(=(off|proxy|[0-9.-]{0,20}))?") {
+            if let Ok(relay) = text.parse::<Relay>() {
+                let ones = relay.mask.to_bits().leading_ones();
+                assert!((1..=30).contains(&ones) && relay.dhcp != Dhcp::Off);
+            }
         }
     }
 

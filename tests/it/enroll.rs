@@ -672,3 +672,31 @@ fn a_bmc_that_is_busy_at_first_and_reports_no_memory_gets_its_port() {
     assert_eq!(site.ports("n"), [MAC]);
     site.dev.stop();
 }
+
+#[test]
+fn a_bmc_that_leads_to_another_machine_gets_no_command() {
+    let site = Site::start(4, "1");
+    let header = "name,bmc,user,password".to_owned();
+    let row = |number| format!("m{number},{},admin,{PASSWORD}", site.bmc(number));
+    let rows = Vec::from_iter([header].into_iter().chain((0..4).map(row)));
+    site.enroll(1, &site.write(&rows), &["--yes"], 0);
+    for (protocol, name, other) in [("ipmi", "m0", "m1"), ("redfish", "m2", "m3")] {
+        // This is the state after the two BMCs have swapped their addresses.
+        let key = format!("{protocol}_system_uuid");
+        let uuid = site.node(other)["driver_info"][&key].take();
+        assert!(uuid.is_string() && uuid != site.node(name)["driver_info"][&key]);
+        site.set(name, &[(&format!("/driver_info/{key}"), uuid)]);
+        let commands = || get(site.dev.control(), "/v1/counters").unwrap()["commands"].take();
+        let before = commands();
+        let output = site.dev.baton(1, &["power", "reboot", name, "--yes"]);
+        let printed =
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_line(&printed, &[name, "belongs to another machine", &key]);
+        assert_eq!(commands(), before);
+        let doctor = site.dev.baton(1, &["doctor", name]).stdout;
+        assert_line(
+            &String::from_utf8_lossy(&doctor),
+            &["belongs to another machine"],
+        );
+    }
+}

@@ -4,7 +4,7 @@
 
 use crate::manual::{Example, page};
 use crate::rack::Endpoint;
-use crate::support::{BATON, Running, eventually, get};
+use crate::support::{BATON, Running, eventually, exchange, get};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -206,8 +206,20 @@ impl Rehearsal {
 fn three_commands_install_a_rack() {
     let site = Rehearsal::enroll("");
     let deploy = site.shown("baton deploy");
-    site.succeeds(&deploy);
+    let printed = site.succeeds(&deploy);
     site.assert_deployed_once(40);
+    let listed = site.succeeds(&format!("baton nodes {CONFIG}"));
+    for number in 0..40 {
+        let (name, up) = (
+            format!("sim-{number:05}"),
+            format!("up at 198.18.0.{}", number + 1),
+        );
+        let has = |text: &str| {
+            text.lines()
+                .any(|line| line.contains(&name) && line.trim_end().ends_with(&up))
+        };
+        assert!(has(&printed) && has(&listed), "{name}");
+    }
     let disk = site.succeeds(&site.shown("curl"));
     assert!(site.example("curl").matches(&disk));
 
@@ -240,12 +252,23 @@ fn three_commands_install_a_rack() {
     let enrolled = site.succeeds(&site.shown("baton enroll"));
     assert!(enrolled.contains("10 to update, 30 unchanged"));
     let overwrite = |name: &str| format!("{} --overwrite", deploy.replace("rack=r1", name));
-    site.succeeds(&overwrite("'sim-[00030-00038]'"));
+    fs::write(
+        site.dir.path().join("user-data"),
+        "\u{feff}#cloud-config\r\nruncmd: [date]\r\n",
+    )
+    .unwrap();
+    let printed = site.succeeds(&overwrite("'sim-[00030-00038]' --user-data user-data"));
+    assert!(printed.contains("up at 203.0.113.31"));
     site.succeeds(&overwrite("sim-00039").replace("disk.raw", "fedora-coreos.raw"));
     let drive = |number| site.machine(number, "/disk")["config_drive"].take();
     for number in 30..40 {
         assert_eq!(site.address(number), format!("203.0.113.{}", number + 1));
     }
+    let user_data = drive(30)["user_data"].to_string();
+    assert!(
+        user_data.starts_with(r##""#cloud-config"##) && user_data.contains("runcmd"),
+        "{user_data}"
+    );
     let ignition = &drive(39)["user_data"];
     let user = &ignition["passwd"]["users"][0];
     assert_eq!(user["sshAuthorizedKeys"][0], site.key(), "{ignition}");
@@ -253,8 +276,9 @@ fn three_commands_install_a_rack() {
         let mut files = ignition["storage"]["files"].as_array().unwrap().iter();
         let file = files.find(|file| file["path"].as_str().unwrap().ends_with(ending));
         let source = file.expect(ending)["contents"]["source"].as_str().unwrap();
-        let encoded = source.strip_prefix("data:;base64,").expect("a data URL");
-        site.succeeds(&format!("echo {encoded} | base64 -d"))
+        let read = "import sys, urllib.request as r; print(r.urlopen(sys.argv[1]).read().decode())";
+        assert!(source.starts_with("data:"), "{source}");
+        site.succeeds(&format!("python3 -c '{read}' '{source}'"))
     };
     assert_eq!(file("/etc/hostname").trim(), "sim-00039");
     assert!(file(".nmconnection").contains("address1=203.0.113.40/24,203.0.113.1"));
@@ -284,6 +308,8 @@ fn the_same_command_finishes_a_deployment_whose_conductor_was_killed() {
     site.start_conductor();
     site.succeeds(&deploy);
     site.assert_deployed_once(10);
+    let listed = site.succeeds(&format!("baton nodes {CONFIG}"));
+    assert_eq!(listed.matches("up at 198.18.0.").count(), 10);
 }
 
 #[test]
@@ -295,14 +321,14 @@ fn a_link_to_the_bmc_is_ignored_and_a_named_port_is_used() {
     for (node, usb) in nodes.iter().zip(["be:3a:f2:b6:05:9f", "02:5a:00:00:01:00"]) {
         site.baremetal(&format!("port create {usb} --node {}", node["uuid"]));
     }
-    // No agent runs in machine 1 before its config drive is made, so the BMC's link state decides.
+    // Machine 1 boots no agent before its deployment.
     site.baremetal("node set sim-00001 --no-automated-clean");
     let named = "02:5a:00:00:03:02";
     site.succeeds(&format!(
         "sed -i 's/\\r//; 1s/$/,mac/; 2,4s/$/,/; 5s/$/,{named}/' machines.csv"
     ));
     site.succeeds(&site.shown("baton enroll"));
-    site.succeeds(&site.shown("baton deploy"));
+    site.succeeds(&format!("{} --no-wait", site.shown("baton deploy")));
     for number in 0..3 {
         assert_eq!(site.address(number), "dhcp");
     }
@@ -310,4 +336,49 @@ fn a_link_to_the_bmc_is_ignored_and_a_named_port_is_used() {
     let link = &disk["config_drive"]["network_data.json"]["links"][0];
     assert_eq!(link["ethernet_mac_address"], named);
     assert_eq!(disk["network"]["address"], Value::Null, "it has no cable");
+
+    // The same command waits for the systems, and names the one that does not report its start.
+    let mut waiting = site.shell(&format!("{} --wait=1", site.shown("baton deploy")));
+    let output = waiting.stdin(Stdio::null()).output().unwrap();
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let is_named =
+        |line: &str| line.contains("sim-00003") && line.contains("has not reported a start");
+    assert!(
+        !output.status.success() && printed.lines().any(is_named),
+        "{printed}"
+    );
+    let listed = site.succeeds(&format!("baton nodes {CONFIG}"));
+    let count = |text| listed.matches(text).count();
+    assert_eq!((count("up at"), count("system silent")), (3, 1));
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn a_mirrored_root_is_created_and_a_lost_boot_device_is_reported() {
+    let site = Rehearsal::enroll("--ipmi 1 --redfish 1 --personality idrac --step-ms 50");
+    let mirror = r#"{"logical_disks": [{"size_gb": "MAX", "raid_level": "1", "controller": "software", "is_root_volume": true}]}"#;
+    site.baremetal(&format!(
+        "node set sim-00001 --raid-interface agent --target-raid-config '{mirror}'"
+    ));
+    site.succeeds(&site.shown("baton deploy"));
+    let activity = site.machine(1, "/activity").to_string();
+    let at = |step| {
+        activity
+            .find(step)
+            .unwrap_or_else(|| panic!("{step}: {activity}"))
+    };
+    assert!(at("apply_configuration") < at("write_image"));
+
+    let fault = r#"{"machines": "all", "faults": [{"kind": "ignores-boot-device"}]}"#;
+    exchange(site.control(), "PUT", "/v1/faults", fault).expect("the simulator accepts it");
+    for name in ["sim-00000", "sim-00001"] {
+        site.baremetal(&format!("node boot device set {name} pxe"));
+        eventually("the warning", || {
+            let node = get(site.port + 1, &format!("/admin/v1/nodes/{name}"))?;
+            let timeline = node["live"]["timeline"].to_string();
+            timeline
+                .contains("boot device pxe, but does not show it")
+                .then_some(())
+        });
+    }
 }

@@ -26,6 +26,7 @@ mod firmware;
 mod first_rack;
 mod health;
 mod identity;
+mod image_copies;
 mod import;
 mod inspection;
 mod interruptions;

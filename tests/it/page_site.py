@@ -19,6 +19,7 @@ from playwright.sync_api import Route, expect, sync_playwright
 base, open_base, image = sys.argv[1:]
 MARKUP = "<img src=x onerror=alert(1)>"
 KEY = "ssh-ed25519 " + base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + bytes(range(32))).decode()
+USER_DATA = "#cloud-config\npackages: [chrony]\n"
 expect.set_options(timeout=60000)
 
 
@@ -58,6 +59,11 @@ with sync_playwright() as playwright:
         found = Axe().run(page).response["violations"]
         assert not found, [(one["id"], one["nodes"][0]["html"]) for one in found]
 
+    def erase_and_deploy() -> Any:
+        with page.expect_request("**/bulk/deploy") as request:
+            page.get_by_role("button", name="Erase and deploy").click()
+        return json.loads(request.value.post_data or "")["deploy"]
+
     # An empty site leads to the form, which needs a login.
     page.goto(base)
     view.get_by_role("link", name="Add machines").click()
@@ -91,6 +97,9 @@ with sync_playwright() as playwright:
 
     # Three machines are selected as a range, and deployed. One of them is in maintenance.
     ask("/v1/nodes/n1/maintenance", "PUT", {"reason": MARKUP})
+    static = {"op": "add", "path": "/extra/static_address", "value": {"address": "192.0.2.7/24"}}
+    ask("/v1/nodes/n0", "PATCH", [static])
+    ask("/v1/nodes/n1", "PATCH", [{"op": "add", "path": "/properties/root_device", "value": {"model": MARKUP}}])
     page.get_by_role("link", name="Select machines in the fleet").click()
     deploy = page.get_by_role("button", name="Deploy", exact=True)
     expect(deploy).to_be_disabled()
@@ -98,13 +107,19 @@ with sync_playwright() as playwright:
     page.get_by_label("Select n2").click(modifiers=["Shift"])
     deploy.click()
     expect(question).to_contain_text(re.compile("3 machines: n0, n1, n2.*disks of these machines are erased"))
+    plans = question.locator("tbody tr")
+    expect(plans).to_have_text([re.compile(one) for one in (r"^n0the smallest.*192\.0\.2\.7/24$", "^n1", "^n2.*DHCP$")])
+    expect(plans.nth(1).locator("td")).to_have_text(["n1", f"model={MARKUP}", "the ramdisk finds it", "DHCP"])
+    expect(question).to_contain_text(re.compile("has no gateway.*1 machine: n0"))
+    page.get_by_label("User data").fill(USER_DATA)
     page.get_by_label("Image", exact=True).fill(image)
     page.get_by_label("SSH keys").fill(KEY)
     check_accessibility()
 
     # Who is no administrator is asked again, and deploys from the tab. Only Keystone has such users.
     page.route("**/bulk/deploy", lambda route: route.fulfill(status=403, json={"error": "refused"}), times=1)
-    page.get_by_role("button", name="Erase and deploy").click()
+    sent = erase_and_deploy()
+    assert (sent["user_data"], sent["wait_minutes"]) == (USER_DATA, 20)
     expect(question).to_contain_text("only for administrators. This deployment needs the tab to stay open")
     assert set(states().values()) == {"manageable"}
     page.get_by_role("button", name="Erase and deploy").click()
@@ -121,12 +136,14 @@ with sync_playwright() as playwright:
     check_accessibility()
     assert states() == {"n0": "active", "n1": "manageable", "n2": "active", "n3": "manageable"}
     row = page.locator("tr", has=page.get_by_label("Select n0"))
-    expect(row).to_contain_text(re.compile(r"active.*16 GiB.*107 GB.*disk\.raw"))
+    expect(row).to_contain_text(re.compile(r"active.*192\.0\.2\.7.*16 GiB.*107 GB.*disk\.raw"))
+    expect(page.locator("tr", has=page.get_by_label("Select n2"))).to_contain_text("198.18.0.3")
 
     # A machine in use is overwritten only on request.
     deployed_at = ask("/v1/nodes/n2")["provision_updated_at"]
     row.get_by_role("link").click()
     expect(view).to_contain_text(re.compile(r"Memory16 GiB.*Imagedisk\.raw"))
+    expect(view).to_contain_text(re.compile(r"Systemcame up at 192\.0\.2\.7 .* ago, port 02:5a:"))
     # Redfish is faster than IPMI.
     page.goto(base + "/#/node/n2")
     expect(view).to_contain_text("Memory64 GiB")
@@ -149,10 +166,18 @@ with sync_playwright() as playwright:
     page.get_by_role("button", name="Erase and deploy").click()
     expect(question).to_be_visible()
     page.get_by_label("Overwrite 1 machine").check()
-    page.get_by_role("button", name="Erase and deploy").click()
+    assert "wait_minutes" not in erase_and_deploy()
     expect(panel).to_contain_text("1 of 1 deployed")
     assert ask("/v1/nodes/n2")["provision_updated_at"] != deployed_at
     assert ask("/admin/v1/rollouts")["rollouts"] == []
+
+    # A system that has not reported is marked. The simulated ones report at once.
+    def silence(route: Route) -> None:
+        route.fulfill(json=route.fetch().json() | {"address": [None], "silent": [0]})
+
+    page.route("**/fleet?select=n0&*", silence)
+    page.goto(base + "/#/fleet?select=n0")
+    expect(row).to_contain_text("not reported")
 
     # Otherwise it is a rollout. Of two machines of one model, the second waits for the first.
     def start_rollout(select: str) -> None:

@@ -2,7 +2,7 @@
 //! disk. The test then checks that the installed operating system responds. There are two variants:
 //! BIOS with virtual media, and UEFI with iPXE. The iPXE variant uses the dnsmasq configuration
 //! from `docs/how-to/deployment.md`. A further test boots the same operating system from a volume
-//! of a real iSCSI target. Two more use the dnsmasq configuration that `baton setup` writes.
+//! of a real iSCSI target. Three more use what `baton setup` writes; one logs in over SSH.
 //!
 //! `tests/machine/build` builds the kernel, ramdisk and disk image from packages. A simulated
 //! Redfish BMC controls the virtual machine.
@@ -72,12 +72,20 @@ fn shell(line: &str) -> bool {
 fn build_tools() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let tools = root.join("target/machine");
-    // The tests share this directory, so the build runs under a lock.
     std::fs::create_dir_all(&tools).unwrap();
-    let mut build = Command::new("flock");
-    build.arg(tools.join("lock"));
-    succeeds(build.arg(root.join("tests/machine/build")).arg(&tools));
+    build(&tools, "build");
     tools
+}
+
+/// Runs a script of `tests/machine`. The tests share the directory, so it runs under a lock.
+fn build(tools: &Path, script: &str) {
+    let script = Path::new(BOOT).with_file_name(script);
+    succeeds(
+        Command::new("flock")
+            .arg(tools.join("lock"))
+            .arg(script)
+            .arg(tools),
+    );
 }
 
 impl Lab {
@@ -379,7 +387,7 @@ struct Rack {
 }
 
 impl Rack {
-    /// Sets up the conductor `c1` with this value of `--dhcp`.
+    /// Sets up the conductor `c1` with this value of `--dhcp`, which further options can follow.
     fn set_up(dhcp: &str) -> Self {
         let (tools, namespace) = (build_tools(), Namespace::new());
         namespace.ip(&[
@@ -406,7 +414,39 @@ impl Rack {
         let mut setup = rack.command(BATON, &format!("setup --dir c1 --name c1 --dhcp {dhcp}"));
         setup.arg("--kernel").arg(rack.tools.join("kernel"));
         succeeds(setup.arg("--ramdisk").arg(rack.tools.join("ramdisk")));
+        // The machine then shows on its console why it fails.
+        let console = "[pxe]\nkernel_append_params = \"console=ttyS0 quiet mitigations=off\"\n";
+        rack.write("c1/baton.toml", &(rack.read("c1/baton.toml") + console));
         rack
+    }
+
+    /// Starts dnsmasq and the BMC, enrolls the machine as `vm`, and creates an SSH key.
+    /// `variables` are for `tests/machine/boot`.
+    fn enroll(&mut self, variables: &[(&str, &str)]) {
+        let mut bmc = self.command(
+            BATON,
+            "bmc-sim --ipmi 0 --redfish 1 --address 127.0.0.1 --redfish-port 8443 --control-port 8444 --program",
+        );
+        bmc.arg(BOOT).envs(variables.iter().copied());
+        self.start(bmc);
+        self.start(self.command(
+            "/usr/sbin/dnsmasq",
+            "-k --log-facility=- -C c1/dnsmasq.conf",
+        ));
+        self.until("the BMC", || self.fetch("127.0.0.1:8444/v1/counters"));
+        self.write(
+            "machines.csv",
+            "name,bmc,username,password\nvm,127.0.0.1:8443,admin,password\n",
+        );
+        succeeds(&mut self.command(BATON, "enroll machines.csv --yes --config c1/baton.toml"));
+        succeeds(
+            self.command("ssh-keygen", "-q -t ed25519 -f key -N")
+                .arg(""),
+        );
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.dir.path().join(name), text).unwrap();
     }
 
     fn command(&self, program: &str, line: &str) -> Command {
@@ -475,35 +515,9 @@ const BOOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machine/boot");
 #[ignore = "needs root"]
 fn three_commands_put_an_ssh_key_on_the_disk_of_a_virtual_machine() {
     let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129"));
-    // The machine then shows on its console why it fails.
-    let console = "[pxe]\nkernel_append_params = \"console=ttyS0 quiet mitigations=off\"\n";
-    let dir = rack.dir.path().to_owned();
-    std::fs::write(
-        dir.join("c1/baton.toml"),
-        rack.read("c1/baton.toml") + console,
-    )
-    .unwrap();
-    let mut bmc = rack.command(
-        BATON,
-        "bmc-sim --ipmi 0 --redfish 1 --address 127.0.0.1 --redfish-port 8443 --control-port 8444 --program",
-    );
-    bmc.arg(BOOT);
-    rack.start(bmc);
-    rack.start(rack.command(
-        "/usr/sbin/dnsmasq",
-        "-k --log-facility=- -C c1/dnsmasq.conf",
-    ));
     rack.start_conductor();
-    rack.until("the BMC", || rack.fetch("127.0.0.1:8444/v1/counters"));
-
-    let machines = "name,bmc,username,password\nvm,127.0.0.1:8443,admin,password\n";
-    std::fs::write(dir.join("machines.csv"), machines).unwrap();
-    succeeds(&mut rack.command(BATON, "enroll machines.csv --yes --config c1/baton.toml"));
-
-    succeeds(
-        rack.command("ssh-keygen", "-q -t ed25519 -f key -N")
-            .arg(""),
-    );
+    rack.enroll(&[]);
+    let dir = rack.dir.path();
     let image = dir.join("c1/images/disk.raw");
     std::fs::copy(rack.tools.join("disk.raw"), &image).unwrap();
     let mut deploy = rack.command(
@@ -524,8 +538,48 @@ fn three_commands_put_an_ssh_key_on_the_disk_of_a_virtual_machine() {
 
 #[test]
 #[ignore = "needs root"]
+fn three_commands_lead_to_an_ssh_login_with_secure_boot_and_a_dark_first_port() {
+    let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129 --virtual-media"));
+    build(&rack.tools, "build-cloud-image");
+    // Only this process sees the signed loaders as packages of the host.
+    let run = format!(
+        "mount -t overlay overlay -o \"lowerdir=$TOOLS/signed/usr/lib:/usr/lib\" /usr/lib && exec '{BATON}' run --config c1/baton.toml"
+    );
+    let mut conductor = rack.command("unshare", "--mount sh -c");
+    conductor.arg(run);
+    rack.start(conductor);
+    rack.until("the conductor", || rack.fetch("127.0.0.1:6386/readyz"));
+    rack.enroll(&[("SECURE_BOOT", "1"), ("DARK_MAC", "02:5a:00:00:00:02")]);
+
+    let image = rack.dir.path().join("c1/images/cloud.raw");
+    std::fs::copy(rack.tools.join("cloud.raw"), image).unwrap();
+    rack.write(
+        "user-data",
+        "#cloud-config\nwrite_files: [{path: /etc/greeting, content: hello}]\n",
+    );
+    let printed = succeeds(&mut rack.command(
+        BATON,
+        "deploy vm --image c1/images/cloud.raw --ssh-key key.pub --user-data user-data --wait=8 --config c1/baton.toml",
+    ));
+    let (_, rest) = printed.split_once("up at ").expect("an address");
+    let address = rest.split_whitespace().next().unwrap();
+
+    let options = "-q -F none -i key -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null";
+    let mut ssh = rack.command("ssh", &format!("{options} debian@{address}"));
+    let shown = succeeds(
+        ssh.arg("hostname; cat /etc/greeting; sudo dmesg; ls /sys/class/net/*/device/vendor"),
+    );
+    assert!(
+        shown.starts_with("vm\nhello") && shown.contains("Secure boot enabled"),
+        "{shown}"
+    );
+    assert_eq!(shown.matches("/device/vendor").count(), 2, "{shown}");
+}
+
+#[test]
+#[ignore = "needs root"]
 fn a_machine_reaches_another_conductor_through_the_dnsmasq_of_a_dead_one() {
-    let (mut rack, second) = (Rack::set_up("proxy"), Namespace::new());
+    let (mut rack, second) = (Rack::set_up("proxy --network-boot all"), Namespace::new());
     let link = format!(
         "link add c2 up master rack type veth peer name rack netns {}",
         second.id()

@@ -182,6 +182,7 @@ fn a_new_site_needs_a_login_and_serves_the_real_client() {
     );
     for text in [
         "does not overwrite data",
+        "Secure Boot",
         "baton run --config",
         "baton enroll",
         "--invite",
@@ -350,7 +351,7 @@ fn a_run_that_is_killed_after_any_step_is_completed_by_the_next() {
 }
 
 /// Serves the files of a directory until the test ends. Returns the URL.
-fn serve(dir: &Path) -> String {
+pub(crate) fn serve(dir: &Path) -> String {
     let (listener, dir) = (TcpListener::bind("127.0.0.1:0").unwrap(), dir.to_owned());
     let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
@@ -428,7 +429,7 @@ fn two_invited_conductors_join_and_outlast_the_first() {
     lab.edit(
         "c1/baton.toml",
         "erase_devices_priority = 0",
-        "fast_track = true",
+        "fast_track_timeout = 200",
     );
     lab.edit("c1/baton.toml", "[conductor]", "[conductor]\nrack = \"r1\"");
     let printed =
@@ -465,7 +466,7 @@ fn two_invited_conductors_join_and_outlast_the_first() {
         lab.run(name, host)
     });
     let config = lab.read("c3/baton.toml");
-    assert!(config.contains("fast_track = true"), "{config}");
+    assert!(config.contains("fast_track_timeout = 200"), "{config}");
     assert!(
         !config.contains("erase_devices") && !config.contains("\nrack ="),
         "{config}"
@@ -638,6 +639,118 @@ fn dnsmasq_starts_with_both_configurations_beside_another_dnsmasq() {
     }
     lab.edit("c1/dnsmasq.conf", "port=0", "prot=0");
     fails(&mut lab.baton("setup --dir c1"), "bad option at line");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn dnsmasq_boots_only_the_machines_of_baton_also_behind_a_relay() {
+    let (rack, machines) = (Namespace::new(), Namespace::new());
+    rack.ip(&[
+        &format!(
+            "link add rack type veth peer name cable netns {}",
+            machines.id()
+        ),
+        "address add 10.77.0.1/24 dev rack",
+        "link set rack up",
+        "route add 10.88.0.0/24 via 10.77.0.9",
+    ]);
+    machines.ip(&[
+        "address add 10.77.0.9/24 dev cable",
+        "address add 10.88.0.1/32 dev cable",
+        "link set cable up",
+    ]);
+    let lab = Lab {
+        namespace: Some(rack),
+        ..Lab::new()
+    };
+    // Returns what the machine with this number is offered through this relay.
+    let offer = |number: u8, relay: &str| {
+        let mut python = machines.command("python3");
+        python.arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/it/dhcp_client.py"
+        ));
+        succeeds(python.args([&format!("02:00:00:00:00:0{number}"), relay]))
+    };
+    let becomes = |number, relay, expected: &str| {
+        eventually(expected, || {
+            (offer(number, relay).trim() == expected).then_some(())
+        });
+    };
+    let (direct, relay) = ("0.0.0.0", "10.88.0.1");
+    let setup = |options: &str| lab.baton(&format!("setup --dir c1 {options}"));
+    let dnsmasq = || {
+        let mut dnsmasq = lab.command("/usr/sbin/dnsmasq", "-k --no-ping -C c1/dnsmasq.conf");
+        Running(dnsmasq.spawn().unwrap())
+    };
+    succeeds(&mut setup(
+        "--name c1 --address 10.77.0.1 --kernel kernel --ramdisk ramdisk --relay 10.88.0.1/24",
+    ));
+    let proxy = dnsmasq();
+    let run = |discovers: &str| {
+        let mut run = lab.baton("run --config c1/baton.toml");
+        run.env("BATON__AUTO_DISCOVERY__ENABLED", discovers)
+            .env("BATON__AUTO_DISCOVERY__DRIVER", "ipmi");
+        Running(run.spawn().unwrap())
+    };
+    let conductor = run("true");
+    becomes(2, direct, "proxy");
+    drop(conductor);
+    let _conductor = run("false");
+    becomes(2, direct, "nothing");
+
+    let api = |path: &str, options: &str| {
+        let line = format!(
+            "-sf --noproxy * --cacert c1/ca.pem -u admin:{} -H X-OpenStack-Ironic-API-Version:latest \
+             https://10.77.0.1:6385/v1/{path} {options}",
+            lab.password("c1")
+        );
+        eventually(path, || {
+            outcome(&mut lab.command("curl", &line)).0.then_some(())
+        });
+    };
+    api("nodes", r#"--json {"driver":"ipmi","name":"n1"}"#);
+    let port = |number| {
+        format!(
+            r#"--json {{"node_ident":"n1","name":"p{number}","address":"02:00:00:00:00:0{number}"}}"#
+        )
+    };
+    api("ports", &port(1));
+    api("ports", &port(3));
+    becomes(3, direct, "proxy");
+    api("ports/p3", "-X DELETE");
+    becomes(3, direct, "nothing");
+    for through in [direct, relay] {
+        becomes(1, through, "proxy");
+        becomes(2, through, "nothing");
+    }
+    drop(proxy);
+
+    // As the only DHCP server, it gives other machines an address, but no boot file.
+    let range = "--dhcp 10.77.0.100-10.77.0.249";
+    fails(&mut setup(range), "must have a range");
+    fails(
+        &mut setup(&format!(
+            "{range} --relay 10.88.0.1/24=10.88.1.9-10.88.1.99"
+        )),
+        "10.88.0.0/24",
+    );
+    succeeds(&mut setup(&format!(
+        "{range} --relay 10.88.0.1/24=10.88.0.100-10.88.0.249"
+    )));
+    let server = dnsmasq();
+    becomes(1, direct, "lease 10.77.0 file undionly.kpxe");
+    becomes(2, direct, "lease 10.77.0");
+    becomes(
+        1,
+        relay,
+        "lease 10.88.0 router 10.88.0.1 file undionly.kpxe",
+    );
+    drop(server);
+    succeeds(&mut setup("--network-boot all --relay none"));
+    let _server = dnsmasq();
+    becomes(2, direct, "lease 10.77.0 file undionly.kpxe");
+    becomes(1, relay, "nothing");
 }
 
 #[test]

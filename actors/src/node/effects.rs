@@ -438,6 +438,9 @@ impl NodeActor {
             LogEvent::CommandSkipped { command, error } => {
                 tracing::warn!(%node, command, error = &**error, "the BMC refused an optional command");
             }
+            LogEvent::BootDeviceNotShown { error } => {
+                tracing::warn!(%node, error = &**error, "the machine may boot from another device");
+            }
             LogEvent::TasksUnreadable { error } => {
                 tracing::warn!(%node, error = &**error, "cannot check whether the BMC runs an update");
             }

@@ -107,6 +107,7 @@ impl Bench {
             cipher_suite: None,
             kg: None,
             keep_boot: None,
+            system_uuid: None,
             bridge: None,
         }));
         let node = NodeId(uuid::Uuid::from_u128(n));

@@ -173,6 +173,15 @@ impl Caller {
         self.identity.user()
     }
 
+    /// Returns the project that is recorded as the author of this caller's `instance_info`.
+    pub(super) fn author(&self) -> Option<Box<str>> {
+        let action = "baremetal:node:update_instance_info";
+        match Access::new(&self.admin.ports.policy, &self.identity, action) {
+            Ok(access) => access.project().ok().flatten().map(Into::into),
+            Err(_) => self.identity.project(),
+        }
+    }
+
     /// Checks that the policy allows an action on a node.
     pub(super) fn check(&self, action: Action, node: &NodeRecord) -> Result<(), AdminError> {
         let access = Access::new(&self.admin.ports.policy, &self.identity, action);
@@ -310,6 +319,7 @@ impl Caller {
             Request::Sync => NodeRequest::SyncNow,
             Request::ReadPower => NodeRequest::Ask(machine::Call::ReadPower),
             Request::ReadInventory => NodeRequest::Ask(machine::Call::ReadInventory),
+            Request::ReadSystemUuid => NodeRequest::Ask(machine::Call::ReadSystemUuid),
             Request::ReadLive => NodeRequest::Inspect,
             Request::Password(work) => {
                 self.check("baremetal:node:update:driver_info", &record)?;

@@ -16,7 +16,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::ChangeSink as _;
 use baton_model::port::node::{NodeError, NodeRequest};
-use baton_model::port::provision::ImageCheck;
+use baton_model::port::provision::{CheckedImage, ImageCheck, Targets};
 use http_body_util::{BodyExt as _, Full};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -29,10 +29,13 @@ const KEY: &str =
 pub(crate) struct FakeImages;
 
 impl ImageCheck for FakeImages {
-    fn check(&self, node: NodeRecord) -> BoxFuture<'_, Result<Option<Box<str>>, String>> {
+    fn check(&self, node: NodeRecord, _: Targets) -> BoxFuture<'_, Result<CheckedImage, String>> {
         let is_missing = node.instance_info.as_str().contains("missing");
-        let digits = (!is_missing).then(|| Some("ab".repeat(32).into()));
-        Box::pin(async { digits.ok_or_else(|| "no such image".to_owned()) })
+        let image = (!is_missing).then(|| CheckedImage {
+            digits: Some("ab".repeat(32).into()),
+            ..CheckedImage::default()
+        });
+        Box::pin(async { image.ok_or_else(|| "no such image".to_owned()) })
     }
 }
 

@@ -29,10 +29,11 @@ fn image(name: &str) -> Option<Vec<u8>> {
     })
 }
 
-/// A disk whose master boot record lists one Linux partition of 1 MiB at an offset of 1 MiB.
+/// A disk whose master boot record has code, and an EFI system partition of 1 MiB at 1 MiB.
 fn disk() -> Vec<u8> {
-    let mut disk = vec![0; 446];
-    disk.extend([0x80, 0, 0, 0, 0x83, 0, 0, 0, 0, 8, 0, 0, 0, 8, 0, 0]);
+    let mut disk = b"\xeb\xfe".to_vec();
+    disk.resize(446, 0);
+    disk.extend([0x80, 0, 0, 0, 0xef, 0, 0, 0, 0, 8, 0, 0, 0, 8, 0, 0]);
     disk.resize(510, 0);
     disk.extend(b"\x55\xaa");
     disk.resize(2 << 20, 0);

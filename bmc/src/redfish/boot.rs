@@ -29,11 +29,12 @@ const fn mode_name(mode: BootMode) -> &'static str {
 
 /// Converts the boot override into a `BootState`.
 fn state_of(overrides: &Overrides) -> BootState {
-    let target = overrides.get("Target");
+    let device_of = |target| TARGETS.iter().find(|(_, word)| *word == target);
     BootState {
-        device: TARGETS
-            .iter()
-            .find(|(_, word)| Some(*word) == target)
+        device: overrides
+            .values("Target")
+            .filter_map(device_of)
+            .last()
             .map(|(device, _)| *device),
         persistent: match overrides.get("Enabled") {
             Some("Continuous") => Some(true),

@@ -78,6 +78,12 @@ impl Conversation<'_> {
         match call {
             Call::ReadPower | Call::LogIn => self.power().await,
             Call::Identify => self.identify().await.map(CallResponse::Identity),
+            Call::ReadSystemUuid => {
+                let text = super::decode::text(&self.read_system().await?, "UUID");
+                Ok(CallResponse::system_uuid(
+                    text.and_then(|text| text.parse().ok()),
+                ))
+            }
             Call::ReadBoot => self.read_boot().await.map(CallResponse::Boot),
             Call::ReadFirmware => self.read_findings().await.map(CallResponse::Firmware),
             Call::ReadBiosRegistry => Box::pin(self.read_bios_registry()).await,

@@ -55,19 +55,22 @@ impl Overrides {
         all.filter_map(|resource| resource.get("Boot"))
     }
 
-    /// Returns a property of the override, from the system or else from its settings resource.
-    pub(super) fn get(&self, field: &str) -> Option<&str> {
+    /// Returns a property of the override, from the system and then from its settings resource.
+    pub(super) fn values(&self, field: &str) -> impl Iterator<Item = &str> {
         let key = format!("BootSourceOverride{field}");
         self.boot_objects()
-            .find_map(|boot| boot.get(&key)?.as_str())
+            .filter_map(move |boot| boot.get(&key)?.as_str())
+    }
+
+    /// Returns a property of the override, from the system or else from its settings resource.
+    pub(super) fn get(&self, field: &str) -> Option<&str> {
+        self.values(field).next()
     }
 
     /// Returns the boot mode of the next boot. Dell's iDRAC 9 keeps a new mode in the settings
     /// resource until then, and the system shows the former one.
     pub(super) fn next_mode(&self) -> Option<&str> {
-        self.boot_objects()
-            .filter_map(|boot| boot["BootSourceOverrideMode"].as_str())
-            .last()
+        self.values("Mode").last()
     }
 
     /// Whether the BMC has this property, even if its value is null.

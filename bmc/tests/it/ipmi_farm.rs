@@ -46,6 +46,7 @@ fn target_of(farm: &Farm, machine: u32, suite: Option<CipherSuite>) -> Arc<IpmiT
         cipher_suite: suite,
         kg: None,
         keep_boot: None,
+        system_uuid: None,
         bridge: None,
     })
 }

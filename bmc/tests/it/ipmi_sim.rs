@@ -198,6 +198,7 @@ impl Sim {
             cipher_suite: suite,
             kg: None,
             keep_boot: None,
+            system_uuid: None,
             bridge: None,
         })
     }
@@ -389,6 +390,7 @@ async fn a_dead_bmc_costs_its_budget() {
         cipher_suite: None,
         kg: None,
         keep_boot: None,
+        system_uuid: None,
         bridge: None,
     });
     let budget = Duration::from_millis(700);

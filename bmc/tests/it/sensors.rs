@@ -282,6 +282,7 @@ async fn each_part_of_a_simulated_machine_can_fail() {
         cipher_suite: None,
         kg: None,
         keep_boot: None,
+        system_uuid: None,
         bridge: None,
     };
     for (part, name) in [

@@ -12,7 +12,7 @@ use baton_model::ids::{NodeId, RequestId};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_model::port::node::{NodeError, NodeGateway, NodeRequest, NodeResponse};
-use baton_model::port::provision::{Drives, ImageCheck};
+use baton_model::port::provision::{CheckedImage, Drives, ImageCheck, Targets};
 use baton_model::secret::Secret;
 use futures_util::FutureExt as _;
 use futures_util::future::{AbortHandle, abortable};
@@ -31,8 +31,8 @@ const IMAGE_CHECK_TAKES: Duration = Duration::from_secs(1);
 pub(super) struct Files;
 
 impl ImageCheck for Files {
-    fn check(&self, _: NodeRecord) -> BoxFuture<'_, Result<Option<Box<str>>, String>> {
-        Box::pin(tokio::time::sleep(IMAGE_CHECK_TAKES).map(|()| Ok(None)))
+    fn check(&self, _: NodeRecord, _: Targets) -> BoxFuture<'_, Result<CheckedImage, String>> {
+        Box::pin(tokio::time::sleep(IMAGE_CHECK_TAKES).map(|()| Ok(CheckedImage::default())))
     }
 }
 

@@ -10,6 +10,7 @@ use baton_model::ids::{StartCount, WallMs};
 use baton_model::level::LEVEL;
 use baton_model::port::cluster::Impairment;
 use baton_model::port::peer::Forwarded;
+use baton_model::port::provision::FileRequest;
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -38,6 +39,9 @@ pub enum Purpose {
     /// [`Request::Echo`], which blocks its connection if large packets are lost.
     #[serde(serialize_with = "baton_model::level::Since::<4>::unit_variant")]
     Echo,
+    /// Images, which would delay the small messages of [`Purpose::Call`].
+    #[serde(serialize_with = "baton_model::level::Since::<4>::unit_variant")]
+    Files,
 }
 
 /// Identifies one process of a conductor, as reported by that process.
@@ -604,6 +608,9 @@ pub(crate) enum PeerCall {
     Node(Forwarded),
     /// Requests a report on how long ago the receiver last read the power states of its nodes.
     Power { worst: u32 },
+    /// A request about the files of deployments.
+    #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
+    File(FileRequest),
 }
 
 /// Encodes a peer message.

@@ -21,8 +21,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Maximum of open connections: enough for about 200 peers, each with one connection for each of
-/// the five kinds of traffic between members (`Purpose`).
+/// Maximum of open connections: enough for about 150 peers, each with one connection for each of
+/// the six kinds of traffic between members (`Purpose`).
 const CONNECTIONS_MAX: usize = 1024;
 
 /// Maximum of concurrent requests on one connection. At the limit, the server stops reading from

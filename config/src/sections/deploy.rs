@@ -55,6 +55,9 @@ section! {
     listen: Option<SocketAddr> = Nothing, ours;
     /// Address and port that serve the same as `listen`, over TLS.
     tls_listen: Option<SocketAddr> = Nothing, ours;
+    /// Address and port in a separate network of the BMCs. It serves the files of `listen`, and no
+    /// agents. `external_http_url` must lead to it.
+    bmc_listen: Option<SocketAddr> = Nothing, ours;
     /// Certificate chain of `tls_listen`, in PEM format. Unset: that of `[api]`.
     cert_file: Option<PathBuf> = Nothing, ours;
     /// Private key that goes with `cert_file`.
@@ -68,6 +71,9 @@ section! {
     /// Replaces `http_url` for the lookups and heartbeats of agents that boot from an ISO image.
     /// If `external_http_url` is set too, these agents fetch images and config drives from there.
     external_callback_url: Option<String> = Nothing;
+    /// The `dhcp-hostsdir` of a dnsmasq on this host. baton sets the tag `baton` there for the MAC
+    /// addresses of all ports, and for all machines while it has to boot unknown ones.
+    dhcp_hosts_directory: Option<PathBuf> = Nothing, ours;
     /// From where a BMC fetches `boot_iso`, `deploy_iso` and `rescue_iso`. `local`: from a
     /// conductor. `http` or `swift`: from their own URLs, if these are on a web server. For
     /// `boot_iso`, the same key in the `instance_info` of a node overrides the option.

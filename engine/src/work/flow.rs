@@ -256,10 +256,13 @@ impl FlowWork {
         if self.flow == Flow::Deploy
             && node.system.is_none()
             && view.context.has(Feature::SystemReports)
-            && system::marked_drive(node).is_some()
+            && system::marked_drive(&node.instance_info).is_some()
         {
-            let port = found.port.as_deref().cloned();
-            let system = InstalledSystem::new(&view.context.randomness, port);
+            let system = InstalledSystem {
+                token: baton_model::node::ramdisk::secret(&view.context.randomness[..2]).into(),
+                port: found.port.as_deref().cloned(),
+                started: None,
+            };
             changes.push(NodeChange::Edit(NodeEdit::System(Some(Box::new(system)))));
         }
         Next::Save(changes)

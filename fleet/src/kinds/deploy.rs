@@ -5,6 +5,7 @@
 //! the instance of somebody else.
 
 mod first_boot;
+mod fit;
 mod network;
 mod preview;
 mod raid;
@@ -18,7 +19,9 @@ use baton_admin_types::{DeployRequest, FirstBoot};
 use baton_model::boot_report::has_port;
 use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
 use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
+use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
+use baton_model::nic::stored_inventory;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
@@ -82,6 +85,7 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
         canary: request.canary,
         user_data: user_data.transpose()?,
         wait_minutes: request.wait_minutes,
+        facts: ImageFacts::default(),
     })
 }
 
@@ -166,6 +170,16 @@ impl Kind for Deploy {
             return Err(Failure::skipped(text));
         }
         self.check_interfaces(node)?;
+        let facts = &self.wanted.facts;
+        fit::check(facts, node, &stored_inventory(view.state, node.id))?;
+        // After `Busy`, a node that has failed or is not verified would get no further attempt.
+        if let (None, false, Some(warning)) = (
+            last,
+            next == Verifying || node.provision_state.is_failed(),
+            fit::warning(facts, node),
+        ) {
+            return Ok(Step::Report(warning.to_owned(), Stage::Deploy(Busy)));
+        }
         let drive = first_boot::config_drive(node, Network::of(view.state, node)?, &self.wanted)?;
         let mut arguments = Map::from_iter([("configdrive".to_owned(), drive)]);
         arguments.extend(raid::steps(node)?.map(|steps| ("deploy_steps".to_owned(), steps)));

@@ -2,6 +2,7 @@
 //! continues an interrupted one, and finds nothing to do after a complete one.
 
 mod fields;
+mod identity;
 mod login;
 mod matching;
 mod plan;
@@ -20,6 +21,7 @@ use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_model::boot_report::has_port;
 use baton_model::ids::NodeId;
+use baton_model::level::Feature;
 use baton_model::machine::{CallResponse, Inventory, PowerReading};
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
 use baton_model::node::provision::Verb;
@@ -77,10 +79,12 @@ impl Planner {
         if let Some(warning) = &found.warning {
             runner.report(warning);
         }
+        let has_new_hardware = plan.has_new_hardware;
         runner.run(node, &Verify(self, plan)).await?;
         if self.logins_only {
             return Ok(());
         }
+        self.identify(&runner, node, has_new_hardware).await?;
         if ports::is_check_due(&*runner.record(node)?) {
             self.check_hardware(&runner, node, &wanted).await?;
         }
@@ -103,6 +107,26 @@ impl Planner {
             return runner.run(node, &Inspect::new(self)).await;
         }
         result
+    }
+
+    /// Stores or compares the UUID of the machine, if its BMC tells one.
+    async fn identify(
+        &self,
+        runner: &Runner,
+        node: NodeId,
+        has_new_hardware: bool,
+    ) -> Result<(), Failure> {
+        if self.state.read().has(Feature::SystemUuids)
+            && let Ok(Response::Machine(response)) = runner
+                .request(node, Request::ReadSystemUuid, Retries::RESTART)
+                .await
+            && let CallResponse::SystemUuid(Some(found)) = *response
+        {
+            let record = runner.record(node)?;
+            let request = identity::request(&self.state.read(), &record, found, has_new_hardware)?;
+            send_all(runner, node, Vec::from_iter(request)).await?;
+        }
+        Ok(())
     }
 
     /// Makes a node follow its machine, if that has other network cards than at its inspection.

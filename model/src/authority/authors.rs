@@ -228,6 +228,12 @@ pub fn of_image(node: &NodeRecord) -> Tenant {
     of_file(node, IMAGE)
 }
 
+/// Makes `project`, or else an operator, the author of all values of a node that is not stored.
+pub fn attribute_all(node: &mut NodeRecord, project: Option<&str>) {
+    let authors = Authors::default().after(&Values::new(), &node_values(node), project);
+    authors.into_edit().apply(node);
+}
+
 /// Whether no project can have chosen the file that this key of `instance_info` names.
 #[must_use]
 pub fn is_by_operator(node: &NodeRecord, key: &str) -> bool {

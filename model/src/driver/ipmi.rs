@@ -69,7 +69,12 @@ pub struct IpmiTarget {
     pub keep_boot: Option<bool>,
     /// The route from the BMC to the machine's controller, if requests must be bridged.
     pub bridge: Option<Bridge>,
+    /// The UUID that the machine must have.
+    pub system_uuid: Option<uuid::Uuid>,
 }
+
+/// The `driver_info` key of the machine's UUID.
+pub const SYSTEM_UUID_KEY: &str = "ipmi_system_uuid";
 
 impl IpmiTarget {
     /// Whether one BMC session can serve both targets, as it does for the blades of a chassis.
@@ -86,6 +91,7 @@ impl IpmiTarget {
             kg,
             keep_boot: _,
             bridge: _,
+            system_uuid: _,
         } = other;
         (address, port, username, password)
             == (&self.address, &self.port, &self.username, &self.password)
@@ -161,6 +167,7 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
             "ipmi_protocol_version",
             "IPMI version, \"2.0\" or \"1.5\". Optional, defaults to \"2.0\".",
         ),
+        (SYSTEM_UUID_KEY, super::SYSTEM_UUID_HELP),
         (
             "ipmi_target_address",
             "Destination address for bridged requests. Required only with ipmi_bridging.",
@@ -259,6 +266,7 @@ pub fn parse(
         kg,
         keep_boot: python::flag(driver_info, "ipmi_disable_boot_timeout"),
         bridge,
+        system_uuid: super::parse_system_uuid(driver_info, SYSTEM_UUID_KEY),
     })
 }
 

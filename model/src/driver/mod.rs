@@ -10,6 +10,7 @@ pub mod redfish;
 use crate::url::Url;
 use std::net::IpAddr;
 use std::sync::Arc;
+use uuid::Uuid;
 
 /// How to reach the BMC of one node. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,26 @@ impl BmcTarget {
         self.host()?.parse().ok()
     }
 
+    /// The key in `driver_info` for the UUID of the machine. BMCs order its bytes differently in
+    /// the two protocols.
+    #[must_use]
+    pub const fn system_uuid_key(&self) -> &'static str {
+        match self {
+            Self::Ipmi(_) => ipmi::SYSTEM_UUID_KEY,
+            Self::Redfish(_) | Self::Fake => redfish::SYSTEM_UUID_KEY,
+        }
+    }
+
+    /// The UUID that the machine must have, if one is stored.
+    #[must_use]
+    pub fn system_uuid(&self) -> Option<Uuid> {
+        match self {
+            Self::Ipmi(ipmi) => ipmi.system_uuid,
+            Self::Redfish(redfish) => redfish.system_uuid,
+            Self::Fake => None,
+        }
+    }
+
     /// The address or the name of the BMC.
     #[must_use]
     pub fn host(&self) -> Option<&str> {
@@ -38,6 +59,17 @@ impl BmcTarget {
             Self::Fake => None,
         }
     }
+}
+
+/// The description of the keys for the UUID of the machine.
+const SYSTEM_UUID_HELP: &str = "UUID of the machine. If the BMC reports another one, it gets no command. \
+     `baton enroll` sets it, and a change of the address removes it. Optional.";
+
+fn parse_system_uuid(
+    driver_info: &serde_json::Map<String, serde_json::Value>,
+    key: &str,
+) -> Option<Uuid> {
+    driver_info.get(key)?.as_str()?.parse().ok()
 }
 
 /// Why a `driver_info` cannot be used. The text is Ironic's, to the letter.

@@ -5,7 +5,7 @@
 //! The API never shows a password. If a password were kept when its target changes, anyone who may
 //! edit the node could have it sent to their own address, or used for another account or machine.
 
-use super::{python, redfish};
+use super::{ipmi, python, redfish};
 use serde_json::{Map, Value};
 
 type Info = Map<String, Value>;
@@ -57,6 +57,21 @@ const TARGETS: &[(&str, &[&str])] = &[
     (
         "redfish_vnc_password",
         &["redfish_address", "redfish_vnc_port"],
+    ),
+    // Who edits an address may mean another machine, so its UUID is removed like a password.
+    (
+        ipmi::SYSTEM_UUID_KEY,
+        &[
+            "ipmi_address",
+            "ipmi_port",
+            "ipmi_bridging",
+            "ipmi_target_address",
+            "ipmi_transit_address",
+        ],
+    ),
+    (
+        redfish::SYSTEM_UUID_KEY,
+        &["redfish_address", "redfish_system_id"],
     ),
 ];
 

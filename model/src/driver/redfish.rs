@@ -77,7 +77,12 @@ pub struct RedfishTarget {
     pub allows_tls_1_1: bool,
     /// `redfish_tls_ciphers`, unchecked: only OpenSSL can parse it.
     pub tls_ciphers: Option<Box<str>>,
+    /// The UUID that the machine must have.
+    pub system_uuid: Option<uuid::Uuid>,
 }
+
+/// The `driver_info` key of the machine's UUID.
+pub const SYSTEM_UUID_KEY: &str = "redfish_system_uuid";
 
 /// Hashes only `origin` and `system_id`, for speed: a target is looked up for every read from a
 /// BMC, and these two fields distinguish nearly all targets.
@@ -120,6 +125,7 @@ pub const fn properties() -> &'static [(&'static str, &'static str)] {
             "Path of the system to manage, such as /redfish/v1/Systems/1. Only needed where the BMC has more than one. \
              Optional.",
         ),
+        (SYSTEM_UUID_KEY, super::SYSTEM_UUID_HELP),
         (
             "redfish_tls_ciphers",
             "OpenSSL cipher list for TLS 1.2 and 1.1, such as AES256-GCM-SHA384. If it fails, or baton was built without \
@@ -178,6 +184,7 @@ pub fn parse(
             .is_some_and(|version| version == "1.1"),
         tls_ciphers: text_of(driver_info.get("redfish_tls_ciphers"))
             .filter(|list| !list.trim().is_empty()),
+        system_uuid: super::parse_system_uuid(driver_info, SYSTEM_UUID_KEY),
     })
 }
 

@@ -77,6 +77,9 @@ pub enum Call {
     /// Reads the leak detectors and, if the machine's health is critical, which parts have failed.
     #[serde(serialize_with = "Since::<4>::unit_variant")]
     ReadFaults,
+    /// Reads the UUID of the machine.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    ReadSystemUuid,
 }
 
 impl Call {
@@ -85,7 +88,7 @@ impl Call {
     pub const fn operation(&self) -> &'static str {
         match self {
             Self::ReadPower | Self::LogIn => "power status",
-            Self::Identify => "identify",
+            Self::Identify | Self::ReadSystemUuid => "identify",
             Self::ReadBoot => "get boot device",
             Self::ReadFirmware | Self::ReadFirmwareInventory => "get firmware",
             Self::ReadBiosRegistry => "get BIOS registry",
@@ -156,7 +159,11 @@ impl Call {
             | Self::LogIn
             | Self::Send { .. }
             | Self::Provision(_) => true,
-            Self::ReadPower | Self::Identify | Self::ReadBoot | Self::EndSession(_) => false,
+            Self::ReadPower
+            | Self::Identify
+            | Self::ReadSystemUuid
+            | Self::ReadBoot
+            | Self::EndSession(_) => false,
         }
     }
 

@@ -1,7 +1,8 @@
 //! The errors of BMC calls.
 
-use super::BmcSession;
+use super::{BmcSession, BootDevice};
 use std::time::Duration;
+use uuid::Uuid;
 
 /// How the caller should react to an error; see [`BmcError::class`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,6 +128,26 @@ pub enum BmcError {
         /// What was attempted.
         operation: &'static str,
     },
+    /// The machine of the BMC does not have the UUID that is stored for the node. Nothing was sent.
+    #[error(
+        "BMC {bmc} belongs to another machine, with the UUID {found}; correct its address, or after a change of the mainboard remove `{key}` from driver_info"
+    )]
+    OtherMachine {
+        /// Address or name.
+        bmc: Box<str>,
+        /// The UUID of its machine.
+        found: Uuid,
+        /// The key of the stored UUID.
+        key: &'static str,
+    },
+    /// The BMC has accepted a boot device, and then reported another one. It may still use it.
+    #[error("BMC {bmc} has accepted the boot device {device}, but does not show it")]
+    BootDeviceNotShown {
+        /// Address or name.
+        bmc: Box<str>,
+        /// The accepted device.
+        device: BootDevice,
+    },
     /// The configured host or resource does not exist.
     #[error("BMC {bmc} cannot be used as configured: {reason}")]
     Misconfigured {
@@ -152,6 +173,8 @@ impl BmcError {
             }
             Self::Declined { .. }
             | Self::Unsupported { .. }
+            | Self::OtherMachine { .. }
+            | Self::BootDeviceNotShown { .. }
             | Self::PasswordChangeRequired { .. } => ErrorClass::Declined,
         }
     }

@@ -80,7 +80,8 @@ impl FoundPort {
 }
 
 /// Whether `text` is a MAC address of the form `aa:bb:cc:dd:ee:ff`.
-pub(crate) fn is_mac(text: &str) -> bool {
+#[must_use]
+pub fn is_mac(text: &str) -> bool {
     let is_pair =
         |pair: &str| pair.len() == 2 && pair.bytes().all(|digit| digit.is_ascii_hexdigit());
     text.len() == 17 && text.split(':').all(is_pair)

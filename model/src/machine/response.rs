@@ -17,6 +17,7 @@ use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use uuid::Uuid;
 
 /// The successful result of a [`Call`](super::Call).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -98,9 +99,19 @@ pub enum CallResponse {
     /// Response to `ReadFaults`: the sensors and parts that are not healthy.
     #[serde(serialize_with = "Since::<4>::variant")]
     Faults(Vec<Sensor>),
+    /// Response to `ReadSystemUuid`: `None` if the machine has none.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    SystemUuid(Option<Uuid>),
 }
 
 impl CallResponse {
+    /// Returns the response to `ReadSystemUuid`. All bits are equal in a UUID that is not set, as
+    /// in a BMC that has just restarted (SMBIOS §7.2.1).
+    #[must_use]
+    pub fn system_uuid(read: Option<Uuid>) -> Self {
+        Self::SystemUuid(read.filter(|uuid| !uuid.is_nil() && !uuid.is_max()))
+    }
+
     /// Whether the response shows that the BMC accepts the credentials. Power sync and the steps
     /// with BMC jobs get one of these responses soon after any login.
     #[must_use]

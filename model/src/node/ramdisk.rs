@@ -220,7 +220,9 @@ fn text(info: &Map<String, Value>, key: &str) -> Option<Box<str>> {
     info.get(key)?.as_str().map(Into::into)
 }
 
-pub(super) fn secret(randomness: &[u64]) -> String {
+/// Encodes random numbers as a token.
+#[must_use]
+pub fn secret(randomness: &[u64]) -> String {
     randomness
         .iter()
         .map(|bits| format!("{bits:016x}"))

@@ -1,9 +1,8 @@
 //! The operating system that `baton deploy` has installed: its network port, and whether it has
 //! reported its first start (ADR 58).
 
-use super::ramdisk::{Randomness, secret};
-use super::record::NodeRecord;
 use crate::ids::WallMs;
+use crate::json::Json;
 use crate::machine::SystemPort;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -49,29 +48,17 @@ impl fmt::Debug for InstalledSystem {
     }
 }
 
-impl InstalledSystem {
-    /// Returns the record of a system that is about to be written.
-    #[must_use]
-    pub fn new(randomness: &Randomness, port: Option<SystemPort>) -> Self {
-        Self {
-            token: secret(&randomness[..2]).into(),
-            port,
-            started: None,
-        }
-    }
-}
-
 /// Whether a config drive has the [`MARKER`].
 #[must_use]
 pub fn is_marked(drive: &Value) -> bool {
     drive["meta_data"][MARKER].is_object()
 }
 
-/// Returns the config drive of a node if it has the [`MARKER`].
+/// Returns the config drive in `instance_info` if it has the [`MARKER`].
 #[must_use]
-pub fn marked_drive(node: &NodeRecord) -> Option<Value> {
+pub fn marked_drive(instance_info: &Json) -> Option<Value> {
     // Other drives can be large, and are not parsed.
-    node.instance_info.as_str().find(MARKER)?;
-    let drive = node.instance_info.to_map().remove("configdrive");
+    instance_info.as_str().find(MARKER)?;
+    let drive = instance_info.to_map().remove("configdrive");
     drive.filter(is_marked)
 }

@@ -1,10 +1,15 @@
 //! The traits for the parts of a deployment that do not involve the BMC.
 
 use super::BoxFuture;
+use super::peer::PeerCallError;
+use crate::ids::{ConductorId, NodeId};
+use crate::image_facts::ImageFacts;
 use crate::machine::{CallResponse, ProvisionCall, ProvisionError};
 use crate::node::record::NodeRecord;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 /// Access to deploy agents, networks, volumes, images and firmware files.
 pub trait Provisioner: Send + Sync {
@@ -20,9 +25,96 @@ pub trait Provisioner: Send + Sync {
 /// Checks disk images before a machine is erased for them.
 pub trait ImageCheck: Send + Sync {
     /// Downloads and verifies the image in the `instance_info` of `node`, which need not be stored.
-    /// Without `image_checksum`, it looks for a checksum file beside the image. Returns the digits
-    /// of the checksum, if the image needs one. The error is a message for the user.
-    fn check(&self, node: NodeRecord) -> BoxFuture<'_, Result<Option<Box<str>>, String>>;
+    /// Without `image_checksum`, it looks for a checksum file beside the image. Then it makes sure
+    /// that each conductor that can manage one of the `targets` has the image and the boot files.
+    /// The error is a message for the user.
+    fn check(
+        &self,
+        node: NodeRecord,
+        targets: Targets,
+    ) -> BoxFuture<'_, Result<CheckedImage, String>>;
+}
+
+/// The machines that are to get an image.
+pub struct Targets {
+    /// Their records.
+    pub nodes: Vec<Arc<NodeRecord>>,
+    /// The project that will write the image into these records; `None` for an operator.
+    pub author: Option<Box<str>>,
+}
+
+/// The result of [`ImageCheck::check`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CheckedImage {
+    /// The digits of the checksum, if the image needs one.
+    pub digits: Option<Box<str>>,
+    /// What the image contains.
+    pub facts: ImageFacts,
+}
+
+/// A request of another conductor about the files of deployments. It is sent only with
+/// [`Feature::ImageCopies`](crate::level::Feature::ImageCopies).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum FileRequest {
+    /// Asks for the name of the file with this key in the image store.
+    Name(Box<str>),
+    /// Asks for the next bytes of a file in the image store.
+    Read {
+        /// The key of the file.
+        key: Box<str>,
+        /// The position of the first byte.
+        offset: u64,
+    },
+    /// Has the receiver copy a file into its image store.
+    Copy {
+        /// The key of the file.
+        key: Box<str>,
+        /// A conductor that has it.
+        from: ConductorId,
+    },
+    /// Has the receiver import the image with this `file://` URL, and asks for its SHA-256.
+    Import(Box<str>),
+    /// Has the receiver fetch the kernel and the ramdisk of this node.
+    PrepareBoot(NodeId),
+}
+
+/// The response to a [`FileRequest`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FileResponse {
+    /// The receiver has done it.
+    Done,
+    /// The receiver continues for as long as the request is repeated.
+    Pending,
+    /// The receiver deploys no machines.
+    NotDeploying,
+    /// The receiver cannot do it, for this reason.
+    Failed(Box<str>),
+    /// To [`FileRequest::Name`].
+    Name(Box<str>),
+    /// To [`FileRequest::Read`]. Empty at the end of the file.
+    Bytes(Vec<u8>),
+    /// To [`FileRequest::Import`].
+    Sha256(Box<str>),
+}
+
+/// Sends requests about files to other conductors. Implemented by `baton-cluster`.
+pub trait FilePeers: Send + Sync {
+    /// Sends a request, and waits at most `timeout` for the response.
+    fn request_file(
+        &self,
+        to: ConductorId,
+        request: FileRequest,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<FileResponse, PeerCallError>>;
+
+    /// Sets the handler for incoming requests; only the first call has an effect.
+    fn set_file_handler(&self, handler: Weak<dyn FileHandler>);
+}
+
+/// Handles the requests of [`FilePeers`].
+pub trait FileHandler: Send + Sync {
+    /// Responds within a few seconds.
+    fn handle(self: Arc<Self>, request: FileRequest) -> BoxFuture<'static, FileResponse>;
 }
 
 /// Validates and stores the config drives of users.

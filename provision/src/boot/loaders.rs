@@ -146,6 +146,13 @@ impl Loaders {
         })
     }
 
+    /// Returns the paths of the signed GRUB and its shim, if this host has them for boot media.
+    #[must_use]
+    pub fn signed() -> Option<[&'static Path; 2]> {
+        let (grub, shim) = GRUB.iter().find(|(grub, _)| Path::new(grub).exists())?;
+        Some([*grub, (*shim)?].map(Path::new)).filter(|[_, shim]| shim.exists())
+    }
+
     /// Returns the EFI system partition for machines with this `cpu_arch`.
     pub(super) fn esp(&self, cpu_arch: Option<&str>) -> Option<&Esp> {
         let of_arch = cpu_arch.and_then(|arch| self.esp_by_arch.get(arch));

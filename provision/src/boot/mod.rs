@@ -45,6 +45,10 @@ const ISO_BYTES_MAX: u64 = 24 << 30;
 /// Size of the copy buffer.
 const BUFFER_BYTES: usize = 256 << 10;
 
+/// The magic numbers of kernels (Linux, `Documentation/arch/{x86/boot,arm64/booting}.rst`).
+const KERNELS: [(&str, usize, &[u8]); 2] =
+    [("x86_64", 0x202, b"HdrS"), ("aarch64", 0x38, b"ARM\x64")];
+
 /// A kernel, ramdisk or ISO image, as a node or the configuration names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BootFile {
@@ -85,6 +89,16 @@ pub enum BootError {
         file: Box<str>,
         /// The cause of the failure.
         reason: Box<str>,
+    },
+    /// The machine cannot run the kernel.
+    #[error(
+        "the kernel is for {kernel}, and the machine is {machine}; see `deploy_kernel_by_arch`"
+    )]
+    Architecture {
+        /// That of the kernel.
+        kernel: &'static str,
+        /// That of the last inspection.
+        machine: Box<str>,
     },
     /// The medium cannot be made.
     #[error("could not make the boot medium: {0}")]
@@ -211,6 +225,31 @@ impl BootPreparer {
                 tokio::try_join!(self.file(kernel), self.file(ramdisk)).map(drop)
             }
             _ => self.medium(image, parameters).await.map(drop),
+        }
+    }
+
+    /// Fails if the kernel is certainly not for a machine of this `architecture`.
+    pub(crate) async fn check_kernel(
+        &self,
+        image: &BootImage,
+        architecture: Option<&str>,
+    ) -> Result<(), BootError> {
+        let (BootImage::Kernel { kernel, .. }, Some(machine @ ("x86_64" | "aarch64"))) =
+            (image, architecture)
+        else {
+            return Ok(());
+        };
+        let mut file = self.file(kernel).await?.reader(0);
+        let mut head = [0; 1024];
+        let read = tokio::task::spawn_blocking(move || file.read_exact(&mut head).map(|()| head));
+        let head = read.await.ok().and_then(Result::ok).unwrap_or(head);
+        let has = |at: usize, magic| head.get(at..).is_some_and(|rest| rest.starts_with(magic));
+        match KERNELS.into_iter().find(|(_, at, magic)| has(*at, magic)) {
+            Some((kernel, ..)) if kernel != machine => Err(BootError::Architecture {
+                kernel,
+                machine: machine.into(),
+            }),
+            _ => Ok(()),
         }
     }
 

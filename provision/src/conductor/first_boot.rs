@@ -89,7 +89,11 @@ mod tests {
             has_ipv4,
             has_ipv6: !has_ipv4,
         };
-        let system = InstalledSystem::new(&[7; 6], Some(port));
+        let system = InstalledSystem {
+            token: "7".repeat(32).into(),
+            port: Some(port),
+            started: None,
+        };
         complete(&mut drive, NodeId::default(), &system, "http://c'1");
         drive
     }

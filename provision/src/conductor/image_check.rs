@@ -1,26 +1,208 @@
-//! Checks an image that is not assigned to a node yet.
+//! Checks an image that is not assigned to a node yet, and has the conductors of the machines get
+//! it and their boot files. After that, a deployment needs neither the source nor this conductor.
 
-use super::Deployments;
-use crate::image::ImageError;
+use super::{Deployments, Inner};
+use crate::boot::BootImage;
+use crate::image::{Image, ImageError};
+use baton_model::authority::authors;
 use baton_model::causes::with_causes;
+use baton_model::ids::ConductorId;
+use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
+use baton_model::level::Feature;
+use baton_model::node::ramdisk::BootMethod;
 use baton_model::node::record::NodeRecord;
+use baton_model::ownership::others;
 use baton_model::port::BoxFuture;
-use baton_model::port::provision::ImageCheck;
+use baton_model::port::provision::{CheckedImage, FileRequest, FileResponse, ImageCheck, Targets};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Maximum number of different tenancies, and of different boot files, that are checked for one
+/// deployment. Each can take a download. Conductors fetch the rest when a machine needs it.
+const GROUPS_MAX: usize = 32;
+
+/// Nodes that need the same files.
+struct Group {
+    first: Arc<NodeRecord>,
+    /// All that can manage one of the nodes, now or after a takeover.
+    conductors: BTreeSet<ConductorId>,
+}
 
 impl ImageCheck for Deployments {
-    fn check(&self, mut node: NodeRecord) -> BoxFuture<'_, Result<Option<Box<str>>, String>> {
-        let checked = async move {
-            let checksum = Box::pin(self.0.images.checksum_of(&node)).await?;
-            let digits = checksum.map(|checksum| checksum.digits);
-            let mut info = node.instance_info.to_map();
-            info.insert("image_checksum".to_owned(), digits.as_deref().into());
-            node.instance_info = Json::from_map(&info);
-            if Box::pin(self.0.direct.find(&node)).await?.is_none() {
-                Box::pin(self.0.images.prepare(&node)).await?;
-            }
-            Ok::<_, ImageError>(digits)
-        };
-        Box::pin(async { checked.await.map_err(|error| with_causes(&error)) })
+    fn check(
+        &self,
+        node: NodeRecord,
+        targets: Targets,
+    ) -> BoxFuture<'_, Result<CheckedImage, String>> {
+        Box::pin(self.0.check_image(Box::new(node), targets))
     }
+}
+
+fn describe(error: ImageError) -> String {
+    match error {
+        ImageError::File { .. } => {
+            format!("{error}. Put the image there on the conductor that takes the command")
+        }
+        _ => with_causes(&error),
+    }
+}
+
+fn set_checksum(node: &mut NodeRecord, digits: Option<&str>) {
+    let mut info = node.instance_info.to_map();
+    info.insert("image_checksum".to_owned(), digits.into());
+    node.instance_info = Json::from_map(&info);
+}
+
+impl Inner {
+    async fn check_image(
+        self: &Arc<Self>,
+        mut node: Box<NodeRecord>,
+        targets: Targets,
+    ) -> Result<CheckedImage, String> {
+        let checksum = Box::pin(self.images.checksum_of(&node)).await;
+        let mut digits = checksum.map_err(describe)?.map(|checksum| checksum.digits);
+        set_checksum(&mut node, digits.as_deref());
+        let image = self.served_image(&node).await?;
+        let facts = match &image {
+            Some(image) => self.images.facts(image).await.map_err(describe)?,
+            None => ImageFacts::default(),
+        };
+        if !self.records.state.read().has(Feature::ImageCopies) {
+            return Ok(CheckedImage { digits, facts });
+        }
+        let Targets { nodes, author } = targets;
+        let nodes: Arc<[_]> = nodes.into();
+        self.check_boot_files(&nodes).await?;
+        let tenancy = |_: &Self, node: &NodeRecord| Some((node.owner.clone(), node.lessee.clone()));
+        let groups = self.groups(&nodes, tenancy).await?;
+        if let Some(path) = self.images.path_of(&node) {
+            // Only the API decides whether a project may name a file of a conductor.
+            if author.is_some() {
+                return Ok(CheckedImage { digits, facts });
+            }
+            if let (None, Some(image)) = (&digits, &image) {
+                // Without a checksum in the records, a rebuild takes a newer version of the file.
+                let import = FileRequest::Import(format!("file://{}", path.display()).into());
+                let all = groups.iter().flat_map(|group| group.conductors.clone());
+                let found = self.request_all(&all.collect(), &import).await;
+                let same = FileResponse::Sha256(image.sha256().into());
+                if found.iter().all(|(_, response)| *response == same) {
+                    return Ok(CheckedImage { digits, facts });
+                }
+                digits = Some(self.images.sha256_of(path).await.map_err(describe)?.into());
+                set_checksum(&mut node, digits.as_deref());
+            }
+        }
+        for Group { first, conductors } in groups {
+            // Each tenancy has a key of its own in the store, and has to get the image from its
+            // source. For Glance and registries, the rights of a node decide when it is deployed.
+            if digits.is_some() {
+                (node.owner, node.lessee) = (first.owner.clone(), first.lessee.clone());
+                authors::attribute_all(&mut node, author.as_deref());
+            }
+            if let Some(image) = self.served_image(&node).await? {
+                self.distribute(&image, &conductors).await?;
+            }
+        }
+        Ok(CheckedImage { digits, facts })
+    }
+
+    /// Prepares the image of a node, unless its machine downloads it without a conductor.
+    async fn served_image(&self, node: &NodeRecord) -> Result<Option<Image>, String> {
+        if Box::pin(self.direct.find(node))
+            .await
+            .map_err(describe)?
+            .is_some()
+        {
+            return Ok(None);
+        }
+        let image = Box::pin(self.images.prepare(node)).await;
+        image.map(Some).map_err(describe)
+    }
+
+    async fn distribute(
+        self: &Arc<Self>,
+        image: &Image,
+        to: &BTreeSet<ConductorId>,
+    ) -> Result<(), String> {
+        let Some(from) = self.images.peers.get().map(|peers| peers.me) else {
+            return Ok(());
+        };
+        let key = image.stored().label().key.clone();
+        let responses = self.request_all(to, &FileRequest::Copy { key, from }).await;
+        failure(&responses, "get the image").map_or(Ok(()), Err)
+    }
+
+    /// Fails if a conductor lacks boot files that another has, or if no machine could boot. Files
+    /// that only some machines need, and that no conductor has, fail only these machines.
+    async fn check_boot_files(
+        self: &Arc<Self>,
+        nodes: &Arc<[Arc<NodeRecord>]>,
+    ) -> Result<(), String> {
+        let files = |this: &Self, node: &NodeRecord| {
+            let is_network = BootMethod::of(node)? == BootMethod::Network;
+            match this.records.options.ramdisks.of(node).ok()? {
+                BootImage::Kernel {
+                    kernel,
+                    ramdisk,
+                    cpu_arch,
+                } => Some((kernel, ramdisk, cpu_arch, is_network)),
+                // A BMC can fetch it without a conductor.
+                BootImage::Iso(_) => None,
+            }
+        };
+        let (mut can_any_boot, mut error) = (false, None);
+        for Group { first, conductors } in self.groups(nodes, files).await? {
+            let request = FileRequest::PrepareBoot(first.id);
+            let responses = self.request_all(&conductors, &request).await;
+            match failure(&responses, "provide the deploy agent") {
+                Some(text) if responses.iter().any(|(_, one)| *one == FileResponse::Done) => {
+                    return Err(text);
+                }
+                Some(text) if self.boots_own_files(&first) => error = Some(text),
+                _ => can_any_boot = true,
+            }
+        }
+        error.filter(|_| !can_any_boot).map_or(Ok(()), Err)
+    }
+
+    /// Groups the nodes that have a `key` by it. That takes a second for 100,000 nodes.
+    async fn groups<K: Ord + 'static>(
+        self: &Arc<Self>,
+        nodes: &Arc<[Arc<NodeRecord>]>,
+        key: fn(&Self, &NodeRecord) -> Option<K>,
+    ) -> Result<Vec<Group>, String> {
+        let (this, nodes) = (Arc::clone(self), Arc::clone(nodes));
+        let group = move || {
+            let (state, mut groups) = (this.records.state.copy(), BTreeMap::new());
+            for node in nodes.iter() {
+                if let Some(key) = key(&this, node) {
+                    let group = groups.entry(key).or_insert_with(|| Group {
+                        first: Arc::clone(node),
+                        conductors: BTreeSet::new(),
+                    });
+                    // No conductor has the id 0.
+                    let all = others(state.conductors(), node, ConductorId(0));
+                    group.conductors.extend(all);
+                }
+            }
+            groups.into_values().take(GROUPS_MAX).collect()
+        };
+        let groups = tokio::task::spawn_blocking(group).await;
+        groups.map_err(|error| format!("Internal error: {error}"))
+    }
+}
+
+/// Describes the first failure among the responses, with the names of all conductors that failed.
+fn failure(responses: &[(Box<str>, FileResponse)], action: &str) -> Option<String> {
+    let failed = responses
+        .iter()
+        .filter_map(|(host, response)| match response {
+            FileResponse::Failed(reason) => Some((&**host, reason)),
+            _ => None,
+        });
+    let (hosts, reasons): (Vec<_>, Vec<_>) = failed.unzip();
+    let (hosts, reason) = (hosts.join(" and "), reasons.first()?);
+    Some(format!("conductor {hosts} cannot {action}: {reason}"))
 }

@@ -151,7 +151,7 @@ impl Records {
 
     /// Whether unknown machines boot the agent: for discovery, or because one of them belongs to a
     /// node without ports that is being inspected.
-    fn boots_unknown(&self) -> bool {
+    pub(super) fn boots_unknown(&self) -> bool {
         let state = self.state.read();
         let mut nodes = state.expecting_agents();
         self.options.discovers

@@ -211,12 +211,15 @@ impl Inner {
         flow: Flow,
         agent: &Agent,
     ) -> Option<SystemPort> {
-        if flow != Flow::Deploy || node.system.is_some() || system::marked_drive(node).is_none() {
+        if flow != Flow::Deploy
+            || node.system.is_some()
+            || system::marked_drive(&node.instance_info).is_none()
+        {
             return None;
         }
         let found = match self.client.run(agent, &Command::GetHardwareInfo).await {
             Ok(report) => report.inventory(),
-            // If the agent is unreachable, the request for its steps fails too, and both are retried.
+            // If the agent is unreachable, the request for its steps fails too, and is retried.
             Err(error) => {
                 tracing::warn!(node = %node.id, %error, "could not ask the deploy agent for its network ports");
                 None

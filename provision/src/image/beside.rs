@@ -1,7 +1,9 @@
 //! Finds the checksum of an image that a user names without one.
 
 use super::error::{ImageError, invalid};
-use super::spec::ImageRequest;
+use super::format::ImageType;
+use super::scope::Scope;
+use super::spec::{ChecksumSource, ImageRequest, ImageSource, ImageSpec};
 use super::{Checksum, Images, LISTING_BYTES_MAX, listing};
 use crate::web::WebAddress;
 use baton_model::node::record::NodeRecord;
@@ -52,7 +54,10 @@ impl Images {
         let source = info.get("image_source").and_then(Value::as_str);
         let source = source.and_then(|source| WebAddress::parse(source).ok());
         if let Some(image) = source.filter(|_| !info.contains_key("image_checksum")) {
-            return self.find_beside(&image).await.map(Some);
+            return self
+                .find_beside(image, &Scope::of_projects(node))
+                .await
+                .map(Some);
         }
         match ImageRequest::read(node.id, &node.instance_info, &self.rules)? {
             ImageRequest::Described(spec) => self.expected(&spec).await,
@@ -60,19 +65,38 @@ impl Images {
         }
     }
 
-    async fn find_beside(&self, image: &WebAddress) -> Result<Checksum, ImageError> {
+    async fn find_beside(&self, image: WebAddress, scope: &Scope) -> Result<Checksum, ImageError> {
         // A wrong URL of the image is the more likely mistake, so it is reported first.
-        let mut paths = self.web.get(image, true).await?.paths;
+        let mut paths = self.web.get(&image, true).await?.paths;
         paths.dedup();
         let url = image.expose().split(['?', '#']).next().unwrap_or_default();
         let (folder, file) = url.rsplit_once('/').unwrap_or_default();
         let names = NAMES.map(|name| name.replace('*', file));
+        let mut guess = None;
         for name in names.into_iter().chain(fedora_name(file)) {
             if let Ok(address) = WebAddress::parse(&format!("{folder}/{name}"))
                 && let Ok(text) = self.web.read(&address, LISTING_BYTES_MAX).await
-                && let Ok(found) = listing::find(&listing::decode(&text), &paths, None)
+                && let text = listing::decode(&text)
+                && let Ok(found) = listing::find(&text, &paths, None)
             {
-                return Ok(found);
+                if name.starts_with(&format!("{file}.")) || listing::names_any(&text, &paths) {
+                    return Ok(found);
+                }
+                guess.get_or_insert(found);
+            }
+        }
+        // The only entry in a file of the folder is that of another image, unless this one was
+        // renamed.
+        if let Some(guess) = guess {
+            let spec = ImageSpec {
+                source: ImageSource::Web(image),
+                checksum: ChecksumSource::Given(guess.clone()),
+                format: None,
+                image_type: ImageType::WholeDisk,
+            };
+            let prepared = Box::pin(self.prepare_described(&spec, scope)).await;
+            if !matches!(prepared, Err(ImageError::Mismatch { .. })) {
+                return Ok(guess);
             }
         }
         let reason = "it is missing, and no checksum file is beside the image; give the digits, or \

@@ -26,11 +26,8 @@ pub(super) fn find(
     paths: &[String],
     wanted: Option<Algorithm>,
 ) -> Result<Checksum, String> {
-    let json = serde_json::from_str(text).ok().filter(Value::is_object);
-    let lines = match &json {
-        Some(json) => read_json(json),
-        None => text.lines().filter_map(read_line).collect(),
-    };
+    let json = serde_json::from_str(text).ok();
+    let lines = entries(text, json.as_ref());
     let names: Vec<&str> = paths.iter().map(|path| last(path)).collect();
     let suits = |checksum: &Checksum| wanted.is_none_or(|wanted| wanted == checksum.algorithm);
     let best = |lines: &mut dyn Iterator<Item = &(Checksum, &str)>| {
@@ -72,6 +69,20 @@ pub(super) fn find(
             "Checksum file does not contain name {}",
             names.join(" or ")
         )),
+    }
+}
+
+/// Whether the checksum file `text` has an entry with the file name of one of the `paths`.
+pub(super) fn names_any(text: &str, paths: &[String]) -> bool {
+    let json = serde_json::from_str(text).ok();
+    let mut entries = entries(text, json.as_ref()).into_iter();
+    entries.any(|(_, name)| paths.iter().any(|path| common_end(path, name) > 0))
+}
+
+fn entries<'a>(text: &'a str, json: Option<&'a Value>) -> Vec<(Checksum, &'a str)> {
+    match json.filter(|json| json.is_object()) {
+        Some(json) => read_json(json),
+        None => text.lines().filter_map(read_line).collect(),
     }
 }
 

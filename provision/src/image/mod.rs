@@ -12,8 +12,10 @@
 mod beside;
 mod checksum;
 mod compression;
+mod copies;
 mod direct;
 mod error;
+mod facts;
 mod format;
 mod glance;
 mod gzip;
@@ -28,6 +30,7 @@ mod spec;
 mod temp_url;
 
 pub use checksum::{Algorithm, Checksum};
+pub(crate) use copies::Peers;
 pub use direct::DirectDownloads;
 pub use error::ImageError;
 pub use glance::Glance;
@@ -38,10 +41,11 @@ pub(crate) use spec::ImageRequest;
 
 use crate::background;
 use crate::flight::Flights;
-use crate::signing::sha256_hex;
+use crate::signing::{digest_of, sha256_hex};
 use crate::store::{Coding, Store, Stored};
 use crate::web::{Web, WebAddress, refetch};
 use baton_model::authority::authors;
+use baton_model::image_facts::ImageFacts;
 use baton_model::machine::Tenant;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
@@ -51,7 +55,7 @@ use intake::ImageImport;
 use scope::Scope;
 use spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -204,6 +208,8 @@ pub struct Images {
     rules: Arc<ImageRules>,
     download_slots: Arc<Semaphore>,
     flights: Arc<Flights<FlightKey, Result<Image, ImageError>>>,
+    /// Set when the conductor starts.
+    pub(crate) peers: Arc<OnceLock<Peers>>,
 }
 
 impl Images {
@@ -225,6 +231,7 @@ impl Images {
             download_slots: Arc::new(Semaphore::new(rules.concurrency.max(1))),
             rules: Arc::new(rules),
             flights: Arc::default(),
+            peers: Arc::default(),
         }
     }
 
@@ -273,6 +280,42 @@ impl Images {
             layout.check_fits(image.bytes())?;
         }
         Ok(Image { layout, ..image })
+    }
+
+    /// Examines the partitions of a prepared image.
+    ///
+    /// # Errors
+    /// It has no partition table. Only for qcow2 is this not known after [`Images::prepare`].
+    pub async fn facts(&self, image: &Image) -> Result<ImageFacts, ImageError> {
+        if image.layout.is_some() {
+            return Ok(ImageFacts::default());
+        }
+        let stored = image.stored();
+        let refused = |reason: &str| ImageError::Refused {
+            image: "The content of the qcow2 file".into(),
+            reason: reason.into(),
+        };
+        self.blocking(move |_| facts::of_stored(&stored).map_err(refused))
+            .await
+    }
+
+    /// Returns the path of a node's image, if it is a local file.
+    pub(crate) fn path_of(&self, node: &NodeRecord) -> Option<PathBuf> {
+        match ImageRequest::read(node.id, &node.instance_info, &self.rules).ok()? {
+            ImageRequest::Described(ImageSpec {
+                source: ImageSource::File(path),
+                ..
+            }) => Some(path),
+            _ => None,
+        }
+    }
+
+    /// Returns the SHA-256 of a local file.
+    pub(crate) async fn sha256_of(&self, path: PathBuf) -> Result<String, ImageError> {
+        self.blocking(move |this| {
+            digest_of::<sha2::Sha256>(this.open(&path)?).map_err(|error| unreadable(&path, error))
+        })
+        .await
     }
 
     /// Resolves the request to a file, and returns the client that can download it.
@@ -383,7 +426,18 @@ impl Images {
         }
         let begin = || -> BoxFuture<'static, _> {
             let (this, spec, key) = (self.clone(), spec.clone(), key.clone());
-            Box::pin(async move { this.fetch(&spec, expected, key).await })
+            Box::pin(async move {
+                let has_checksum = expected.is_some();
+                match this.fetch(&spec, expected, key.clone()).await {
+                    // The source has changed, or only other conductors can reach it.
+                    Err(
+                        error @ (ImageError::Web(_)
+                        | ImageError::File { .. }
+                        | ImageError::Mismatch { .. }),
+                    ) if has_checksum => this.copy_from_any(&key).await.ok_or(error),
+                    fetched => fetched,
+                }
+            })
         };
         let image = self
             .flights
@@ -500,19 +554,14 @@ impl Images {
     }
 
     fn open(&self, path: &std::path::Path) -> Result<std::fs::File, ImageError> {
-        local::open(path, &self.rules.allowed_paths).map_err(|reason| ImageError::File {
-            path: path.display().to_string().into(),
-            reason: reason.into(),
-        })
+        local::open(path, &self.rules.allowed_paths).map_err(|reason| unreadable(path, reason))
     }
 
     /// Derives a store key from the file's metadata, so that the file is imported again only after
     /// a change.
     fn file_key(&self, path: &std::path::Path) -> Result<String, ImageError> {
-        let identity = local::identity(&self.open(path)?).map_err(|error| ImageError::File {
-            path: path.display().to_string().into(),
-            reason: error.to_string().into(),
-        })?;
+        let identity =
+            local::identity(&self.open(path)?).map_err(|error| unreadable(path, error))?;
         Ok(format!("file-{}", sha256_hex(identity)))
     }
 
@@ -535,5 +584,12 @@ fn name(source: &ImageSource) -> Box<str> {
     match source {
         ImageSource::Web(address) => address.to_string().into(),
         ImageSource::File(path) => format!("file://{}", path.display()).into(),
+    }
+}
+
+fn unreadable(path: &std::path::Path, reason: impl ToString) -> ImageError {
+    ImageError::File {
+        path: path.display().to_string().into(),
+        reason: reason.to_string().into(),
     }
 }

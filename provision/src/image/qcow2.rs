@@ -1,13 +1,14 @@
-//! [`Qcow2`]: reads the content of a qcow2 image sequentially.
+//! [`Qcow2`]: reads the content of a qcow2 image.
 //!
 //! The format is specified in QEMU's `docs/interop/qcow2.txt`. Only the image file itself is read.
 //! An image that refers to a backing file or an external data file is refused, because the
 //! reference would name a file on the conductor's host. Even if the image's tables are damaged or
-//! malicious, a read needs at most two clusters of memory and the reader terminates.
+//! malicious, a read needs a bounded amount of memory and the reader terminates.
 
 #![deny(clippy::indexing_slicing)]
 
 use flate2::{Decompress, FlushDecompress, Status};
+use ruzstd::decoding::StreamingDecoder;
 use std::io::{self, Read, Seek, SeekFrom};
 
 /// Largest first-level table, as in QEMU (`QCOW_MAX_L1_SIZE`).
@@ -58,8 +59,8 @@ pub(super) struct Header {
     /// Whether second-level entries have a second half, with the subcluster bitmaps. The deploy
     /// agent refuses such images (oslo.utils `QcowInspector`).
     pub(super) is_extended: bool,
-    /// Whether compressed clusters use zstd, which this reader cannot decode. Only the deploy agent
-    /// can unpack such an image, with `qemu-img`.
+    /// Whether compressed clusters use zstd. The deploy agent unpacks such an image, with
+    /// `qemu-img`.
     pub(super) is_zstd: bool,
     /// Size of the disk.
     pub(super) size: u64,
@@ -119,6 +120,11 @@ impl<R: Read + Seek> Qcow2<R> {
         Ok(qcow2)
     }
 
+    /// Continues to read at this position of the disk.
+    pub(super) fn set_position(&mut self, position: u64) {
+        self.position = position.min(self.header.size);
+    }
+
     fn cluster_bytes(&self) -> u64 {
         1 << self.header.cluster_bits
     }
@@ -174,9 +180,6 @@ impl<R: Read + Seek> Qcow2<R> {
     fn unpack(&mut self, entry: u64) -> io::Result<()> {
         // The low `offset_bits` bits of `entry` are the file offset of the compressed data. The
         // bits above them count the 512-byte sectors that the data occupies after its first sector.
-        if self.header.is_zstd {
-            return Err(damaged("a compressed cluster is packed with zstd"));
-        }
         let offset_bits = 70 - self.header.cluster_bits;
         let offset = entry & ((1 << offset_bits) - 1);
         let sectors = (entry & (COMPRESSED - 1)) >> offset_bits;
@@ -186,6 +189,12 @@ impl<R: Read + Seek> Qcow2<R> {
         (&mut self.file).take(bytes).read_to_end(&mut packed)?;
         let cluster = usize::try_from(self.cluster_bytes()).map_err(io::Error::other)?;
         self.unpacked.clear();
+        if self.header.is_zstd {
+            self.unpacked.resize(cluster, 0);
+            let frame = StreamingDecoder::new(&*packed).map_err(io::Error::other);
+            let read = frame.and_then(|mut frame| frame.read_exact(&mut self.unpacked));
+            return read.map_err(|_| damaged("a compressed cluster is no complete zstd frame"));
+        }
         self.unpacked.reserve_exact(cluster);
         let mut inflate = Decompress::new(false);
         let status = inflate

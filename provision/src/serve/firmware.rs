@@ -2,17 +2,17 @@
 //! ramdisk's kernel, so the same rules restrict where the file can come from. A BMC gets exactly
 //! the bytes that were verified, or an error.
 
-use super::{Files, Refusal, Served, StoredReader};
+use super::{Files, Refusal, Served};
 use crate::background;
 use crate::boot::{BootError, BootFile};
+use crate::signing::digest_of;
 use crate::store::Stored;
 use baton_model::ids::NodeId;
 use baton_model::machine::{FirmwareFile, FirmwareSource, ProvisionError};
-use data_encoding::HEXLOWER;
 use hyper::StatusCode;
 use sha2::Digest;
 use std::collections::BTreeMap;
-use std::io::{self, Read as _};
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::OnceCell;
 
@@ -47,14 +47,7 @@ impl Checksums {
 }
 
 fn digest<D: Digest>(stored: Arc<Stored>) -> io::Result<String> {
-    let mut file = StoredReader::at(stored, 0);
-    let (mut digest, mut piece) = (D::new(), vec![0; 256 << 10]);
-    loop {
-        match file.read(&mut piece)? {
-            0 => return Ok(HEXLOWER.encode(&digest.finalize())),
-            count => digest.update(&piece[..count]),
-        }
-    }
+    digest_of::<D>(stored.reader(0))
 }
 
 /// Computes the checksum whose length is `digits`: SHA-1, SHA-512, or else SHA-256.
@@ -128,7 +121,7 @@ impl Files {
             .await
             .map_err(|refusal| refusal.1)?;
         let bytes = stored.label().bytes;
-        Ok(Served::new(Box::new(StoredReader::at(stored, 0)), bytes))
+        Ok(Served::new(Box::new(stored.reader(0)), bytes))
     }
 
     /// Returns the firmware file that this or another conductor has verified. Downloads the file

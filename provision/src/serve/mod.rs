@@ -512,32 +512,13 @@ fn stored(item: Item, stored: Arc<Stored>, accepts_gzip: bool) -> Sendable {
         encoding: (is_packed && !unpack).then_some("gzip"),
         supports_ranges: !is_packed,
         open: Box::new(move |start| {
-            let file = StoredReader::at(stored, start);
+            let file = stored.reader(start);
             if unpack {
                 Box::new(GzDecoder::new(file))
             } else {
                 Box::new(file)
             }
         }),
-    }
-}
-
-struct StoredReader {
-    stored: Arc<Stored>,
-    position: u64,
-}
-
-impl StoredReader {
-    const fn at(stored: Arc<Stored>, position: u64) -> Self {
-        Self { stored, position }
-    }
-}
-
-impl Read for StoredReader {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let count = self.stored.read_at(out, self.position)?;
-        self.position += count as u64;
-        Ok(count)
     }
 }
 

@@ -29,7 +29,7 @@ impl Label {
         (&self.sha256, self.bytes, self.coding) == (&other.sha256, other.bytes, other.coding)
     }
 
-    pub(super) fn file_name(&self) -> String {
+    pub(crate) fn file_name(&self) -> String {
         let coding = match self.coding {
             Coding::Plain => "plain",
             Coding::Gzip => "gz",
@@ -39,7 +39,7 @@ impl Label {
     }
 
     /// Parses a file name. Returns `None` for files that do not belong to the store.
-    pub(super) fn parse(name: &str) -> Option<Self> {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
         let parts: Vec<&str> = name.split('.').collect();
         let [key, sha256, bytes, kind, coding] = parts[..] else {
             return None;
@@ -55,6 +55,6 @@ impl Label {
                 _ => return None,
             },
         };
-        (label.file_name() == name && sha256.len() == 64).then_some(label)
+        (label.file_name() == name && sha256.len() == 64 && !name.contains('/')).then_some(label)
     }
 }

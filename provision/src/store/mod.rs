@@ -12,6 +12,7 @@
 
 mod draft;
 mod label;
+mod reader;
 
 pub(crate) use draft::Draft;
 pub use label::Coding;

@@ -2,8 +2,9 @@
 //! file that the deploy agent gets. The tests use both correct and faulty image servers.
 
 use super::file_server::{FileServer, Page};
-use super::rig::{Fixture, hex, node, refused, sha256, short_timeouts};
+use super::rig::{Fixture, hex, node, refused, sh, sha256, short_timeouts};
 use baton_config::sections::OciSection;
+use baton_model::image_facts::ImageFacts;
 use baton_provision::web::WebOptions;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -435,4 +436,96 @@ async fn a_checksum_may_begin_with_its_algorithm() {
     let info = |name: &str| json!({"image_source": server.url("/a.raw"), "image_checksum": format!("{name}:{sum}")});
     assert_eq!(rig.prepare(info("sha256")).await.unwrap().sha256(), sum);
     refused(rig.prepare(info("sha512")).await, "has 128 digits");
+}
+
+#[tokio::test]
+#[ignore = "needs programs"]
+async fn the_facts_of_a_disk_are_the_same_in_each_format() {
+    let rig = Fixture::new(short_timeouts());
+    let facts = async |name: &str| {
+        let source = format!("file://{}", rig.dir.path().join(name).display());
+        let image = rig.prepare(json!({ "image_source": source })).await?;
+        rig.images.facts(&image).await
+    };
+    let uefi = |architecture: Option<&str>, sector_size| ImageFacts {
+        boots_with_uefi: Some(true),
+        boots_with_bios: Some(false),
+        architecture: architecture.map(Into::into),
+        sector_size,
+        has_signed_loader: architecture.map(|_| false),
+    };
+    let without_esp = ImageFacts {
+        boots_with_uefi: Some(false),
+        has_signed_loader: None,
+        ..uefi(Some("x86_64"), Some(512))
+    };
+    for (label, kind, fat, loaders, expected) in [
+        (
+            "gpt",
+            "U",
+            32,
+            "bootx64.efi",
+            uefi(Some("x86_64"), Some(512)),
+        ),
+        ("dos", "ef", 16, "BOOTAA64.EFI", uefi(Some("aarch64"), None)),
+        (
+            "gpt",
+            "U",
+            16,
+            "BOOTX64.EFI BOOTAA64.EFI",
+            uefi(None, Some(512)),
+        ),
+        (
+            "gpt",
+            "4F68BCE3-E8CD-4DB1-96E7-FBCAF984B709",
+            16,
+            "",
+            without_esp,
+        ),
+    ] {
+        let script = format!(
+            "PATH=$PATH:/usr/sbin; rm -f raw; truncate -s 42M raw
+             echo 'start=2048,size=81920,type={kind}' | sfdisk -q -X {label} raw
+             mkfs.vfat -F {fat} -n EFI --offset 2048 raw 40960 && mmd -i raw@@1M ::EFI ::EFI/BOOT
+             for name in {loaders}; do mcopy -i raw@@1M /usr/lib/ipxe/snponly.efi ::EFI/BOOT/$name; done
+             qemu-img convert -O qcow2 raw qcow2
+             qemu-img convert -O qcow2 -c -o compression_type=zstd raw zstd"
+        );
+        sh(rig.dir.path(), &script);
+        for name in ["raw", "qcow2", "zstd"] {
+            assert_eq!(facts(name).await, Ok(expected.clone()), "{name}: {script}");
+        }
+    }
+    for options in ["", "-o compression_type=zstd"] {
+        sh(
+            rig.dir.path(),
+            &format!("qemu-img create -f qcow2 {options} blank 8M"),
+        );
+        let error = facts("blank").await.unwrap_err().to_string();
+        assert!(error.contains("no partition table"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn the_only_entry_of_a_folder_counts_only_if_it_is_that_of_the_image() {
+    let digits = sha256(&disk());
+    let line = |digits: &str, name: &str| Page::File(format!("{digits}  {name}\n").into());
+    let server = FileServer::start([
+        ("/both/a.raw", Page::File(disk())),
+        ("/both/SHA256SUMS", line(&"ab".repeat(32), "other.raw")),
+        ("/both/CHECKSUM", line(&digits, "a.raw")),
+        ("/other/a.raw", Page::File(disk())),
+        ("/other/SHA256SUMS", line(&"ab".repeat(32), "other.raw")),
+        ("/renamed/a.raw", Page::File(disk())),
+        ("/renamed/SHA256SUMS", line(&digits, "former.raw")),
+    ])
+    .await;
+    let rig = Fixture::new(short_timeouts());
+    for folder in ["both", "other", "renamed"] {
+        let node = node(&json!({ "image_source": server.url(&format!("/{folder}/a.raw")) }));
+        match rig.images.checksum_of(&node).await {
+            Ok(found) => assert!(folder != "other" && *found.unwrap().digits == digits),
+            Err(error) => assert!(folder == "other" && error.to_string().contains("--checksum")),
+        }
+    }
 }

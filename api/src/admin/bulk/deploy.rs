@@ -11,7 +11,7 @@ use baton_model::ids::WallMs;
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
-use baton_model::port::provision::ImageCheck;
+use baton_model::port::provision::{ImageCheck, Targets};
 use baton_model::precondition::Confirmation;
 use baton_model::rollout::{Deployment, Selected, Settings};
 use std::sync::Arc;
@@ -32,6 +32,7 @@ pub(super) struct Checked {
     images: Arc<dyn ImageCheck>,
     /// A node that has the image.
     sample: Box<NodeRecord>,
+    nodes: Vec<Arc<NodeRecord>>,
     rollout: Option<(Settings, Vec<Selected>)>,
 }
 
@@ -99,6 +100,7 @@ impl Checked {
             is_dry_run: request.dry_run,
             images,
             sample: Box::new(sample),
+            nodes: nodes.to_vec(),
             rollout,
         })
     }
@@ -109,9 +111,14 @@ impl Checked {
         caller: &Caller,
         is_cancelled: impl Fn() -> bool,
     ) -> Result<Prepared, String> {
+        let targets = Targets {
+            nodes: self.nodes,
+            author: caller.author().filter(|_| self.rollout.is_none()),
+        };
+        let image = self.images.check(*self.sample, targets).await?;
         // With the digits, all machines get the same image even if its URL changes meanwhile.
-        let digits = self.images.check(*self.sample).await?;
-        self.wanted.checksum = digits.or(self.wanted.checksum);
+        self.wanted.checksum = image.digits.or(self.wanted.checksum);
+        self.wanted.facts = image.facts;
         let wanted = Arc::new(self.wanted);
         let Some((mut settings, machines)) = self.rollout else {
             return Ok(Prepared::ForClient(Deploy::new(

@@ -1,13 +1,16 @@
 // The bulk action that installs an image, as `baton deploy --detach` does.
 // @ts-check
 
-/** @import { BulkPreview, DeployRequest } from 'admin-api' */
+/** @import { BulkPreview, DeployPreview, DeployRequest } from 'admin-api' */
 /** @import { Action, Form, Send } from './bulk.js' */
 
-import { confirm, count, el, field, machines } from './draw.js';
+import { listed } from './bulk.js';
+import { confirm, count, el, field, machines, table } from './draw.js';
 
 /** `MACHINES_MAX` in model/src/rollout.rs. */
 const ROLLOUT_MAX = 20000;
+/** `WAIT_MINUTES` in cli/src/deploy.rs. */
+const WAIT_MINUTES = 20;
 const IN_TAB = 'This deployment needs the tab to stay open, and does not begin with one machine of each model.';
 const YES = 'Erase and deploy';
 const TEXT = { autocomplete: 'off', spellcheck: 'false' };
@@ -29,9 +32,20 @@ const firstBoot = el('select', {}, [
   el('option', { value: 'cloud-init' }, 'cloud-init'),
   el('option', { value: 'ignition' }, 'Ignition'),
 ]);
+const userData = el('textarea', { ...TEXT, rows: 2, placeholder: '#cloud-config, a script, or JSON for Ignition' });
 
 /** @type {(input: HTMLInputElement, text: string, isShown: boolean) => HTMLElement | string} */
 const checkBox = (input, text, isShown) => (isShown ? el('label', { class: 'check' }, input, text) : '');
+
+/** @type {(preview: DeployPreview, total: number) => (HTMLElement | string)[]} */
+const previewOf = ({ machines: plans, warnings }, total) => [
+  table(
+    [['Node'], ['Disk', 'wrap'], ['Port'], ['Address']],
+    plans.map((one) => [one.node, one.disk, one.port, one.address]),
+  ),
+  total > plans.length ? el('p', {}, `and ${count(total - plans.length)} more`) : '',
+  ...warnings.map(({ cause, nodes }) => el('p', { class: 'warning' }, `Warning: ${cause}. ${listed(nodes)}`)),
+];
 
 /**
  * Why the deployment cannot be a rollout, as far as the preview shows it.
@@ -64,6 +78,8 @@ const form = (plan) => {
   // Required if the action would refuse every machine without it.
   const overwrite = el('input', { type: 'checkbox', required: plan.active === plan.matching });
   const canary = el('input', { type: 'checkbox', checked: true });
+  const canWait = plan.as_of != null;
+  const wait = el('input', { type: 'checkbox', checked: canWait });
   const obstacle = whyNoRollout(plan);
   return {
     fields: [
@@ -71,6 +87,9 @@ const form = (plan) => {
       field('Checksum', checksum),
       field('Public SSH keys, one in each line', keys),
       field('The image is configured by', firstBoot),
+      field('User data (optional)', userData),
+      ...(plan.deploy ? previewOf(plan.deploy, plan.matching) : []),
+      checkBox(wait, `Wait up to ${WAIT_MINUTES} minutes until each installed system reports its start.`, canWait),
       obstacle
         ? el('p', { class: 'check' }, `${obstacle} ${IN_TAB}`)
         : checkBox(canary, 'Begin with one machine of each model, and stop at the first failure.', plan.matching > 1),
@@ -84,6 +103,8 @@ const form = (plan) => {
         checksum: checksum.value.trim() || undefined,
         ssh_keys: [keys.value],
         first_boot: firstBoot.value || undefined,
+        user_data: userData.value.trim() ? userData.value : undefined,
+        wait_minutes: wait.checked ? WAIT_MINUTES : undefined,
         overwrite: overwrite.checked,
       };
       await (obstacle ? send({ deploy }) : startRollout(send, deploy, canary.checked));

@@ -27,6 +27,12 @@ const DEPLOYABLE = new Set(['enroll', 'manageable', 'available', 'active', 'depl
 
 const fact = (name, ...value) => [el('dt', {}, name), el('dd', {}, value)];
 
+/** The system that `baton deploy` has installed. */
+const system = ({ address, started_at: at, port }) => [
+  address ? ['came up at ', el('span', { class: 'mono' }, address), ` ${since(at)} ago`] : 'has not reported a start',
+  port && [', port ', el('span', { class: 'mono' }, port)],
+];
+
 /** A document as paths with their values. */
 const flat = (value, path = '') => (value !== null && typeof value === 'object' && !Array.isArray(value)
   ? Object.entries(value).flatMap(([key, inner]) => flat(inner, path ? `${path}/${key}` : key))
@@ -153,6 +159,7 @@ export const machine = ({ root, rest: name }) => {
         fact('State', marked(stage(state), state), node.target_provision_state && `, target ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
         fact('Power', node.power_state ?? 'unknown', node.target_power_state && `, target ${node.target_power_state}`,
           live?.confirmed_age_ms != null && `, read ${span(live.confirmed_age_ms)} ago`),
+        known.system && fact('System', ...system(known.system)),
         live && fact('BMC events', eventSource(known)),
         known.held && fact('Expected', `${known.held.expected}; not corrected because ${known.held.explanation}`, known.held.fault && `: ${known.held.fault}`),
         known.queued && fact('Queued', `${known.queued}, until its turn in the rack`),

@@ -13,12 +13,15 @@ const attention = (care, details) => (care === 3 && details?.problems.length > 0
   ? el('span', { class: 'problem', title: details.error }, marked(CARE[care], details.problems.join(', ')))
   : marked(CARE[care]));
 
+const address = (all, at) => all.address[at] ?? (all.silentSet.has(at) ? 'not reported' : '–');
+
 /** `key` sorts the whole fleet, and is also the text unless there is a `cell`. A column without `key` needs the details. */
 const COLUMNS = [
   { title: 'Node', key: (all, at) => all.name[at], cell: (all, at) => node(all.name[at]) },
   { title: 'Attention', key: (all, at) => -all.care[at], cell: (all, at, details) => attention(all.care[at], details) },
   { title: 'State', key: (all, at) => all.states[all.state[at]] },
   { title: 'Power', key: (all, at) => POWER[all.power[at]].word },
+  { title: 'Address', key: address, isShown: (all) => all.silent.length > 0 || all.address.some(Boolean) },
   { title: 'Rack', key: (all, at) => all.racks[all.rack[at]] },
   { title: 'Model', detail: (one) => one.model },
   { title: 'CPUs', detail: (one) => one.cpus && count(one.cpus), kind: 'number' },
@@ -128,6 +131,7 @@ export const nodeTable = (select, onChange) => {
     root: section('Nodes', [scope, ' ', clear, ' ', everything], el('div', { class: 'actions bulk' }, buttons), rows),
     show(fleet) {
       if (fleet !== all) {
+        fleet.silentSet = new Set(fleet.silent);
         const names = new Set(fleet.name);
         const had = chosen.size;
         for (const name of chosen) if (!names.has(name)) chosen.delete(name);

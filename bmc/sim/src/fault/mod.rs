@@ -249,6 +249,8 @@ pub enum Fault {
     },
     /// Redfish allows nothing but the change of the password, which clears the fault.
     FactoryPassword,
+    /// The BMC accepts a boot device, and forgets it.
+    IgnoresBootDevice,
 }
 
 const fn always() -> f64 {
@@ -293,6 +295,7 @@ pub enum FaultKind {
     EventFlood,
     Broken,
     FactoryPassword,
+    IgnoresBootDevice,
 }
 
 /// An invalid parameter of a fault.
@@ -363,6 +366,7 @@ impl Fault {
             Self::EventFlood => FaultKind::EventFlood,
             Self::Broken { .. } => FaultKind::Broken,
             Self::FactoryPassword => FaultKind::FactoryPassword,
+            Self::IgnoresBootDevice => FaultKind::IgnoresBootDevice,
         }
     }
 
@@ -427,6 +431,7 @@ impl Fault {
             | Self::EventFlood
             | Self::Broken { .. }
             | Self::FactoryPassword
+            | Self::IgnoresBootDevice
             | Self::NoSerial => Ok(()),
         }
     }

@@ -210,7 +210,7 @@ impl Guest {
         };
         let mut child = Command::new(program)
             .arg(self.number.to_string())
-            .args(self.macs().first())
+            .arg(self.hardware.cabled_mac(self.number))
             .arg(source)
             .stdin(Stdio::null())
             .kill_on_drop(true)

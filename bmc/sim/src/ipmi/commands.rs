@@ -4,7 +4,7 @@
 use super::session::Active;
 use super::{SUITES, event_log, sensors, users};
 use crate::core::Core;
-use crate::fault::Part;
+use crate::fault::{FaultKind, Part};
 use crate::journal::{Origin, Outcome, Via};
 use baton_bmc::ipmi::wire::code::CompletionCode;
 use baton_bmc::ipmi::wire::command::{
@@ -133,6 +133,9 @@ pub(super) fn inside(
     }
     if request.netfn == NetFn::CHASSIS {
         match (request.command, request.data) {
+            (SET_BOOT_OPTIONS, _) if core.faults.has(FaultKind::IgnoresBootDevice) => {
+                return CommandResponse::code(CompletionCode::OK);
+            }
             (SET_BOOT_OPTIONS, _) => return set_boot_options(active, request.data, boot_flags),
             (GET_BOOT_OPTIONS, [BOOT_FLAGS, ..]) => {
                 let [a, b, c, d, e] = *boot_flags;

@@ -51,6 +51,9 @@ impl RedfishService {
                     return RedfishResponse::vendor(settings.refusal);
                 }
                 match self.boot.patched(request.body, &core.personality.quirks) {
+                    Ok(_) if core.faults.has(FaultKind::IgnoresBootDevice) => {
+                        RedfishResponse::empty(204)
+                    }
                     Ok(boot) => {
                         self.boot = boot;
                         self.first_device.is_virtual &= self.boot.target == "None";

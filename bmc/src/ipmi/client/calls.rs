@@ -9,6 +9,7 @@ use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerRead};
 use std::sync::Arc;
 use std::time::Duration;
+use uuid::Uuid;
 
 impl IpmiClient {
     /// Makes one call to the BMC, and returns within the time limit `budget`.
@@ -46,6 +47,12 @@ impl IpmiClient {
                 .identify(target, budget)
                 .await
                 .map(CallResponse::Identity),
+            Call::ReadSystemUuid => match self.run(target, Job::SystemGuid, budget).await {
+                // Most BMCs send the bytes in the order of SMBIOS.
+                Ok(reply) => Ok(CallResponse::system_uuid(Uuid::from_slice_le(&reply).ok())),
+                Err(BmcError::Unsupported { .. }) => Ok(CallResponse::system_uuid(None)),
+                Err(error) => Err(error),
+            },
             Call::ReadBoot => self
                 .boot_state(target, budget)
                 .await

@@ -21,6 +21,8 @@ pub enum Job {
     ControlIn(ControlAction, u32),
     /// Read the vendor, model and firmware version of the BMC (Get Device ID).
     Identify,
+    /// Read the UUID of the machine (Get System GUID).
+    SystemGuid,
     /// Read the boot flags.
     GetBoot,
     /// Set a boot option. If a BMC-side session id is given, the command is sent only in that
@@ -71,6 +73,7 @@ impl Job {
                 ControlAction::PulseDiagnostic => "power diag",
             },
             Self::Identify => "mc info",
+            Self::SystemGuid => "mc guid",
             Self::GetBoot => "get boot device",
             Self::SetBoot(..) => "set boot device",
             Self::Raw(RawCommand::COLD_RESET | RawCommand::WARM_RESET, _) => "mc reset",
@@ -100,6 +103,7 @@ impl Job {
             Self::Users(raw, _) => raw.number == SET_PASSWORD,
             Self::PowerState
             | Self::Identify
+            | Self::SystemGuid
             | Self::GetBoot
             | Self::Sensors(_)
             | Self::SetBoot(..)
@@ -118,6 +122,7 @@ impl Job {
             Self::PowerState
             | Self::Control(_)
             | Self::Identify
+            | Self::SystemGuid
             | Self::GetBoot
             | Self::Sensors(_)
             | Self::Open
@@ -129,7 +134,9 @@ impl Job {
     /// Returns the privilege level that the job's command needs (appendix G).
     pub(super) const fn privilege(self) -> Privilege {
         match self {
-            Self::PowerState | Self::Identify | Self::Sensors(_) => Privilege::User,
+            Self::PowerState | Self::Identify | Self::SystemGuid | Self::Sensors(_) => {
+                Privilege::User
+            }
             Self::Control(_) | Self::ControlIn(..) | Self::GetBoot | Self::SetBoot(..) => {
                 Privilege::Operator
             }
@@ -147,6 +154,7 @@ impl Job {
                 Some(Command::ChassisControl(action))
             }
             Self::Identify => Some(Command::GetDeviceId),
+            Self::SystemGuid => Some(Command::GetSystemGuid),
             Self::GetBoot => Some(Command::GetBootFlags),
             Self::SetBoot(option, _) => Some(Command::SetBootOption(option)),
             Self::Raw(raw, _) | Self::Sensors(raw) | Self::Users(raw, _) => Some(Command::Raw(raw)),

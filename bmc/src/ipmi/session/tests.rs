@@ -34,6 +34,7 @@ fn target() -> IpmiTarget {
         cipher_suite: None,
         kg: None,
         keep_boot: None,
+        system_uuid: None,
         bridge: None,
     }
 }

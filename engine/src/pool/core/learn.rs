@@ -61,6 +61,8 @@ impl<T> SyncPool<T> {
             | Outcome::Failed(
                 BmcError::Declined { .. }
                 | BmcError::Unsupported { .. }
+                | BmcError::OtherMachine { .. }
+                | BmcError::BootDeviceNotShown { .. }
                 | BmcError::PasswordChangeRequired { .. },
             ) => {
                 answered = true;

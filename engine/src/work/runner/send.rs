@@ -232,6 +232,21 @@ impl Work {
                 self.send_later(Duration::ZERO, ctx);
                 self.send(ctx)
             }
+            // Some BMCs lose the first command. Others show it late or never, and their machines
+            // boot as wanted, so the work continues.
+            CallError::Bmc(error @ BmcError::BootDeviceNotShown { .. }) => {
+                self.session_attempts = 0;
+                if pending.tries == 0 {
+                    let pending = PendingCommand {
+                        tries: 1,
+                        ..pending
+                    };
+                    return self.send_at(ctx.now() + RETRY_AFTER, pending);
+                }
+                let error = error.to_string().into();
+                ctx.log(LogEvent::BootDeviceNotShown { error });
+                self.advance(ctx)
+            }
             _ => {
                 self.session_attempts = 0;
                 self.on_command_failure(pending, &error, ctx)

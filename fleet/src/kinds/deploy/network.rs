@@ -138,7 +138,7 @@ impl Address {
         if self.ip.is_ipv4() { "ipv4" } else { "ipv6" }
     }
 
-    /// Adds the address to `network_data.json`: to its first link of this `kind`, or to a VLAN on it.
+    /// Adds the address to the first link of this `kind` in `network_data.json`, or to its VLAN.
     fn add_to(&self, mut data: Value, kind: &str) -> Value {
         let (netmask, any): (IpAddr, &str) = if self.ip.is_ipv4() {
             let mask = Ipv4Addr::from_bits(u32::MAX << (32 - self.prefix));

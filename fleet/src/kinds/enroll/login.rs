@@ -7,6 +7,7 @@ use baton_inventory::Protocol;
 use baton_model::driver::passwords::{self, is_same_target};
 use baton_model::driver::redfish::CERTIFICATE_KEY;
 use baton_model::hardware::bmc_target;
+use baton_model::machine::BmcError;
 use baton_model::node::logins::RequiredChange;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::machine::{Certificate, Machines, Service};
@@ -275,22 +276,31 @@ async fn detect(
             (protocol, info, result)
         });
     }
-    let (mut unconfirmed, mut errors) = (None, Vec::new());
+    let (mut unconfirmed, mut errors, mut cause) = (None, Vec::new(), None);
     while let Some((protocol, info, result)) = results.next().await {
         match result {
             Ok(service) if service.is_confirmed => {
-                let locked =
-                    unconfirmed.map(|_| "Redfish: the service root demands a login".into());
-                found.warning = errors.pop().or(locked).map(|cause: String| {
-                    format!("uses IPMI, without virtual media, BIOS settings and firmware updates. {cause}")
+                found.warning = cause.map(|cause| {
+                    format!("uses IPMI, without virtual media, BIOS settings and firmware updates. Redfish: {cause}")
                 });
                 return Ok((protocol, info, service));
             }
-            Ok(service) => unconfirmed = Some((protocol, info, service)),
-            Err(error) => errors.push(match protocol {
-                Protocol::Redfish => format!("Redfish: {error}"),
-                Protocol::Ipmi => format!("IPMI: {error}"),
-            }),
+            Ok(service) => {
+                cause = Some("the service root demands a login".to_owned());
+                unconfirmed = Some((protocol, info, service));
+            }
+            Err(error) => {
+                // The usual causes have one text for all BMCs, so that the preview shows them once.
+                cause = Some(match error {
+                    BmcError::Unreachable { .. } => "no connection".to_owned(),
+                    BmcError::Silent { .. } => "no response".to_owned(),
+                    _ => error.to_string(),
+                });
+                errors.push(match protocol {
+                    Protocol::Redfish => format!("Redfish: {error}"),
+                    Protocol::Ipmi => format!("IPMI: {error}"),
+                });
+            }
         }
     }
     unconfirmed.ok_or_else(|| format!("found no BMC at the address. {}", errors.join(". ")))

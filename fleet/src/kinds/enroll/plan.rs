@@ -56,6 +56,8 @@ pub(super) struct Plan {
     pub(super) edits: Vec<Request>,
     /// Whether baton has chosen Redfish, and the row has not.
     pub(super) may_try_ipmi: bool,
+    /// Whether the row has a new MAC address, or the user has accepted a new certificate.
+    pub(super) has_new_hardware: bool,
 }
 
 #[derive(Clone)]
@@ -81,9 +83,20 @@ impl Planner {
             return Err(error);
         }
         let (state, mut edits) = (self.state.read(), Vec::new());
+        let has_new_hardware = node.is_some_and(|node| {
+            ports::has_new_mac(&state, node, wanted)
+                || node.driver_info.to_map().get(CERTIFICATE_KEY) != login.info.get(CERTIFICATE_KEY)
+        });
         if let Some(node) = node {
             edits.extend(ports::replaced(&state, node, wanted, &mut found.warning));
-            edits.extend(patch(&state, node, &entry.name, wanted, &login)?);
+            edits.extend(patch(
+                &state,
+                node,
+                &entry.name,
+                wanted,
+                &login,
+                has_new_hardware,
+            )?);
         }
         edits.extend(ports::of_row(&state, node, wanted));
         edits.extend(additions(wanted, node));
@@ -97,6 +110,7 @@ impl Planner {
             node,
             edits,
             may_try_ipmi,
+            has_new_hardware,
         })
     }
 
@@ -207,6 +221,7 @@ fn patch(
     name: &str,
     wanted: &Wanted,
     login: &Login,
+    has_new_hardware: bool,
 ) -> Result<Option<Request>, String> {
     let path_of = |key: &str| pointer("/driver_info", key);
     let (stored, mut patch) = (
@@ -228,8 +243,7 @@ fn patch(
     if node.name.as_deref() != Some(name) {
         patch.push(add("/name", &name.into()));
     }
-    let has_new_certificate = stored.get(CERTIFICATE_KEY) != login.info.get(CERTIFICATE_KEY);
-    patch.extend(ports::patch(state, node, wanted, has_new_certificate));
+    patch.extend(ports::patch(state, node, wanted, has_new_hardware));
     let own = bmc_target(node).ok();
     if own.as_ref().and_then(protocol_of) != Some(login.protocol)
         || differs(state, node, "driver", wanted.field("driver"))

@@ -36,7 +36,7 @@ fn port<'a>(state: &'a ClusterState, node: &NodeRecord, mac: &str) -> Option<&'a
     (port.node == Some(node.id)).then_some(&**port)
 }
 
-fn has_new_mac(state: &ClusterState, node: &NodeRecord, wanted: &Wanted) -> bool {
+pub(super) fn has_new_mac(state: &ClusterState, node: &NodeRecord, wanted: &Wanted) -> bool {
     wanted.macs().any(|mac| port(state, node, mac).is_none())
 }
 
@@ -89,13 +89,13 @@ pub(super) fn patch(
     state: &ClusterState,
     node: &NodeRecord,
     wanted: &Wanted,
-    has_new_certificate: bool,
+    has_new_hardware: bool,
 ) -> Vec<Value> {
     let (stored, has_new_mac) = (kept(node, "extra"), has_new_mac(state, node, wanted));
     let named = stored[NAMED_MAC].as_str().map(str::to_ascii_lowercase);
     let is_named = named.is_some_and(|mac| port(state, node, &mac).is_some());
     let mut extra = wanted.extra(has_new_mac || !is_named);
-    if (has_new_mac || has_new_certificate) && is_inspected_by_bmc(node) {
+    if has_new_hardware && is_inspected_by_bmc(node) {
         extra.insert(CHECK_DUE.to_owned(), true.into());
     }
     let changed = extra.iter().filter(|(key, value)| stored[key] != **value);

@@ -42,6 +42,7 @@ fn fills_the_defaults() {
             tls_minimum: None,
             allows_tls_1_1: false,
             tls_ciphers: None,
+            system_uuid: None,
         }
     );
     assert!(!format!("{target:?}").contains("pw"));

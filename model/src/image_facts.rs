@@ -1,0 +1,19 @@
+//! What a disk image needs of a machine.
+
+use serde::{Deserialize, Serialize};
+
+/// What the partition table and the boot loaders of a disk image show. `None` means unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageFacts {
+    /// True with a loader in `EFI/BOOT`, and false without a partition that firmware could read.
+    pub boots_with_uefi: Option<bool>,
+    /// False if the first sector has no boot code.
+    pub boots_with_bios: Option<bool>,
+    /// `x86_64` or `aarch64`, from the name of the loader or else the type of the root partition.
+    pub architecture: Option<Box<str>>,
+    /// The size of the sectors for which the GUID partition table was made, in bytes.
+    pub sector_size: Option<u32>,
+    /// Whether the loader in `EFI/BOOT` has a signature. The signature is not verified, and the
+    /// image can have other loaders.
+    pub has_signed_loader: Option<bool>,
+}

@@ -1,0 +1,127 @@
+//! Sends and handles the requests with which conductors prepare each other for a deployment.
+//!
+//! A copy takes minutes, and a request must not delay a shutdown. So the sender repeats its request
+//! until the work is done, and the receiver cancels work that nobody asks for any more.
+
+use super::Inner;
+use baton_model::ids::ConductorId;
+use baton_model::json::Json;
+use baton_model::node::record::NodeRecord;
+use baton_model::ownership::ConductorStatus;
+use baton_model::port::BoxFuture;
+use baton_model::port::provision::{FileHandler, FileRequest, FileResponse};
+use futures_util::future::join_all;
+use serde_json::Map;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long a request waits for its work.
+const RESPONSE_WAIT: Duration = Duration::from_secs(1);
+/// How long a sender tries without a response, and a receiver works without a request. By then, a
+/// conductor that has failed has lost its session.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// The pause after a request without a response: the time of a takeover.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Maximum duration of the work: an image of 20 GiB at 25 Mbit/s.
+const WORK_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
+
+impl FileHandler for Inner {
+    fn handle(self: Arc<Self>, request: FileRequest) -> BoxFuture<'static, FileResponse> {
+        let is_short = matches!(request, FileRequest::Name(_) | FileRequest::Read { .. });
+        if is_short {
+            return Box::pin(self.perform(request));
+        }
+        let begin = || Box::pin(Arc::clone(&self).perform(request.clone())) as _;
+        let work = self.requested.join(request.clone(), begin);
+        self.runtime.spawn(timeout(SILENCE_MAX, work.clone()));
+        Box::pin(async {
+            timeout(RESPONSE_WAIT, work)
+                .await
+                .unwrap_or(FileResponse::Pending)
+        })
+    }
+}
+
+impl Inner {
+    async fn perform(self: Arc<Self>, request: FileRequest) -> FileResponse {
+        let images = &self.images;
+        let response = match request {
+            FileRequest::Name(key) => images.file_name(&key).map(FileResponse::Name),
+            FileRequest::Read { key, offset } => {
+                let piece = images.read_piece(&key, offset).await;
+                piece.map(FileResponse::Bytes)
+            }
+            FileRequest::Copy { key, from } => {
+                let copied = images.copy_from(from, &key).await;
+                copied.map(|_| FileResponse::Done)
+            }
+            FileRequest::Import(url) => {
+                let info = Map::from_iter([("image_source".to_owned(), (*url).into())]);
+                let node = NodeRecord {
+                    instance_info: Json::from_map(&info),
+                    ..NodeRecord::default()
+                };
+                match Box::pin(images.prepare(&node)).await {
+                    Ok(image) => Ok(FileResponse::Sha256(image.sha256().into())),
+                    Err(error) => Err(error.to_string()),
+                }
+            }
+            FileRequest::PrepareBoot(node) => {
+                // The node was deleted, or is so new that its record has not arrived yet.
+                let Some(node) = self.records.state.read().node(node).cloned() else {
+                    return FileResponse::NotDeploying;
+                };
+                match Box::pin(self.prepare_boot(&node, self.records.attempt(&node))).await {
+                    Ok(()) => Ok(FileResponse::Done),
+                    Err(error) => Err(error.text.into()),
+                }
+            }
+        };
+        response.unwrap_or_else(|reason| FileResponse::Failed(reason.into()))
+    }
+
+    /// Returns the final responses of conductors, with their host names. Conductors that deploy no
+    /// machines, or have given up their nodes meanwhile, are left out.
+    pub(super) async fn request_all(
+        self: &Arc<Self>,
+        to: &BTreeSet<ConductorId>,
+        request: &FileRequest,
+    ) -> Vec<(Box<str>, FileResponse)> {
+        let requests = to.iter().map(|to| async move {
+            let late = |_| FileResponse::Failed("it has not finished in time".into());
+            let response = timeout(WORK_TIMEOUT, self.repeat(*to, request)).await;
+            (
+                self.records.state.read().host_of(*to),
+                response.unwrap_or_else(late),
+            )
+        });
+        let mut responses = join_all(requests).await;
+        responses.retain(|(_, response)| *response != FileResponse::NotDeploying);
+        responses
+    }
+
+    async fn repeat(self: &Arc<Self>, to: ConductorId, request: &FileRequest) -> FileResponse {
+        let is_up = || {
+            let state = self.records.state.read();
+            state
+                .conductor(to)
+                .is_some_and(|one| one.status == ConductorStatus::Up)
+        };
+        let mut responded = Instant::now();
+        while is_up() {
+            let response = match self.images.peers.get().filter(|peers| peers.me != to) {
+                Some(peers) => peers.request(to, request.clone()).await,
+                None => Ok(Arc::clone(self).handle(request.clone()).await),
+            };
+            match response {
+                Ok(FileResponse::Pending) => responded = Instant::now(),
+                Ok(response) => return response,
+                Err(_) if responded.elapsed() < SILENCE_MAX => sleep(RETRY_DELAY).await,
+                Err(error) => return FileResponse::Failed(error.into()),
+            }
+        }
+        FileResponse::NotDeploying
+    }
+}

@@ -1,0 +1,141 @@
+//! Copies images from the stores of other conductors, over their authenticated connections.
+//!
+//! A copy has the key of the original. That key contains the `Scope`, so a copy gives nobody an
+//! image that they could not get from the other conductor.
+
+use super::{Image, Images};
+use crate::background;
+use crate::signing::digest_of;
+use crate::store::{Coding, Draft, Label};
+use baton_model::ids::ConductorId;
+use baton_model::level::Feature;
+use baton_model::ownership::ConductorStatus;
+use baton_model::port::provision::{FilePeers, FileRequest, FileResponse};
+use baton_model::state::StateView;
+use flate2::read::GzDecoder;
+use sha2::Sha256;
+use std::io::{self, Read, Write as _};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+
+/// The size of one response. Only one is on its way at a time, so on a link of 1 Gbit/s it delays
+/// Raft's heartbeats by at most 8 ms.
+const PIECE_BYTES: u64 = 1 << 20;
+/// Timeout of one request: a piece at 1 Mbit/s, or the wait of a `FileHandler`, with a margin.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The other conductors.
+pub(crate) struct Peers {
+    pub(crate) me: ConductorId,
+    pub(crate) state: StateView,
+    pub(crate) port: Arc<dyn FilePeers>,
+}
+
+impl Peers {
+    /// Sends a request. An error means that there is no response.
+    pub(crate) async fn request(
+        &self,
+        to: ConductorId,
+        request: FileRequest,
+    ) -> Result<FileResponse, String> {
+        let response = self.port.request_file(to, request, REQUEST_TIMEOUT).await;
+        response.map_err(|error| error.to_string())
+    }
+
+    fn running(&self) -> Vec<ConductorId> {
+        let state = self.state.read();
+        let all = state.conductors().iter();
+        all.filter(|(id, one)| **id != self.me && one.status != ConductorStatus::Down)
+            .filter(|_| state.has(Feature::ImageCopies))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+}
+
+impl Images {
+    /// Copies the image with this key from the first conductor that has it.
+    pub(super) async fn copy_from_any(&self, key: &str) -> Option<Image> {
+        for from in self.peers.get()?.running() {
+            match self.copy_from(from, key).await {
+                Ok(image) => return Some(image),
+                Err(error) => tracing::debug!(conductor = %from, error, "got no copy of an image"),
+            }
+        }
+        None
+    }
+
+    /// Copies and verifies the image with this key, unless it is in the store.
+    pub(crate) async fn copy_from(&self, from: ConductorId, key: &str) -> Result<Image, String> {
+        if let Some(image) = self.find(key) {
+            return Ok(image);
+        }
+        let peers = self.peers.get().ok_or("this conductor is starting")?;
+        let lost = || format!("{} does not have it", peers.state.read().host_of(from));
+        let label = match peers.request(from, FileRequest::Name(key.into())).await? {
+            FileResponse::Name(name) => Label::parse(&name).filter(|label| *label.key == *key),
+            _ => None,
+        };
+        let label = label.ok_or_else(lost)?;
+        let _slot = self.download_slots.acquire().await;
+        let store = Arc::clone(&self.store);
+        let mut draft = flatten(spawn_blocking(move || store.draft()).await)?;
+        let mut offset = 0;
+        // The store limits the size of a draft.
+        loop {
+            let key = key.into();
+            let piece = match peers
+                .request(from, FileRequest::Read { key, offset })
+                .await?
+            {
+                FileResponse::Bytes(piece) if piece.is_empty() => break,
+                FileResponse::Bytes(piece) => piece,
+                FileResponse::Failed(reason) => return Err(reason.into()),
+                _ => return Err(lost()),
+            };
+            offset += piece.len() as u64;
+            let write = move || draft.write_all(&piece).map(|()| draft);
+            draft = flatten(spawn_blocking(write).await)?;
+        }
+        let keep = move || verify(&draft, &label).and_then(|()| draft.keep(label));
+        flatten(background::run(keep).await).map(Image::new)
+    }
+
+    /// Responds to [`FileRequest::Name`].
+    pub(crate) fn file_name(&self, key: &str) -> Result<Box<str>, String> {
+        let stored = self.store.get(key).ok_or(MISSING)?;
+        Ok(stored.label().file_name().into())
+    }
+
+    /// Responds to [`FileRequest::Read`].
+    pub(crate) async fn read_piece(&self, key: &str, offset: u64) -> Result<Vec<u8>, String> {
+        let file = self.store.get(key).ok_or(MISSING)?.reader(offset);
+        let mut piece = Vec::new();
+        let read = move || {
+            file.take(PIECE_BYTES)
+                .read_to_end(&mut piece)
+                .map(|_| piece)
+        };
+        flatten(spawn_blocking(read).await)
+    }
+}
+
+const MISSING: &str = "the image has left the store of the other conductor";
+
+/// Combines the error of a thread with that of its work.
+fn flatten<T>(done: Result<io::Result<T>, impl ToString>) -> Result<T, String> {
+    let done = done.map_err(|error| error.to_string())?;
+    done.map_err(|error| error.to_string())
+}
+
+/// Compares the content of a copy with the size and the SHA-256 of the original.
+fn verify(draft: &Draft, label: &Label) -> io::Result<()> {
+    let content: Box<dyn Read> = match label.coding {
+        Coding::Plain => Box::new(draft.reader()?),
+        Coding::Gzip => Box::new(GzDecoder::new(draft.reader()?)),
+    };
+    if *digest_of::<Sha256>(content.take(label.bytes.saturating_add(1)))? == *label.sha256 {
+        return Ok(());
+    }
+    Err(io::Error::other("the copy differs from the verified image"))
+}

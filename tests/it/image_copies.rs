@@ -1,0 +1,290 @@
+//! Tests that three conductors from `baton setup` have an image and the boot files before
+//! `baton deploy` erases a machine.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use crate::rack::Endpoint;
+use crate::setup::{outcome, serve, succeeds};
+use crate::support::{BATON, Running, eventually, get};
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+const KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE test";
+const MACHINES: usize = 6;
+
+/// Returns a disk whose copy needs several requests, and its SHA-256.
+fn disk(version: u8) -> (Vec<u8>, String) {
+    let blocks = (0..40_000_u32).flat_map(|block| Sha256::digest(block.to_le_bytes()));
+    let mut disk = vec![0; 510];
+    disk.extend([0x55, 0xaa, version].into_iter().chain(blocks));
+    let digits = data_encoding::HEXLOWER.encode(&Sha256::digest(&disk));
+    (disk, digits)
+}
+
+struct Site {
+    conductors: Vec<Running>,
+    _simulator: Option<Running>,
+    dir: tempfile::TempDir,
+    /// The first of the conductors' four ports. The simulator has the next two.
+    port: u16,
+}
+
+impl Site {
+    /// Starts `count` conductors, the first with these `options`, and enrolls the machines.
+    fn start(count: u8, options: &str) -> Self {
+        let (dir, port) = (tempfile::tempdir().unwrap(), Endpoint::loopback().port);
+        let mut site = Self {
+            conductors: Vec::new(),
+            _simulator: None,
+            dir,
+            port,
+        };
+        for name in ["key.pub", "kernel", "ramdisk"] {
+            fs::write(site.path(name), KEY).unwrap();
+        }
+        // The machines boot from the last conductor, which no test ends.
+        let [files, control, redfish] = [3, 4, 5].map(|offset| port + offset);
+        site._simulator = Some(site.spawn(&format!(
+            "bmc-sim --rehearse machines.csv --ipmi 0 --redfish {MACHINES} --step-ms 50 --control-port {control} \
+             --redfish-port {redfish} --boot-script http://127.0.0.{count}:{files}/boot.ipxe"
+        )));
+        site.run(&format!(
+            "setup --dir c1 --name c1 --address 127.0.0.1 --port {port} --kernel kernel --ramdisk ramdisk {options}"
+        ));
+        for host in 1..=count {
+            if host > 1 {
+                site.run(&format!("setup --dir c1 --invite c{host}=127.0.0.{host}"));
+                site.run(&format!("setup --dir c{host} --join c{host}.invitation"));
+            }
+            let conductor = site.spawn(&format!("run --config c{host}/baton.toml"));
+            site.conductors.push(conductor);
+        }
+        eventually("all conductors", || {
+            let (_, status) = outcome(&mut site.baton("cluster status --config c1/baton.toml"));
+            let are_up = status.matches(" up ").count() == usize::from(count);
+            (are_up && !status.contains("learner")).then_some(())
+        });
+        eventually("the simulator", || get(control, "/v1/counters"));
+        site.run("enroll machines.csv --yes --config c1/baton.toml");
+        site
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn baton(&self, line: &str) -> Command {
+        let mut command = Command::new(BATON);
+        command.args(line.split_whitespace()).current_dir(&self.dir);
+        command
+    }
+
+    fn spawn(&self, line: &str) -> Running {
+        Running(self.baton(line).spawn().unwrap())
+    }
+
+    fn run(&self, line: &str) -> String {
+        succeeds(&mut self.baton(line))
+    }
+
+    fn deploy(&self, options: &str) -> Command {
+        self.baton(&format!(
+            "deploy * --ssh-key key.pub --config c1/baton.toml {options}"
+        ))
+    }
+
+    /// Sends a request to the API of the last conductor.
+    fn api(&self, path: &str, options: &str) -> Option<Value> {
+        let clouds = fs::read_to_string(self.path("c1/clouds.yaml")).unwrap();
+        let password = clouds.split('"').nth(1).unwrap();
+        let line = format!(
+            "-sf -m 20 --noproxy * --cacert c1/ca.pem -u admin:{password} -H X-OpenStack-Ironic-API-Version:latest \
+             https://127.0.0.{}:{}/v1/{path} {options}",
+            self.conductors.len(),
+            self.port
+        );
+        let mut curl = Command::new("curl");
+        outcome(curl.args(line.split_whitespace()).current_dir(&self.dir))
+            .1
+            .parse()
+            .ok()
+    }
+
+    fn machines(&self, part: &str) -> Vec<Value> {
+        let of = |number| get(self.port + 4, &format!("/v1/machines/{number}/{part}")).unwrap();
+        (0..MACHINES).map(of).collect()
+    }
+
+    /// Waits until all nodes are active, and asserts that each agent has downloaded and written an
+    /// image from a conductor, of which none has another one than this.
+    fn assert_installed(&self, sha256: &str) {
+        for count in 1..=MACHINES {
+            eventually("a further active node", || {
+                let nodes = self.api("nodes?provision_state=active", "")?;
+                (nodes["nodes"].as_array()?.len() >= count).then_some(())
+            });
+        }
+        for disk in self.machines("disk") {
+            assert_eq!(disk["writes"], 1, "{disk}");
+        }
+        for host in 1..=self.conductors.len() {
+            let images = self.stored(host);
+            let has_content =
+                |path: &PathBuf| path.to_string_lossy().contains(&format!(".{sha256}."));
+            assert!(
+                !images.is_empty() && images.iter().all(has_content),
+                "{images:?}"
+            );
+        }
+    }
+
+    /// Returns the disk images in the store of a conductor.
+    fn stored(&self, host: usize) -> Vec<PathBuf> {
+        let files = fs::read_dir(self.path(&format!("c{host}/data/images"))).unwrap();
+        let paths = files.map(|file| file.unwrap().path());
+        paths
+            .filter(|path| path.extension() == Some("gz".as_ref()))
+            .collect()
+    }
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn machines_get_the_verified_image_after_its_source_and_its_conductor_are_gone() {
+    let mut site = Site::start(3, "");
+    // This node has a key of its own in the image stores.
+    let owner = r#"-X PATCH --json [{"op":"add","path":"/owner","value":"p"}]"#;
+    site.api("nodes/sim-00001", owner).unwrap();
+    let (image, sha256) = disk(1);
+    fs::write(site.path("latest.raw"), image).unwrap();
+    let url = serve(site.dir.path());
+    let options = format!("--image {url}/latest.raw --checksum {sha256} --detach --at-once 3");
+    succeeds(&mut site.deploy(&options));
+    fs::write(site.path("latest.raw"), disk(2).0).unwrap();
+    site.conductors[0].0.kill().unwrap();
+    site.assert_installed(&sha256);
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn a_file_of_one_conductor_suffices_but_each_needs_the_boot_files() {
+    let site = Site::start(3, "");
+    let (image, sha256) = disk(1);
+    fs::write(site.path("disk.raw"), image).unwrap();
+    let refusal = |image: &str| {
+        let (is_success, printed) = outcome(&mut site.deploy(&format!("--image {image}")));
+        assert!(!is_success, "{printed}");
+        printed
+    };
+    let printed = refusal("disk.raw");
+    assert!(printed.contains("c1/images"), "{printed}");
+    fs::rename(site.path("disk.raw"), site.path("c1/images/disk.raw")).unwrap();
+
+    let ramdisk = site.path("c2/images/agent.initramfs");
+    fs::remove_file(&ramdisk).unwrap();
+    let printed = refusal("c1/images/disk.raw");
+    assert!(
+        printed.contains("conductor c2 cannot") && printed.contains("agent.initramfs"),
+        "{printed}"
+    );
+    for activity in site.machines("activity") {
+        assert!(!activity.to_string().contains("erase"), "{activity}");
+    }
+    fs::write(ramdisk, KEY).unwrap();
+
+    succeeds(&mut site.deploy("--image c1/images/disk.raw"));
+    site.assert_installed(&sha256);
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn a_conductor_without_a_copy_gets_it_later_but_no_damaged_one() {
+    let mut site = Site::start(3, "");
+    let stop = |conductor: &mut Running| {
+        conductor.0.kill().unwrap();
+        conductor.0.wait().unwrap();
+    };
+    let (image, sha256) = disk(1);
+    fs::write(site.path("c1/images/disk.raw"), image).unwrap();
+    let options = format!("--image c1/images/disk.raw --checksum {sha256}");
+    succeeds(&mut site.deploy(&format!("{options} --dry-run")));
+    let [original, copy] = [1, 2].map(|host| site.stored(host).remove(0));
+    stop(&mut site.conductors[1]);
+    fs::remove_file(copy).unwrap();
+    site.conductors[1] = site.spawn("run --config c2/baton.toml");
+    let mut damaged = fs::read(&original).unwrap();
+    damaged[100_000] ^= 1;
+    fs::write(original, damaged).unwrap();
+    eventually("a refused copy", || {
+        let (_, printed) = outcome(&mut site.deploy(&format!("{options} --dry-run")));
+        printed
+            .contains("conductor c2 cannot get the image")
+            .then_some(())
+    });
+
+    // Only c3 has an intact copy, and Ironic's API distributes nothing in advance.
+    let source = site.path("c1/images/disk.raw");
+    let info = format!(
+        r#"{{"image_source":"file://{}","image_checksum":"{sha256}"}}"#,
+        source.display()
+    );
+    stop(&mut site.conductors[0]);
+    for number in 0..MACHINES {
+        let node = format!("nodes/sim-{number:05}");
+        let patch =
+            format!(r#"-X PATCH --json [{{"op":"add","path":"/instance_info","value":{info}}}]"#);
+        eventually("an image", || site.api(&node, &patch));
+    }
+    for (verb, from, to) in [
+        ("provide", "manageable", "available"),
+        ("active", "available", "active"),
+    ] {
+        let request = format!(r#"-X PUT --json {{"target":"{verb}"}}"#);
+        eventually(to, || {
+            let nodes = site.api("nodes", "")?["nodes"].as_array()?.clone();
+            for node in nodes.iter().filter(|node| node["provision_state"] == from) {
+                site.api(
+                    &format!("nodes/{}/states/provision", node["name"].as_str()?),
+                    &request,
+                );
+            }
+            nodes
+                .iter()
+                .all(|node| node["provision_state"] == to)
+                .then_some(())
+        });
+    }
+    site.assert_installed(&sha256);
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn one_boot_serves_cleaning_and_deployment_with_media_from_the_network_of_the_bmcs() {
+    let site = Site::start(1, "--virtual-media --bmc-address 127.0.0.9");
+    let (image, sha256) = disk(1);
+    fs::write(site.path("c1/images/disk.raw"), image).unwrap();
+    succeeds(&mut site.deploy("--image c1/images/disk.raw"));
+    site.assert_installed(&sha256);
+    for activity in site.machines("activity") {
+        let entries = activity["entries"].as_array().unwrap().iter();
+        let boots = entries.filter(|entry| entry["device"] == "medium");
+        assert_eq!(boots.count(), 1, "{activity}");
+        assert!(activity.to_string().contains("erase_devices_metadata"));
+    }
+    let status = |path: &str| {
+        let url = format!("http://127.0.0.9:{}/{path}", site.port + 3);
+        let line = format!("-s --noproxy * -o /dev/null -w %{{http_code}} -d x {url}");
+        succeeds(Command::new("curl").args(line.split(' ')))
+    };
+    // No agent is served there.
+    assert_eq!(status("v1/continue_inspection"), "405");
+    let config = site.run("config show c1/baton.toml");
+    assert!(
+        config.contains("external_http_url = \"http://127.0.0.9:"),
+        "{config}"
+    );
+}
