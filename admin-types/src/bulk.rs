@@ -32,6 +32,8 @@ pub struct DeployPreview {
     pub machines: Vec<DeployPlan>,
     /// What may keep a machine from working.
     pub warnings: Vec<FailureCause>,
+    /// The nodes whose volumes `raid` would replace.
+    pub raid: Vec<Box<str>>,
 }
 
 /// Where the system of a machine will be, in words for people.
@@ -113,6 +115,9 @@ pub struct DeployRequest {
     /// A machine fails unless its system reports its start this soon after `active`. Since 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_minutes: Option<u16>,
+    /// Replace the RAID volumes with those of `target_raid_config`, if they differ. Since 0.4.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub raid: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

@@ -187,8 +187,12 @@ fn body(bytes: &[u8]) -> Value {
         Err(_) => return "not JSON".into(),
     };
     mask(&mut value, Audience::Reader);
-    // Somebody may paste a private key in place of the public one.
-    for pointer in [&format!("/{KEYSTROKES}"), "/deploy/ssh_keys"] {
+    // Somebody may paste a private key in place of the public one. User data has any form.
+    for pointer in [
+        &format!("/{KEYSTROKES}"),
+        "/deploy/ssh_keys",
+        "/deploy/user_data",
+    ] {
         if let Some(keys) = value.pointer_mut(pointer) {
             *keys = MASK.into();
         }
@@ -273,7 +277,11 @@ mod tests {
             .expect("written");
         let log = open();
         call(&log, "/v1/nodes/b", "");
-        call(&log, "/v1/nodes/c", "{}");
+        call(
+            &log,
+            "/v1/nodes/c",
+            r#"{"deploy": {"user_data": "password: s3cret"}}"#,
+        );
         assert_eq!(check(std::slice::from_ref(&path)), Ok(3));
         let text = std::fs::read_to_string(&path).expect("text");
         assert!(

@@ -51,6 +51,10 @@ pub struct DeployArgs {
     /// Ignition, which is merged with baton's.
     #[arg(long, value_name = "FILE")]
     user_data: Option<PathBuf>,
+    /// Create the volumes of each node's `target_raid_config`, such as a mirror for the root. This
+    /// deletes the existing volumes.
+    #[arg(long)]
+    raid: bool,
     /// Wait until each installed system reports its start and its address; a silent one fails.
     /// Default in a terminal, and without a number: 20 minutes.
     #[arg(long, value_name = "MINUTES", num_args = 0..=1, require_equals = true)]
@@ -215,6 +219,14 @@ impl AdminClient {
             for warning in &deploy.warnings {
                 warn(describe(warning).trim_start());
             }
+            let cause = match args.raid {
+                true => "the volumes of target_raid_config replace the existing ones",
+                false => "target_raid_config is not applied without --raid",
+            };
+            if !deploy.raid.is_empty() {
+                let (cause, nodes) = (cause.to_owned(), deploy.raid.clone());
+                warn(describe(&wire::FailureCause { cause, nodes }).trim_start());
+            }
         }
         image_warning(&image).inspect(|text| warn(text));
         if !args.yes && !args.dry_run && !confirm(&question(&preview, args.overwrite)) {
@@ -238,6 +250,7 @@ impl AdminClient {
                 detach: args.detach,
                 canary: args.canary,
                 user_data,
+                raid: args.raid,
                 wait_minutes: waits.then(|| args.wait.flatten().unwrap_or(WAIT_MINUTES)),
             }),
             ..wire::BulkRequest::new(select)

@@ -2,6 +2,7 @@
 
 use crate::backend::{Request, Response};
 use crate::retry::Retries;
+use baton_model::ids::WallMs;
 use baton_model::node::edit::Refused;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -65,6 +66,7 @@ pub enum Step<S> {
 pub struct View<'a> {
     pub(crate) state: &'a ClusterState,
     pub(crate) node: &'a NodeRecord,
+    pub(crate) now: WallMs,
     /// The time in this stage.
     pub(crate) elapsed: Duration,
     /// The response to the [`Step::Read`] just before.

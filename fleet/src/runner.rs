@@ -155,6 +155,7 @@ impl Runner {
         let mut view = View {
             state: &state,
             node: state.node(node).ok_or(DELETED)?,
+            now: self.backend.now(),
             elapsed: since.elapsed(),
             response: response.as_ref(),
             is_halted: false,
@@ -167,8 +168,7 @@ impl Runner {
                     .get(machine.id.rollout)
                     .map(|one| rollouts.status(one));
                 view.is_halted = status != Some(Status::Running);
-                view.elapsed =
-                    Duration::from_millis(self.backend.now().0.saturating_sub(machine.since.0));
+                view.elapsed = Duration::from_millis(view.now.0.saturating_sub(machine.since.0));
                 // A late request or another driver has ended the stage.
                 rollouts.machine(machine.id) != Some(machine)
             }

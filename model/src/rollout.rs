@@ -86,6 +86,8 @@ pub struct Deployment {
     pub user_data: Option<Box<str>>,
     /// How long a system may take to report its start. Without this, `active` is a success.
     pub wait_minutes: Option<u16>,
+    /// Whether the volumes of `target_raid_config` are created.
+    pub raid: bool,
     /// What the check of the image has found.
     pub facts: ImageFacts,
 }

@@ -78,7 +78,7 @@ impl DriveKeeper {
 
 impl Drives for DriveKeeper {
     fn check(&self, drive: Value) -> BoxFuture<'static, Result<(), Box<str>>> {
-        let is_recorded = self.container.is_none();
+        let is_recorded = self.container.is_none() || is_marked(&drive);
         let check = move || {
             if is_recorded && !fits_in_record(&drive) {
                 let reason = "The config drive has more than 1 MiB. Give its URL instead, or have the operator set \

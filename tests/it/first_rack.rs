@@ -360,7 +360,10 @@ fn a_mirrored_root_is_created_and_a_lost_boot_device_is_reported() {
     site.baremetal(&format!(
         "node set sim-00001 --raid-interface agent --target-raid-config '{mirror}'"
     ));
-    site.succeeds(&site.shown("baton deploy"));
+    let deploy = site.shown("baton deploy");
+    let printed = site.succeeds(&format!("{deploy} --dry-run"));
+    assert!(printed.contains("not applied without --raid"));
+    site.succeeds(&format!("{deploy} --raid"));
     let activity = site.machine(1, "/activity").to_string();
     let at = |step| {
         activity

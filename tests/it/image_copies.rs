@@ -65,7 +65,7 @@ impl Site {
         }
         eventually("all conductors", || {
             let (_, status) = outcome(&mut site.baton("cluster status --config c1/baton.toml"));
-            let are_up = status.matches(" up ").count() == usize::from(count);
+            let are_up = status.matches("  up  ").count() == usize::from(count);
             (are_up && !status.contains("learner")).then_some(())
         });
         eventually("the simulator", || get(control, "/v1/counters"));

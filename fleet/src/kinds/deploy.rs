@@ -85,6 +85,7 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
         canary: request.canary,
         user_data: user_data.transpose()?,
         wait_minutes: request.wait_minutes,
+        raid: request.raid,
         facts: ImageFacts::default(),
     })
 }
@@ -144,12 +145,24 @@ impl Kind for Deploy {
         }
         if node.provision_state == State::Active && self.is_set_in(node) {
             let started = node.system.as_ref().map(|system| system.started);
-            let waits = self.wanted.wait_minutes.is_some() && !self.is_dry_run;
+            let wait_ms = self
+                .wanted
+                .wait_minutes
+                .map(|minutes| u64::from(minutes) * 60_000);
+            let waits = wait_ms.is_some() && !self.is_dry_run;
+            let since = node.provision_updated_at.unwrap_or_default();
+            let is_recent = Some(view.now.0.saturating_sub(since.0)) < wait_ms;
             if has_deployed || !self.wanted.overwrite {
                 let (text, stage) = match (has_deployed, started) {
                     (true, Some(_)) if waits => ("active", Stage::Deploy(Booting)),
                     (true, _) => ("active", Stage::Succeeded),
-                    (false, Some(None)) if waits => ("already deployed", Stage::Deploy(Booting)),
+                    (false, Some(None)) if waits && is_recent => {
+                        ("already deployed", Stage::Deploy(Booting))
+                    }
+                    (false, Some(None)) if waits => (
+                        "already deployed; its system has not reported a start",
+                        Stage::Unchanged,
+                    ),
                     (false, _) => ("already deployed", Stage::Unchanged),
                 };
                 return Ok(Step::Report(text.to_owned(), stage));
@@ -182,7 +195,9 @@ impl Kind for Deploy {
         }
         let drive = first_boot::config_drive(node, Network::of(view.state, node)?, &self.wanted)?;
         let mut arguments = Map::from_iter([("configdrive".to_owned(), drive)]);
-        arguments.extend(raid::steps(node)?.map(|steps| ("deploy_steps".to_owned(), steps)));
+        if self.wanted.raid {
+            arguments.extend(raid::steps(node)?.map(|steps| ("deploy_steps".to_owned(), steps)));
+        }
         let request = match verb {
             _ if self.is_dry_run => {
                 return Ok(Step::Report(

@@ -81,11 +81,13 @@ impl Planner {
         }
         let has_new_hardware = plan.has_new_hardware;
         runner.run(node, &Verify(self, plan)).await?;
+        let is_check_due = ports::is_check_due(&*runner.record(node)?);
+        self.identify(&runner, node, has_new_hardware || is_check_due)
+            .await?;
         if self.logins_only {
             return Ok(());
         }
-        self.identify(&runner, node, has_new_hardware).await?;
-        if ports::is_check_due(&*runner.record(node)?) {
+        if is_check_due {
             self.check_hardware(&runner, node, &wanted).await?;
         }
         let record = runner.record(node)?;

@@ -206,6 +206,7 @@ impl World {
     fn effect(&self, machine: &Machine, response: Option<&Response>) -> Option<Effect> {
         let (rollout, node) = (self.state.rollouts().get(1).unwrap(), machine.selected.node);
         let view = View {
+            now: baton_model::ids::WallMs(0),
             state: &self.state,
             node: self.state.node(node).unwrap(),
             elapsed: Duration::from_millis(self.index - machine.since.0),

@@ -138,12 +138,38 @@ mod tests {
     /// The passwords that are removed if `base` is stored and then `change` is made.
     fn removed(base: &Value, change: &Value) -> String {
         let mut stored = base.as_object().expect("an object").clone();
-        stored.extend(TARGETS.iter().map(|(key, _)| ((*key).into(), "p".into())));
+        let passwords = TARGETS.iter().filter(|(key, _)| !key.ends_with("_uuid"));
+        stored.extend(passwords.map(|(key, _)| ((*key).into(), "p".into())));
         let mut new = stored.clone();
         new.extend(change.as_object().expect("an object").clone());
         edit(&stored, &mut new, |key| change.get(key).is_some());
         let gone = stored.keys().filter(|key| !new.contains_key(*key));
         gone.cloned().collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn the_uuid_of_a_machine_is_removed_only_with_the_address() {
+        let base = json!({"ipmi_username": "u", ipmi::SYSTEM_UUID_KEY: "1", redfish::SYSTEM_UUID_KEY: "1"});
+        for (change, expected) in [
+            (
+                json!({"ipmi_address": "other"}),
+                Some(ipmi::SYSTEM_UUID_KEY),
+            ),
+            (
+                json!({"redfish_address": "other"}),
+                Some(redfish::SYSTEM_UUID_KEY),
+            ),
+            (
+                json!({"ipmi_username": "root", redfish::CERTIFICATE_KEY: "ab"}),
+                None,
+            ),
+        ] {
+            let removed = removed(&base, &change);
+            assert_eq!(
+                removed.split(' ').find(|key| key.ends_with("_uuid")),
+                expected
+            );
+        }
     }
 
     #[test]

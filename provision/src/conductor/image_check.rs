@@ -141,7 +141,8 @@ impl Inner {
         nodes: &Arc<[Arc<NodeRecord>]>,
     ) -> Result<(), String> {
         let files = |this: &Self, node: &NodeRecord| {
-            let is_network = BootMethod::of(node)? == BootMethod::Network;
+            let method = BootMethod::of(node).filter(|_| this.boots_own_files(node))?;
+            let is_network = method == BootMethod::Network;
             match this.records.options.ramdisks.of(node).ok()? {
                 BootImage::Kernel {
                     kernel,
@@ -152,7 +153,8 @@ impl Inner {
                 BootImage::Iso(_) => None,
             }
         };
-        let (mut can_any_boot, mut error) = (false, None);
+        let mut can_any_boot = !nodes.iter().all(|node| self.boots_own_files(node));
+        let mut error = None;
         for Group { first, conductors } in self.groups(nodes, files).await? {
             let request = FileRequest::PrepareBoot(first.id);
             let responses = self.request_all(&conductors, &request).await;
@@ -160,8 +162,8 @@ impl Inner {
                 Some(text) if responses.iter().any(|(_, one)| *one == FileResponse::Done) => {
                     return Err(text);
                 }
-                Some(text) if self.boots_own_files(&first) => error = Some(text),
-                _ => can_any_boot = true,
+                Some(text) => error = Some(text),
+                None => can_any_boot = true,
             }
         }
         error.filter(|_| !can_any_boot).map_or(Ok(()), Err)

@@ -211,10 +211,13 @@ impl Inner {
         flow: Flow,
         agent: &Agent,
     ) -> Option<SystemPort> {
-        if flow != Flow::Deploy
-            || node.system.is_some()
-            || system::marked_drive(&node.instance_info).is_none()
-        {
+        if flow != Flow::Deploy || node.system.is_some() {
+            return None;
+        }
+        let drive = system::marked_drive(&node.instance_info)?;
+        // The operator's `network_data` names its ports itself.
+        let placeholder = &drive["meta_data"][system::MARKER][system::PLACEHOLDER];
+        if !drive["network_data"].is_null() && placeholder.is_null() {
             return None;
         }
         let found = match self.client.run(agent, &Command::GetHardwareInfo).await {

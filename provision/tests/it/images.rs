@@ -5,6 +5,7 @@ use super::file_server::{FileServer, Page};
 use super::rig::{Fixture, hex, node, refused, sh, sha256, short_timeouts};
 use baton_config::sections::OciSection;
 use baton_model::image_facts::ImageFacts;
+use baton_provision::image::{ImageRules, Images, Registries};
 use baton_provision::web::WebOptions;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -442,10 +443,19 @@ async fn a_checksum_may_begin_with_its_algorithm() {
 #[ignore = "needs programs"]
 async fn the_facts_of_a_disk_are_the_same_in_each_format() {
     let rig = Fixture::new(short_timeouts());
+    // FAT32 needs more room than the fixture allows.
+    let rules = ImageRules {
+        allowed_paths: vec![rig.dir.path().to_owned()],
+        ..ImageRules::default()
+    };
+    let registries = Registries::new(&OciSection::default(), short_timeouts()).unwrap();
+    let images = Images::new(rig.web.clone(), None, registries, rig.store.clone(), rules);
     let facts = async |name: &str| {
         let source = format!("file://{}", rig.dir.path().join(name).display());
-        let image = rig.prepare(json!({ "image_source": source })).await?;
-        rig.images.facts(&image).await
+        let image = images
+            .prepare(&node(&json!({ "image_source": source })))
+            .await?;
+        images.facts(&image).await
     };
     let uefi = |architecture: Option<&str>, sector_size| ImageFacts {
         boots_with_uefi: Some(true),

@@ -38,13 +38,14 @@ const userData = el('textarea', { ...TEXT, rows: 2, placeholder: '#cloud-config,
 const checkBox = (input, text, isShown) => (isShown ? el('label', { class: 'check' }, input, text) : '');
 
 /** @type {(preview: DeployPreview, total: number) => (HTMLElement | string)[]} */
-const previewOf = ({ machines: plans, warnings }, total) => [
+const previewOf = ({ machines: plans, warnings, raid }, total) => [
   table(
     [['Node'], ['Disk', 'wrap'], ['Port'], ['Address']],
     plans.map((one) => [one.node, one.disk, one.port, one.address]),
   ),
   total > plans.length ? el('p', {}, `and ${count(total - plans.length)} more`) : '',
   ...warnings.map(({ cause, nodes }) => el('p', { class: 'warning' }, `Warning: ${cause}. ${listed(nodes)}`)),
+  raid.length > 0 ? el('p', { class: 'warning' }, `Warning: only baton deploy --raid applies target_raid_config. ${listed(raid)}`) : '',
 ];
 
 /**

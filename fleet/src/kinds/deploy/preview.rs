@@ -32,6 +32,11 @@ pub fn preview(state: &ClusterState, nodes: &[Arc<NodeRecord>], limit: usize) ->
     DeployPreview {
         machines: listed.map(|node| plan(state, node)).collect(),
         warnings: warnings.collect(),
+        raid: nodes
+            .iter()
+            .filter(|node| super::raid::wanted(node).is_some())
+            .map(|node| node.label())
+            .collect(),
     }
 }
 
@@ -69,9 +74,6 @@ fn disk(state: &ClusterState, node: &NodeRecord) -> String {
             .iter()
             .map(|(key, value)| format!("{key}={}", text(value)));
         return pairs.collect::<Vec<_>>().join(" ");
-    }
-    if super::raid::wanted(node).is_some() {
-        return "by target_raid_config".to_owned();
     }
     let inventory = nic::stored_inventory(state, node.id);
     let disks = inventory["disks"].as_array().into_iter().flatten();

@@ -1,5 +1,6 @@
 //! Creates the RAID volumes of `target_raid_config` in a deployment, before the image is written.
 
+use baton_model::hardware::RaidInterface;
 use baton_model::json::Json;
 use baton_model::machine::BootMode;
 use baton_model::node::boot::wanted_mode;
@@ -16,26 +17,37 @@ fn volumes(config: &Json) -> Vec<Value> {
     }
 }
 
-/// Returns the volumes that the operator wants, if any.
+/// Returns the volumes that the operator wants, unless the machine has volumes of these levels.
 pub(super) fn wanted(node: &NodeRecord) -> Option<Vec<Value>> {
-    Some(volumes(&node.target_raid_config)).filter(|all| !all.is_empty())
-}
-
-/// Returns `deploy_steps` for the provision request, unless the machine has volumes of the wanted
-/// levels already.
-pub(super) fn steps(node: &NodeRecord) -> Result<Option<Value>, String> {
-    let (wanted, made) = (wanted(node).unwrap_or_default(), volumes(&node.raid_config));
+    let (wanted, made) = (
+        volumes(&node.target_raid_config),
+        volumes(&node.raid_config),
+    );
     let count = |all: &[Value], level| all.iter().filter(|one| one["raid_level"] == level).count();
     let mut levels = wanted.iter().map(|one| one["raid_level"].clone());
-    if levels.all(|level| count(&made, level.clone()) >= count(&wanted, level)) {
+    let is_due = levels.any(|level| count(&made, level.clone()) < count(&wanted, level));
+    is_due.then_some(wanted)
+}
+
+/// Returns `deploy_steps` for the provision request, if the machine lacks a volume.
+pub(super) fn steps(node: &NodeRecord) -> Result<Option<Value>, String> {
+    let Some(wanted) = wanted(node) else {
         return Ok(None);
+    };
+    if node.interfaces.raid == RaidInterface::NoRaid {
+        return Err("it has a target_raid_config, but the RAID interface `no-raid`".to_owned());
     }
     let is_software = wanted.iter().any(|one| one["controller"] == "software");
     if is_software && wanted_mode(node) == BootMode::Bios {
         return Err("its target_raid_config is a software RAID, which `baton deploy` can boot only with UEFI".to_owned());
     }
-    Ok(Some(json!([{
-        "interface": "raid", "step": "apply_configuration", "priority": PRIORITY,
-        "args": {"raid_config": node.target_raid_config.to_map(), "delete_existing": true},
-    }])))
+    let mut args =
+        json!({"raid_config": node.target_raid_config.to_map(), "delete_existing": true});
+    // Only the step for a controller has this argument.
+    if node.interfaces.raid == RaidInterface::Redfish {
+        args["create_nonroot_volumes"] = true.into();
+    }
+    Ok(Some(
+        json!([{"interface": "raid", "step": "apply_configuration", "priority": PRIORITY, "args": args}]),
+    ))
 }

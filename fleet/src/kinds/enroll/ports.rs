@@ -50,9 +50,7 @@ fn macs_in(inventory: &Value) -> BTreeSet<String> {
 
 /// Returns the MAC addresses that the last inspection has found.
 fn inspected_macs(state: &ClusterState, node: &NodeRecord) -> BTreeSet<String> {
-    let stored = state.objects().get(Kind::Inventory, node.id.0);
-    let inventory = stored.and_then(|stored| stored.body.to_map().remove("inventory"));
-    macs_in(&inventory.unwrap_or_default())
+    macs_in(&nic::stored_inventory(state, node.id))
 }
 
 /// Returns the requests that create the ports of a row, or give them the fields of the row.
@@ -93,8 +91,11 @@ pub(super) fn patch(
 ) -> Vec<Value> {
     let (stored, has_new_mac) = (kept(node, "extra"), has_new_mac(state, node, wanted));
     let named = stored[NAMED_MAC].as_str().map(str::to_ascii_lowercase);
-    let is_named = named.is_some_and(|mac| port(state, node, &mac).is_some());
-    let mut extra = wanted.extra(has_new_mac || !is_named);
+    let is_named = named
+        .as_ref()
+        .is_some_and(|mac| port(state, node, mac).is_some());
+    let mut extra =
+        wanted.extra((has_new_mac || !is_named) && named.as_deref() != Some(nic::NO_PORT));
     if has_new_hardware && is_inspected_by_bmc(node) {
         extra.insert(CHECK_DUE.to_owned(), true.into());
     }

@@ -282,6 +282,7 @@ impl Agent {
             None if step["step"] == "create_configuration" => {
                 params["node"]["target_raid_config"].clone()
             }
+            None if step["step"] == "apply_configuration" => step["args"]["raid_config"].clone(),
             None => Value::Null,
         };
         if step_name().starts_with("erase_devices") {
