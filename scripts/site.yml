@@ -36,6 +36,7 @@ nav:
           - how-to/networks.md
           - how-to/switches.md
           - how-to/volumes.md
+          - how-to/lifecycle.md
           - how-to/rescue.md
       - Maintain hardware:
           - how-to/firmware.md

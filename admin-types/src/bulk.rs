@@ -24,6 +24,9 @@ pub struct BulkPreview {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "DeployPreview")]
     pub deploy: Option<DeployPreview>,
+    /// What `release` does to the disks, with the nodes for which it holds. Since 0.4.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effects: Vec<FailureCause>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -55,12 +58,18 @@ pub struct BulkRequest {
     /// maintenance or a protection since. Default: the time of this request. Since 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<u64>,
-    /// For `set-maintenance`.
+    /// For `set-maintenance` and `retire`.
     pub reason: Option<String>,
     /// For `emergency-off`: if no majority responds, use the local records. Since 0.4.0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_majority: bool,
     pub deploy: Option<DeployRequest>,
+    /// For `rescue`. Since 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rescue_password: Option<String>,
+    /// Since 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub edit: Option<EditRequest>,
     #[serde(default = "default_at_once")]
     pub at_once: usize,
     /// After more failures than this, no further machine is started.
@@ -78,10 +87,30 @@ impl BulkRequest {
             reason: None,
             without_majority: false,
             deploy: None,
+            rescue_password: None,
+            edit: None,
             at_once: default_at_once(),
             failures: default_failures(),
         }
     }
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EditRequest {
+    /// A JSON patch of a node of the Bare Metal API.
+    #[serde(default)]
+    pub patch: Vec<Value>,
+    pub bmc: Option<MovedBmc>,
+}
+
+/// The new address of a BMC, which gets no stored password.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MovedBmc {
+    /// Without a port or a scheme, the former ones stay.
+    pub address: String,
+    pub password: String,
 }
 
 const fn default_at_once() -> usize {

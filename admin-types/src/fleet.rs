@@ -72,12 +72,12 @@ pub struct DetailsQuery {
     pub nodes: String,
 }
 
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct FleetDetails {
     pub nodes: Vec<Details>,
 }
 
-#[derive(Serialize, JsonSchema)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Details {
     pub name: Box<str>,
     pub model: Option<String>,
@@ -88,6 +88,24 @@ pub struct Details {
     pub image: Option<String>,
     pub problems: Vec<String>,
     pub error: Option<String>,
+    /// This and the following fields are there since 0.4.0.
+    pub uuid: Option<String>,
+    pub serial: Option<String>,
+    /// A URL with the scheme `ipmi`, `https` or `http`.
+    pub bmc: Option<String>,
+    pub system_id: Option<Box<str>>,
+    /// Null unless it has been assigned.
+    pub rack: Option<Box<str>>,
+    pub resource_class: Option<Box<str>>,
+    /// The port that the operator has named for the installed system.
+    pub mac: Option<String>,
+    #[serde(default)]
+    pub macs: Vec<String>,
+    /// `address`, `gateway`, `nameservers` and `vlan` of `extra.static_address`.
+    #[serde(default)]
+    pub static_address: serde_json::Value,
+    #[serde(default)]
+    pub retired: bool,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]

@@ -6,7 +6,6 @@
 
 use super::nodes::Node;
 use super::power::question;
-use super::screen::confirm;
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, render, with_query};
 use baton_admin_types as wire;
@@ -269,7 +268,7 @@ impl AdminClient {
             );
             legacy_steps = Some(self.steps_of(&runbook).await?);
         }
-        if !args.yes && !confirm(&question(&format!("run {runbook} and restart"), &nodes)) {
+        if !args.yes && !self.confirm(&question(&format!("run {runbook} and restart"), &nodes)) {
             return Err(ClientError::new("nothing was changed"));
         }
         if let Some(steps) = legacy_steps {

@@ -8,6 +8,8 @@ use super::deploy::DeployArgs;
 use super::dry_run::DryRunArgs;
 use super::enroll::EnrollArgs;
 use super::import::{IronicArgs, Move, secrets};
+use super::lifecycle::LifecycleCommand;
+use super::nodes::NodesArgs;
 use super::password::PasswordCommand;
 use super::power::PowerArgs;
 use super::racks::RackCommand;
@@ -24,20 +26,17 @@ use std::path::PathBuf;
 #[derive(Debug, Subcommand)]
 pub enum FleetCommand {
     /// Show the status of the fleet and what needs attention.
-    Status(ReportArgs),
-    /// List nodes with their states.
-    Nodes {
-        /// The conductor to connect to.
+    Status {
+        /// The conductor and the output format.
         #[command(flatten)]
-        admin: AdminArgs,
-        /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
-        /// `rack=r12` or `state=active`. Default: all nodes.
-        #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
-        select: Vec<String>,
-        /// As text or JSON.
-        #[command(flatten)]
-        form: FormatArgs,
+        report: ReportArgs,
+        /// For monitoring: exit with 1 if anything needs attention.
+        #[arg(long)]
+        check: bool,
     },
+    /// List nodes with their states, or export them.
+    #[command(alias = "list", alias = "ls")]
+    Nodes(NodesArgs),
     /// Show the state, the running operation and the recent events of a node.
     Node {
         /// The conductor to connect to.
@@ -133,6 +132,9 @@ pub enum FleetCommand {
         #[command(flatten)]
         args: PowerArgs,
     },
+    /// The commands that change nodes.
+    #[command(flatten)]
+    Lifecycle(LifecycleCommand),
     /// Change the passwords of BMCs, or store passwords that were changed elsewhere.
     #[command(subcommand)]
     Password(PasswordCommand),
@@ -256,9 +258,16 @@ impl FleetCommand {
     ) -> LocalBoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move {
             let text = match self {
-                Self::Status(ReportArgs { admin, form }) => {
-                    admin.operator()?.fleet(form.is_json()).await?
+                Self::Status { report, check } => {
+                    let operator = report.admin.operator()?;
+                    let (text, is_well) = operator.fleet(report.form.is_json()).await?;
+                    if check && !is_well {
+                        print(&text);
+                        return Err(ClientError::new("something needs attention"));
+                    }
+                    text
                 }
+                Self::Lifecycle(command) => return command.run(print, warn).await,
                 Self::Node {
                     admin,
                     node,
@@ -269,16 +278,15 @@ impl FleetCommand {
                     if watch {
                         return repeat(async || operator.node(&node, false).await, print).await;
                     }
-                    operator.node(&node, form.is_json()).await?
+                    match operator.node(&node, form.is_json()).await {
+                        // A node can have this name, so it is no subcommand.
+                        Err(_) if node == "list" => {
+                            operator.nodes(&NodesArgs::all(admin, form), warn).await?
+                        }
+                        shown => shown?,
+                    }
                 }
-                Self::Nodes {
-                    admin,
-                    select,
-                    form,
-                } => {
-                    let (operator, select) = (admin.operator()?, select.join(" "));
-                    operator.nodes(&select, form.is_json(), warn).await?
-                }
+                Self::Nodes(args) => args.admin.operator()?.nodes(&args, warn).await?,
                 Self::Console { admin, node, args } => {
                     return admin.operator()?.console(&node, args, print).await;
                 }

@@ -6,7 +6,6 @@
 //! state.
 
 use super::args::{AdminArgs, ReportArgs};
-use super::screen::confirm;
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
 use baton_admin_types as wire;
@@ -125,7 +124,7 @@ impl AdminClient {
         if !args.dry_run {
             let count = response.names.len();
             let question = format!("{}: {count} machines?", decision.question);
-            if count > 1 && !args.yes && !confirm(&question) {
+            if count > 1 && !args.yes && !self.confirm(&question) {
                 return Err(ClientError::new("nothing was changed"));
             }
             response = self.call(&path, &body(false)).await?;

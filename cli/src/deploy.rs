@@ -3,7 +3,6 @@
 
 use super::args::names;
 use super::batch::describe;
-use super::screen::confirm;
 use super::status::columns;
 use super::{AdminClient, ClientError, with_query};
 use baton_admin_types as wire;
@@ -229,7 +228,7 @@ impl AdminClient {
             }
         }
         image_warning(&image).inspect(|text| warn(text));
-        if !args.yes && !args.dry_run && !confirm(&question(&preview, args.overwrite)) {
+        if !args.yes && !args.dry_run && !self.confirm(&question(&preview, args.overwrite)) {
             return Err(ClientError::new("nothing was changed"));
         }
         let body = wire::BulkRequest {

@@ -1,7 +1,7 @@
 //! `baton enroll`: sends a list of machines to a conductor, shows its preview, asks for
 //! confirmation, and follows the enrollment.
 
-use super::screen::{ask_hidden, confirm};
+use super::screen::{ask, ask_hidden, password_in};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
 use base64::Engine as _;
@@ -62,12 +62,7 @@ fn fingerprint(text: &str) -> Result<String, &'static str> {
 impl EnrollArgs {
     fn password(&self) -> Result<Option<String>, ClientError> {
         if let Some(file) = &self.password_file {
-            let what = format!("could not read {}", file.display());
-            let text = baton_config::text_file::read(file).map_err(ClientError::because(what))?;
-            let line = text.lines().next().filter(|line| !line.is_empty());
-            let empty =
-                || ClientError::new(format!("the first line of {} is empty", file.display()));
-            return line.map(|line| Some(line.to_owned())).ok_or_else(empty);
+            return password_in(file).map(Some);
         }
         let name = self.username.as_ref();
         Ok(name.and_then(|name| ask_hidden(&format!("BMC password of {name}:"))))
@@ -96,7 +91,7 @@ impl EnrollArgs {
             new => format!("Trust {new} certificates and enroll {count} machines?"),
         };
         trusted.append(&mut new);
-        Ok((self.yes || confirm(&question)).then_some(trusted))
+        Ok((self.yes || ask(&question) == Some(true)).then_some(trusted))
     }
 }
 

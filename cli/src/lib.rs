@@ -13,8 +13,10 @@ mod deploy;
 mod doctor;
 mod dry_run;
 mod enroll;
+mod export;
 pub mod fence;
 mod import;
+mod lifecycle;
 mod nodes;
 mod password;
 mod power;
@@ -35,6 +37,8 @@ pub use doctor::CheckStart;
 pub use dry_run::DryRunArgs;
 pub use enroll::EnrollArgs;
 pub use import::IronicArgs;
+pub use lifecycle::{LifecycleCommand, Selection};
+pub use nodes::NodesArgs;
 pub use password::{PasswordCommand, RunArgs};
 pub use power::{PowerAction, PowerArgs};
 
@@ -85,6 +89,8 @@ struct AdminClient {
     login_advice: &'static str,
     /// How long a request is retried while its node is locked.
     lock_wait: Duration,
+    /// `[admin] require_yes`
+    requires_yes: bool,
 }
 
 /// Reads the token that a conductor has generated. Root may be reading, and baton's user owns the
@@ -163,6 +169,7 @@ impl AdminClient {
             unreachable_message,
             login_advice: NEEDS_LOGIN,
             lock_wait: Duration::ZERO,
+            requires_yes: admin.require_yes,
         })
     }
 
@@ -310,24 +317,29 @@ impl AdminClient {
 
     /// Formats the fleet summary and the problems that need attention, as text or JSON. The
     /// requests run concurrently, because each takes a noticeable time with 100,000 nodes.
-    async fn fleet(&self, json: bool) -> Result<String, ClientError> {
+    /// Also returns whether all is well.
+    async fn fleet(&self, json: bool) -> Result<(String, bool), ClientError> {
         let (summary, members, attention) = try_join!(
             self.get("/admin/v1/summary"),
             self.get("/admin/v1/members"),
             self.get("/admin/v1/attention")
         )?;
+        let is_well = attention.as_array().is_some_and(Vec::is_empty);
         if !json {
             let (summary, problems): (_, Vec<_>) = (parse(&summary)?, parse(&attention)?);
-            return Ok(render::fleet(&summary, &parse(&members)?, &problems));
+            return Ok((
+                render::fleet(&summary, &parse(&members)?, &problems),
+                is_well,
+            ));
         }
         let members = &members["members"];
         let fleet = json!({"summary": summary, "members": members, "attention": attention});
-        Ok(format!("{fleet:#}"))
+        Ok((format!("{fleet:#}"), is_well))
     }
 
     /// Formats the fleet status and the running operations, for `baton top`.
     async fn overview(&self) -> Result<String, ClientError> {
-        let (fleet, locks) = (self.fleet(false).await?, self.locks(false).await?);
+        let (fleet, locks) = (self.fleet(false).await?.0, self.locks(false).await?);
         Ok(format!("{fleet}\n\nrunning operations\n{locks}"))
     }
 

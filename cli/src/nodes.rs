@@ -1,21 +1,45 @@
 //! `baton nodes`: lists nodes. For other commands, this module also finds the nodes that match a
 //! selector (names, patterns and filters).
 
+use super::args::{AdminArgs, FormatArgs, names};
+use super::export::{Column, Format};
 use super::status::columns;
 use super::{AdminClient, ClientError, with_query};
 use baton_admin_types as wire;
+use clap::ValueEnum as _;
+use clap_complete::engine::ArgValueCompleter;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+
+/// The arguments of `baton nodes`.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct NodesArgs {
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
+    /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
+    /// `rack=r12` or `state=active`. Default: all nodes.
+    #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
+    select: Vec<String>,
+    /// The facts to print, separated by commas.
+    #[arg(long, value_delimiter = ',', ignore_case = true)]
+    columns: Vec<Column>,
+    /// How to print them.
+    #[arg(long, conflicts_with_all = ["json", "output"])]
+    format: Option<Format>,
+    #[command(flatten)]
+    form: FormatArgs,
+}
 
 /// A node as `/admin/v1/fleet` reports it.
 pub(super) struct Node {
     pub(super) name: String,
     pub(super) state: String,
-    power: &'static str,
-    conductor: String,
-    rack: String,
+    pub(super) power: &'static str,
+    pub(super) conductor: String,
+    pub(super) rack: String,
     /// Where the installed system has reported its start.
-    address: Option<String>,
+    pub(super) address: Option<String>,
     /// Whether it has yet to do so.
     is_silent: bool,
     pub(super) is_in_maintenance: bool,
@@ -75,6 +99,19 @@ fn table(nodes: Vec<Node>) -> String {
     columns(&rows)
 }
 
+impl NodesArgs {
+    /// Returns the arguments that list all nodes.
+    pub(super) const fn all(admin: AdminArgs, form: FormatArgs) -> Self {
+        Self {
+            admin,
+            select: Vec::new(),
+            columns: Vec::new(),
+            format: None,
+            form,
+        }
+    }
+}
+
 impl AdminClient {
     /// Returns the nodes that match the selector, or all nodes if it is empty.
     pub(super) async fn selected(
@@ -93,16 +130,27 @@ impl AdminClient {
         Ok(read(&fleet))
     }
 
-    /// Formats the selected nodes as a table or as JSON.
+    /// Formats the selected nodes.
     pub(super) async fn nodes(
         &self,
-        select: &str,
-        json: bool,
+        args: &NodesArgs,
         warn: &dyn Fn(&str),
     ) -> Result<String, ClientError> {
-        let nodes = self.selected(select, warn).await?;
-        if !json {
-            return Ok(table(nodes));
+        let nodes = self.selected(&args.select.join(" "), warn).await?;
+        let plain = if args.form.is_json() {
+            Format::Json
+        } else {
+            Format::Table
+        };
+        match (args.format, &args.columns[..]) {
+            (None, []) if args.form.is_json() => {}
+            (None | Some(Format::Table), []) => return Ok(table(nodes)),
+            (Some(Format::Json), []) => {
+                return self
+                    .export(nodes, Format::Json, Column::value_variants())
+                    .await;
+            }
+            (format, chosen) => return self.export(nodes, format.unwrap_or(plain), chosen).await,
         }
         let node = |node: Node| {
             json!({

@@ -3,7 +3,6 @@
 //! disk before anything is changed.
 
 use super::args::{AdminArgs, names};
-use super::screen::confirm;
 use super::status::{cells, display_text};
 use super::{AdminClient, ClientError, enroll};
 use base64::Engine as _;
@@ -216,6 +215,7 @@ fn print_rejected(preview: &wire::PasswordPreview, print: &dyn Fn(&str)) {
 
 /// Asks for confirmation of a rotation of more than one machine.
 fn review(
+    operator: &AdminClient,
     preview: &wire::PasswordPreview,
     yes: bool,
     print: &dyn Fn(&str),
@@ -231,7 +231,7 @@ fn review(
     let question = format!("new passwords: {machines} machines, {count} BMC accounts{left}?");
     if machines == 0 {
         print_rejected(preview, print);
-    } else if machines == 1 || yes || confirm(&question) {
+    } else if machines == 1 || yes || operator.confirm(&question) {
         return Ok(());
     }
     Err(ClientError::new("nothing was changed"))
@@ -294,7 +294,7 @@ impl PasswordCommand {
         else {
             return operator.run_bulk(PATH, &body, print).await;
         };
-        review(&preview, yes, print)?;
+        review(&operator, &preview, yes, print)?;
         let Some(path) = save else {
             return operator.run_bulk(PATH, &body, print).await;
         };

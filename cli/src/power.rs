@@ -9,7 +9,6 @@ use super::args::names;
 use super::batch::Outcome;
 use super::compat::is_unknown_path;
 use super::nodes::Node;
-use super::screen::confirm;
 use super::status::display_text;
 use super::{AdminClient, ClientError, parse, with_query};
 use baton_admin_types as wire;
@@ -95,6 +94,7 @@ impl PowerArgs {
     /// proceed.
     pub(super) fn review(
         &self,
+        operator: &AdminClient,
         preview: &wire::BulkPreview,
         print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
@@ -121,7 +121,7 @@ impl PowerArgs {
         }
         let emergency = if self.emergency { "emergency " } else { "" };
         let what = format!("{emergency}{}", self.action.request());
-        if count > 1 && !self.yes && !confirm(&question_of(&what, preview)) {
+        if count > 1 && !self.yes && !operator.confirm(&question_of(&what, preview)) {
             return Err(ClientError::new("nothing was changed"));
         }
         Ok(true)
@@ -146,7 +146,7 @@ pub(super) fn question(what: &str, nodes: &[Node]) -> String {
     question_of(what, &preview_of(nodes))
 }
 
-fn question_of(what: &str, preview: &wire::BulkPreview) -> String {
+pub(super) fn question_of(what: &str, preview: &wire::BulkPreview) -> String {
     let special = [
         (preview.active, "active"),
         (preview.protected, "protected"),
@@ -189,7 +189,7 @@ impl AdminClient {
             return self.power_by_node(&args, print, warn).await;
         }
         let preview = parse(&self.checked(status, preview)?)?;
-        if !args.review(&preview, print, warn)? {
+        if !args.review(self, &preview, print, warn)? {
             return Ok(());
         }
         // The digest identifies the list of machines in the preview. If the request has a digest,

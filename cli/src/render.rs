@@ -6,7 +6,7 @@ use baton_admin_types::ConductorStatus::{Unknown, Up};
 use std::collections::BTreeMap;
 
 /// Maximum number of names in one line. The rest are only counted.
-const NAMES_MAX: usize = 5;
+pub(super) const NAMES_MAX: usize = 5;
 
 /// Formats a duration for people: `3 min 12 s`.
 fn span(ms: u64) -> String {

@@ -1,10 +1,12 @@
 //! Features that need a terminal: periodically refreshed output and confirmation prompts.
 
-use super::ClientError;
+use super::{AdminClient, ClientError};
 use baton_model::causes::with_causes;
 use baton_model::text::for_terminal;
+use baton_terminal::output;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, IsTerminal as _, Write as _};
+use std::path::Path;
 use std::time::Duration;
 
 const EVERY: Duration = Duration::from_secs(1);
@@ -43,17 +45,38 @@ fn cut_to_screen(text: &str) -> String {
     lines.map(cut).collect::<Vec<_>>().join("\n")
 }
 
-/// Asks the user for confirmation. Returns `true` without a prompt if standard input is not a
-/// terminal.
-pub(super) fn confirm(question: &str) -> bool {
-    let (answers, mut out) = (io::stdin(), io::stderr());
-    if !answers.is_terminal() {
-        return true;
-    }
+/// Asks the user for confirmation. Returns `None` if standard input is not a terminal.
+pub(super) fn ask(question: &str) -> Option<bool> {
+    let (answers, mut out) = (
+        Some(io::stdin()).filter(io::Stdin::is_terminal)?,
+        io::stderr(),
+    );
     let asked = write!(out, "{} [y/N] ", for_terminal(question)).and_then(|()| out.flush());
     let mut answer = String::new();
-    asked.and_then(|()| answers.read_line(&mut answer)).is_ok()
-        && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+    let is_read = asked.and_then(|()| answers.read_line(&mut answer)).is_ok();
+    Some(is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+}
+
+impl AdminClient {
+    /// Like [`ask`], for the commands that version 0.3 ran without a terminal and without `--yes`.
+    pub(super) fn confirm(&self, question: &str) -> bool {
+        ask(question).unwrap_or_else(|| {
+            output::warn(match self.requires_yes {
+                true => "without a terminal, `[admin] require_yes` demands --yes",
+                false => "there is no terminal, so baton does not ask; --yes avoids this warning",
+            });
+            !self.requires_yes
+        })
+    }
+}
+
+/// Returns the first line of a file.
+pub(super) fn password_in(file: &Path) -> Result<String, ClientError> {
+    let what = format!("could not read {}", file.display());
+    let text = baton_config::text_file::read(file).map_err(ClientError::because(what))?;
+    let line = text.lines().next().filter(|line| !line.is_empty());
+    let empty = || ClientError::new(format!("the first line of {} is empty", file.display()));
+    line.map(str::to_owned).ok_or_else(empty)
 }
 
 /// Asks for a password, which the terminal does not show. Returns `None` if standard input is not a

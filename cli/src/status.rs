@@ -66,11 +66,17 @@ pub(super) fn table(status: &wire::Cluster, report: &wire::Members) -> String {
 }
 
 /// Formats rows as aligned columns.
-pub(super) fn columns<const N: usize>(rows: &[[String; N]]) -> String {
-    let widths: [usize; N] = std::array::from_fn(|column| {
-        let cells = rows.iter().filter_map(|row| row.get(column));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-    });
+pub(super) fn columns(rows: &[impl AsRef<[String]>]) -> String {
+    let rows = rows.iter().map(AsRef::as_ref);
+    let width = |column| {
+        let cells = rows.clone().filter_map(|row| row.get(column));
+        cells
+            .map(|cell: &String| cell.chars().count())
+            .max()
+            .unwrap_or(0)
+    };
+    let count = rows.clone().next().map_or(0, <[_]>::len);
+    let widths: Vec<usize> = (0..count).map(width).collect();
     let mut text = String::new();
     for row in rows {
         let cells = row.iter().zip(&widths);

@@ -11,6 +11,7 @@ use crate::sections::{
 };
 use baton_model::corrections::Limit;
 use baton_model::endpoint::BlockPrefix;
+use baton_model::hardware::Erasure;
 use baton_model::hardware::{Enabled, Provided, Slot};
 use baton_model::machine::BootMode;
 use baton_model::outbox::OutboxSettings;
@@ -152,7 +153,19 @@ impl Config {
     pub fn provided(&self) -> Provided {
         let conductor = &self.conductor;
         let disallowed = &conductor.disallowed_deployment_boot_modes;
+        let priorities = self.clean_priorities();
+        let runs = |step: &str| priorities.get(step) != Some(&0);
         Provided {
+            cleans: conductor.automated_clean,
+            erasure: if self.cleaning_runbooks().is_some() {
+                Erasure::Runbook
+            } else if runs("deploy.erase_devices") {
+                Erasure::Data
+            } else if runs("deploy.erase_devices_metadata") {
+                Erasure::Metadata
+            } else {
+                Erasure::Nothing
+            },
             kernel: conductor.deploy_kernel.is_some()
                 || !conductor.deploy_kernel_by_arch.is_empty(),
             ramdisk: conductor.deploy_ramdisk.is_some()

@@ -41,6 +41,8 @@ pub enum Request {
     Patch(Value),
     /// A JSON patch that changes the driver, and resets the interfaces.
     ChangeDriver(Value),
+    /// Deletes the node. Only the runner checks its precondition, and the API its own rules.
+    Delete,
     /// Creates a port of the node.
     CreatePort(Map<String, Value>),
     /// A JSON patch of the port with this UUID.
@@ -86,7 +88,9 @@ impl Request {
     pub(crate) fn precondition(&self, confirmed: Confirmation) -> Option<Precondition> {
         let is_power_off = match self {
             Self::Power(request) => request.target() == PowerState::Off,
-            Self::Provision(..) | Self::SetInstance(_) | Self::EndMaintenance => false,
+            Self::Provision(..) | Self::SetInstance(_) | Self::EndMaintenance | Self::Delete => {
+                false
+            }
             Self::SetMaintenance(_)
             | Self::EmergencyOff
             | Self::EmergencyFailed

@@ -91,6 +91,7 @@ impl View<'_> {
             ProvisionState::CleanWait => Some("cleaning"),
             ProvisionState::InspectWait => Some("inspecting"),
             ProvisionState::WaitCallBack => Some("deploying"),
+            ProvisionState::RescueWait => Some("rescuing"),
             state if state.is_working() => Some(state.as_str()),
             _ => None,
         }
@@ -112,6 +113,15 @@ impl View<'_> {
         }
         Ok(Step::Wait(None))
     }
+}
+
+/// Leaves a machine in maintenance alone.
+pub(crate) fn check_in_service(node: &NodeRecord) -> Result<(), Failure> {
+    if node.maintenance {
+        let reason = node.maintenance_reason.as_deref().unwrap_or("no reason");
+        return Err(Failure::skipped(format!("it is in maintenance: {reason}")));
+    }
+    Ok(())
 }
 
 /// Why an operation has failed for a machine.

@@ -36,6 +36,14 @@ impl Retries {
         locked_s: 120,
         ..Self::TAKEOVER
     };
+
+    /// `max_concurrent_deploy` and `max_concurrent_clean` refuse a request until other work has
+    /// ended, which usually takes less than an hour.
+    pub(crate) const PROVISION: Self = Self {
+        unavailable_s: 3600,
+        locked_s: 3600,
+        ..Self::TAKEOVER
+    };
 }
 
 /// The retries of one request.

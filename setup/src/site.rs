@@ -163,6 +163,9 @@ pub(super) struct Site {
     pub(super) boots_known_only: bool,
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) fast_track: bool,
+    /// Whether consoles, rescue and firmware updates are enabled.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) has_all_features: bool,
     /// The branch of the published deploy agent. `None` is `master`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) agent_branch: Option<String>,
@@ -184,6 +187,7 @@ impl Site {
             bmc_address: None,
             boots_known_only: true,
             fast_track: true,
+            has_all_features: true,
             agent_branch: Some(STABLE_BRANCH.to_owned()),
         }
     }

@@ -12,10 +12,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-const CONFIG: &str = "--config site/baton.toml";
+pub(crate) const CONFIG: &str = "--config site/baton.toml";
 
 /// The directory and the processes of a rehearsal.
-struct Rehearsal {
+pub(crate) struct Rehearsal {
     conductor: Option<Running>,
     simulator: Option<Running>,
     /// It is also the home directory.
@@ -27,7 +27,7 @@ struct Rehearsal {
 
 impl Rehearsal {
     /// Follows the page until the machines are enrolled. `options` are for the simulator.
-    fn enroll(options: &str) -> Self {
+    pub(crate) fn enroll(options: &str) -> Self {
         let mut site = Self {
             conductor: None,
             simulator: None,
@@ -70,12 +70,12 @@ impl Rehearsal {
     }
 
     /// Returns the command of the page that begins with `start`, with the port of this simulator.
-    fn shown(&self, start: &str) -> String {
+    pub(crate) fn shown(&self, start: &str) -> String {
         let command = &self.example(start).command;
         command.replace(":6390", &format!(":{}", self.control()))
     }
 
-    fn shell(&self, line: &str) -> Command {
+    pub(crate) fn shell(&self, line: &str) -> Command {
         let programs = Path::new(BATON).parent().expect("a directory").display();
         let root = env!("CARGO_MANIFEST_DIR");
         let mut shell = Command::new("bash");
@@ -98,7 +98,7 @@ impl Rehearsal {
 
     /// Runs a command on a terminal, and answers its question with `y`. Returns whether it has
     /// succeeded, and its output.
-    fn run(&self, line: &str) -> (bool, String) {
+    pub(crate) fn run(&self, line: &str) -> (bool, String) {
         let mut shell = self.shell(r#"exec script -qec "$LINE" /dev/null"#);
         let output = self.dir.path().join("output.log");
         shell.env("LINE", line).stdin(Stdio::piped());
@@ -128,14 +128,14 @@ impl Rehearsal {
     }
 
     #[track_caller]
-    fn succeeds(&self, line: &str) -> String {
+    pub(crate) fn succeeds(&self, line: &str) -> String {
         let (has_succeeded, printed) = self.run(line);
         assert!(has_succeeded, "`{line}` has failed");
         printed
     }
 
     /// Returns all nodes, read with the `clouds.yaml` that `baton setup` has written.
-    fn nodes(&self) -> Vec<Value> {
+    pub(crate) fn nodes(&self) -> Vec<Value> {
         let mut client = self.shell("baremetal node list --long --sort name -f json");
         client.env("OS_CLIENT_CONFIG_FILE", "site/clouds.yaml");
         let output = client.env("OS_CLOUD", "baton").output().unwrap();
@@ -148,7 +148,7 @@ impl Rehearsal {
         nodes
     }
 
-    fn machine(&self, number: usize, part: &str) -> Value {
+    pub(crate) fn machine(&self, number: usize, part: &str) -> Value {
         let path = format!("/v1/machines/{number}{part}");
         get(self.control(), &path).expect("the simulator responds")
     }
@@ -186,7 +186,7 @@ impl Rehearsal {
     }
 
     /// Waits until the installed system has configured its cabled port, and returns the address.
-    fn address(&self, number: usize) -> String {
+    pub(crate) fn address(&self, number: usize) -> String {
         eventually(&format!("the network of machine {number}"), || {
             let disk = self.machine(number, "/disk");
             disk["network"]["address"].as_str().map(str::to_owned)

@@ -50,7 +50,7 @@ impl Site {
         let [files, control, redfish] = [3, 4, 5].map(|offset| port + offset);
         site._simulator = Some(site.spawn(&format!(
             "bmc-sim --rehearse machines.csv --ipmi 0 --redfish {MACHINES} --step-ms 50 --control-port {control} \
-             --redfish-port {redfish} --boot-script http://127.0.0.{count}:{files}/boot.ipxe"
+             --personality generic,idrac,supermicro --redfish-port {redfish} --boot-script http://127.0.0.{count}:{files}/boot.ipxe"
         )));
         site.run(&format!(
             "setup --dir c1 --name c1 --address 127.0.0.1 --port {port} --kernel kernel --ramdisk ramdisk {options}"

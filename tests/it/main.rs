@@ -32,6 +32,7 @@ mod inspection;
 mod interruptions;
 mod keystone;
 mod kubernetes;
+mod lifecycle;
 mod limits;
 mod live;
 mod locks;

@@ -116,6 +116,12 @@ impl Equivalent {
             Request::Create(body) => post("/nodes", body.clone()),
             Request::CreatePort(port) => post("/ports", with(port, "node_uuid", &node.to_string())),
             Request::PatchPort(_, body) => patch("/ports/{port}", body),
+            Request::Delete => Self(
+                Method::DELETE,
+                "/nodes/{node}",
+                Value::Null,
+                StatusCode::NO_CONTENT,
+            ),
             Request::DeletePort(_) => Self(
                 Method::DELETE,
                 "/ports/{port}",
@@ -296,6 +302,7 @@ impl Caller {
             Request::PatchPort(_, patch) => {
                 drop(apply_patch(cluster, call, &PORTS, Patch::new(patch)?).await?)
             }
+            Request::Delete => drop(delete(cluster, call, &NODES).await?),
             Request::DeletePort(_) => drop(delete(cluster, call, &PORTS).await?),
             Request::SetTraits(names) => {
                 traits::store(cluster, call, TraitEdit::Replace(traits::parse(&names)?)).await?

@@ -8,9 +8,13 @@ use super::typed::{JsonReply, JsonResult};
 use crate::http::ident::parse_uuid;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
+use baton_model::driver::BmcTarget;
+use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
+use baton_model::nic;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object};
+use baton_model::state::ClusterState;
 use baton_model::text::one_line;
 use baton_model::url::Url;
 use serde::Deserialize;
@@ -62,7 +66,7 @@ fn image_name(source: &str) -> Option<String> {
 
 /// Prefers the properties to the inventory, because operators can correct them. The exception
 /// is `local_gb`, which describes only the root disk.
-fn details(node: &NodeRecord, stored: Option<&Object>) -> wire::Details {
+fn details(state: &ClusterState, node: &NodeRecord, stored: Option<&Object>) -> wire::Details {
     let stored = stored.and_then(|stored| serde_json::from_str(stored.body.as_str()).ok());
     let StoredInventory { inventory } = stored.unwrap_or_default();
     let properties = Value::Object(node.properties.to_map());
@@ -83,7 +87,32 @@ fn details(node: &NodeRecord, stored: Option<&Object>) -> wire::Details {
     let instance = Value::Object(node.instance_info.to_map());
     let source = instance["image_source"].as_str();
     let source = source.or_else(|| instance["boot_iso"].as_str());
+    let (bmc, system_id) = match bmc_target(node) {
+        Ok(BmcTarget::Redfish(bmc)) => (Some(bmc.origin.to_string()), bmc.system_id.clone()),
+        Ok(BmcTarget::Ipmi(bmc)) if bmc.address.contains(':') => {
+            (Some(format!("ipmi://[{}]:{}", bmc.address, bmc.port)), None)
+        }
+        Ok(BmcTarget::Ipmi(bmc)) => (Some(format!("ipmi://{}:{}", bmc.address, bmc.port)), None),
+        Ok(BmcTarget::Fake) | Err(_) => (None, None),
+    };
+    let mut static_address = nic::extra(node)["static_address"].clone();
+    match static_address.as_object_mut() {
+        Some(fields) => fields
+            .retain(|key, _| ["address", "gateway", "nameservers", "vlan"].contains(&key.as_str())),
+        None => static_address = Value::Null,
+    }
+    let ports = nic::ports(state, node.id).into_iter();
     wire::Details {
+        uuid: Some(node.id.to_string()),
+        serial: text(&vendor["serial_number"]),
+        bmc,
+        system_id,
+        rack: node.rack_name.clone(),
+        resource_class: node.resource_class.clone(),
+        mac: nic::named(state, node),
+        macs: ports.map(|(mac, _)| mac).collect(),
+        static_address,
+        retired: node.retired,
         name: node.label(),
         model,
         cpus: number(&properties["cpus"]).or_else(|| number(&inventory.cpu["count"])),
@@ -107,18 +136,15 @@ pub(super) async fn list(
     if idents.clone().count() > NODES_MAX {
         return Err(AdminError::bad(format!("Name at most {NODES_MAX} nodes.")));
     }
-    let found: Vec<_> = {
-        let state = admin.ports.state.read();
-        let nodes = idents.filter_map(|ident| match parse_uuid(ident) {
-            Some(uuid) => state.node(NodeId(uuid)).cloned(),
-            None => state.node_by_name(ident).cloned(),
-        });
-        let inventory = |id: NodeId| state.objects().get(Kind::Inventory, id.0).cloned();
-        nodes.map(|node| (inventory(node.id), node)).collect()
-    };
-    let details = found
-        .iter()
-        .map(|(inventory, node)| details(node, inventory.as_deref()));
+    let state = admin.ports.state.copy();
+    let nodes = idents.filter_map(|ident| match parse_uuid(ident) {
+        Some(uuid) => state.node(NodeId(uuid)),
+        None => state.node_by_name(ident),
+    });
+    let details = nodes.map(|node| {
+        let inventory = state.objects().get(Kind::Inventory, node.id.0);
+        details(&state, node, inventory.map(AsRef::as_ref))
+    });
     Ok(JsonReply::of(&wire::FleetDetails {
         nodes: details.collect(),
     }))
@@ -160,7 +186,12 @@ mod tests {
             ("A step failed. Error: no", "A step failed. Error: no"),
         ] {
             node.last_error = Some(error.into());
-            assert_eq!(details(&node, None).error.as_deref(), Some(cause));
+            assert_eq!(
+                details(&ClusterState::default(), &node, None)
+                    .error
+                    .as_deref(),
+                Some(cause)
+            );
         }
     }
 
@@ -169,7 +200,7 @@ mod tests {
         let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
         let properties = r#"{"cpus": "16", "memory_mb": 0, "local_gb": 2, "vendor": "Acme"}"#;
         node.properties = Json::parse(properties).unwrap();
-        let found = details(&node, None);
+        let found = details(&ClusterState::default(), &node, None);
         assert_eq!(found.model.as_deref(), Some("Acme"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), None));
         assert_eq!(found.disk_bytes, [2 << 30]);
@@ -180,7 +211,7 @@ mod tests {
         }});
         let mut stored = Object::new(Kind::Inventory, node.id.0, WallMs(0));
         stored.body = Json::parse(&inventory.to_string()).unwrap();
-        let found = details(&node, Some(&stored));
+        let found = details(&ClusterState::default(), &node, Some(&stored));
         assert_eq!(found.model.as_deref(), Some("Acme X100"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), Some(4096)));
         assert_eq!(found.disk_bytes, [480, 960]);

@@ -156,18 +156,20 @@ impl NodeProblem {
                 "They cannot be allocated, cleaned or deployed. Adopt those that are in use; `baton corrections accept NAME` frees the others."
             }
             Self::Login => {
-                "Correct the user or the password in driver_info. If the BMC was corrected instead, run `baremetal node maintenance set`, then `unset`."
+                "Store the right password with `baton password set`. If the BMC was corrected instead, run `baton maintenance on NAME`, then `off`."
             }
             Self::Fault("power failure") => {
                 "Check the network and the power of the BMCs. The fault clears automatically when they respond."
             }
             Self::Failed(state) if state == ProvisionState::CleanFailed.as_str() => {
-                "Correct the cause, end the maintenance, then run `baremetal node manage` and `provide`."
+                "Correct the cause, then run `baton maintenance off NAME` and `baton release NAME`."
             }
             Self::Failed(state) if state == ProvisionState::DeployFailed.as_str() => {
-                "Correct the cause, then deploy again, or run `baremetal node undeploy`."
+                "Correct the cause, then deploy again, or run `baton release NAME`."
             }
-            Self::NotVerified => "Correct the cause, then run `baremetal node manage`.",
+            Self::NotVerified => {
+                "Correct the cause, then run `baton enroll` with its row, or `baton release NAME`, which also cleans it."
+            }
             Self::Log => {
                 "`baton node NAME` and the node history show the event. This ends after a day, or when the log is cleared."
             }

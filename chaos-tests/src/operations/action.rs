@@ -51,6 +51,18 @@ pub enum Action {
     DetachedDeploy,
     /// A rollout of a BIOS setting.
     Baseline,
+    /// `baton release`
+    Release,
+    /// `baton release --erase`
+    Erase,
+    /// `baton rescue`
+    Rescue,
+    /// `baton edit`
+    Edit,
+    /// `baton retire`
+    Retire,
+    /// `baton remove`
+    Remove,
 }
 
 impl Action {
@@ -104,6 +116,19 @@ impl Action {
             Self::SetMaintenance => "bulk/set-maintenance",
             Self::EndMaintenance => "bulk/end-maintenance",
             Self::Sync => "bulk/sync",
+            Self::Release => "bulk/release",
+            Self::Erase => "bulk/erase",
+            Self::Retire => "bulk/retire",
+            Self::Remove => "bulk/remove",
+            Self::Rescue => {
+                body["rescue_password"] = "secret".into();
+                "bulk/rescue"
+            }
+            Self::Edit => {
+                body["edit"] =
+                    json!({"patch": [{"op": "add", "path": "/resource_class", "value": "edited"}]});
+                "bulk/edit"
+            }
             Self::Passwords => {
                 (body["action"], body["file"]) = ("rotate".into(), file("Rotated-1234").into());
                 "bulk/passwords"
@@ -131,7 +156,7 @@ impl Action {
 
     /// Whether the action, requested at the time `since`, has had its effect exactly once.
     #[must_use]
-    pub fn has_effect(self, machine: &FlowMachine, since: u64) -> bool {
+    pub fn has_effect(self, machine: &FlowMachine, since: u64, has_node: bool) -> bool {
         let (node, hardware) = (machine.node(), machine.hardware());
         let has_started = machine.starts().count() == 1;
         match self {
@@ -149,6 +174,15 @@ impl Action {
             Self::Deploy | Self::DetachedDeploy => {
                 machine.writes_of(IMAGE).count() == 1 && node.provision_state == State::Active
             }
+            Self::Release | Self::Erase => {
+                let is_erasure = |event: &Event| matches!(event, Event::Step(step) if step.contains("erase_devices"));
+                machine.events.iter().any(|one| is_erasure(&one.event))
+                    && node.provision_state == State::Available
+            }
+            Self::Rescue => has_started && node.provision_state == State::Rescue,
+            Self::Edit => node.resource_class.as_deref() == Some("edited"),
+            Self::Retire => node.retired,
+            Self::Remove => !has_node,
             Self::Baseline => hardware.bios()["Hyperthreading"] == "On",
         }
     }

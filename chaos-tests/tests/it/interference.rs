@@ -58,6 +58,12 @@ table! {
     deploy          "deploy"      Deploy         "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/skip  fail/done*   (fail)/(skip)  (fail)/(skip)"
     detached_deploy "deploy"      DetachedDeploy "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/skip  fail/done*   done/done      done/done"
     baseline        "baseline"    Baseline       "done/done  late/skip  late/skip   late/skip   done*/skip  done*/skip  late/done*   done/done      done/done"
+    release         "release"     Release        "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/done* fail/done*   (done)/(skip)  (done)/(skip)"
+    erase           "release"     Erase          "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/skip  fail/done*   (done)/(skip)  (fail)/(skip)"
+    rescue          "rescue"      Rescue         "done/done  fail/skip  done*/skip  late/skip   done*/skip  done*/done* fail/done*   (done)/(skip)  (done)/(skip)"
+    edit            "edit"        Edit           "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
+    retire          "retire"      Retire         "done/done  skip/skip  skip/skip   skip/skip   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
+    remove          "retire"      Remove         "done/done  skip/skip  skip/skip   skip/skip   skip/skip   gone/gone   done*/done*  (skip)/(skip)  (skip)/(skip)"
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -123,7 +129,10 @@ impl Cell {
             (Column::Request(Interference::Protection), _) => [Active, Active],
             // Further requests follow the cleaning of the first machine.
             (_, Action::Deploy | Action::DetachedDeploy) => [Manageable, Available],
-            (_, Action::Baseline) => [Available, Available],
+            (_, Action::Release | Action::Rescue) => [Active, Active],
+            (_, Action::Baseline | Action::Erase | Action::Retire | Action::Remove) => {
+                [Available, Available]
+            }
             _ => [Manageable, Manageable],
         };
         let operation = Operation::new(world, action, &states).expect("new machines");
@@ -144,10 +153,18 @@ impl Cell {
         let is_locked = |index: usize| fleet.with(nodes[index].id, |one| one.node().is_locked());
         match self.operation.action {
             // These take no lock.
-            Action::SetMaintenance | Action::EndMaintenance | Action::Sync => true,
-            Action::Deploy | Action::DetachedDeploy | Action::Baseline => {
-                fleet.with(nodes[0].id, |one| one.starts().count() > 0)
-            }
+            Action::SetMaintenance
+            | Action::EndMaintenance
+            | Action::Sync
+            | Action::Edit
+            | Action::Retire
+            | Action::Remove => true,
+            Action::Deploy
+            | Action::DetachedDeploy
+            | Action::Baseline
+            | Action::Release
+            | Action::Erase
+            | Action::Rescue => fleet.with(nodes[0].id, |one| one.starts().count() > 0),
             Action::Emergency | Action::Fence | Action::Enroll => is_locked(0) && is_locked(1),
             _ => is_locked(0),
         }
@@ -190,11 +207,13 @@ impl Cell {
             return "endless".to_owned();
         };
         let outcome = |index: usize| {
+            let state = world.conductors()[&LEADER].state.copy();
+            let has_node = state.node(self.operation.nodes[index].id).is_some();
             let effect = world
                 .fleet()
                 .with(self.operation.nodes[index].id, |machine| {
                     let mut starts = machine.starts();
-                    match self.operation.action.has_effect(machine, since) {
+                    match self.operation.action.has_effect(machine, since, has_node) {
                         true => "done",
                         false if starts.all(|one| one.has_image(TENANT_IMAGE)) => "skip",
                         false => "fail",

@@ -50,7 +50,7 @@ impl AdminClient {
         }
         let mut preview = preview_of(&nodes);
         preview.skipped = all - nodes.len();
-        if !args.review(&preview, print, warn)? {
+        if !args.review(self, &preview, print, warn)? {
             return Ok(());
         }
         let switch = async |node: &Node| self.switch(&node.name, args.action).await;

@@ -14,7 +14,6 @@ mod requests;
 
 pub use requests::IronicArgs;
 
-use super::screen::confirm;
 use super::{AdminClient, ClientError, list};
 use baton_config::VerifyCa;
 use baton_model::hardware::Provided;
@@ -121,7 +120,7 @@ impl Move<'_> {
             nodes.len()
         );
         let is_asked = lost > 0 && !is_trial && !self.skips_confirmation;
-        if is_asked && !confirm(&question) {
+        if is_asked && !self.baton.confirm(&question) {
             return Err(ClientError::new("nothing was changed"));
         }
         if is_trial && !records::can_validate(&self.baton).await? {

@@ -62,6 +62,7 @@ impl AdminClient {
             unreachable_message: format!("Ironic does not respond at {base}"),
             login_advice: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to credentials that this Ironic accepts.",
             lock_wait: LOCK_WAIT,
+            requires_yes: false,
             client,
         })
     }

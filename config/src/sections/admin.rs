@@ -26,6 +26,9 @@ section! {
     /// API, as they always do with Keystone. `baton` commands of root and of baton's user need
     /// none.
     require_login: bool = false, ours;
+    /// Without a terminal, `baton` commands that would ask for confirmation need `--yes`. Otherwise
+    /// those of version 0.3 warn, and act. The command reads this option, and not the conductor.
+    require_yes: bool = false, ours;
     /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads
     /// a renewed file within seconds. The certificate of `[cluster]` can be used here too.
     cert_file: Option<PathBuf> = Nothing, ours;

@@ -13,7 +13,7 @@ mod raid;
 pub use preview::preview;
 
 use crate::backend::Request;
-use crate::kind::{Failure, Kind, Next, Step, View};
+use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
 use baton_admin_types::{DeployRequest, FirstBoot};
 use baton_model::boot_report::has_port;
@@ -112,13 +112,7 @@ pub fn instance_info(wanted: &Deployment) -> Map<String, Value> {
 impl Kind for Deploy {
     type Stage = Stage;
     const FIRST: Stage = Stage::Comparing;
-    /// `max_concurrent_deploy` refuses a request until another deployment has ended, which takes
-    /// less than an hour.
-    const RETRIES: Retries = Retries {
-        unavailable_s: 3600,
-        locked_s: 3600,
-        ..Retries::RESTART
-    };
+    const RETRIES: Retries = Retries::PROVISION;
 
     fn next(&self, stage: &Stage, view: &View<'_>) -> Next<Stage> {
         let (node, last) = match stage {
@@ -299,21 +293,16 @@ impl Deploy {
         let is_retry =
             state == State::DeployFailed && node.instance_uuid.is_none() && self.is_set_in(node);
         let has_instance = node.has_instance() && !is_retry;
-        let obstacle = if has_instance && !overwrites {
-            Some("it has an instance, which only --overwrite replaces".to_owned())
+        if has_instance && !overwrites {
+            return Err(Failure::skipped(
+                "it has an instance, which only --overwrite replaces",
+            ));
         } else if node.protected {
-            Some("it is protected".to_owned())
+            return Err(Failure::skipped("it is protected"));
         } else if node.retired {
-            Some("it is retired".to_owned())
-        } else if node.maintenance {
-            let reason = node.maintenance_reason.as_deref().unwrap_or("no reason");
-            Some(format!("it is in maintenance: {reason}"))
-        } else {
-            None
-        };
-        if let Some(obstacle) = obstacle {
-            return Err(Failure::skipped(obstacle));
+            return Err(Failure::skipped("it is retired"));
         }
+        check_in_service(node)?;
         let needs_inspection = !has_port
             && last < Some(Inspecting)
             && node.interfaces.inspect != InspectInterface::NoInspect;

@@ -3,19 +3,31 @@
 
 pub(crate) mod baseline;
 pub mod deploy;
+mod edit;
 pub mod emergency;
 pub mod enroll;
 mod fence;
 mod maintenance;
 pub mod passwords;
 mod power;
+mod release;
+mod rescue;
+mod retire;
 mod sync;
 
 use crate::kind::Failure;
 use crate::runner::Runner;
+use baton_admin_types::{BulkRequest, FailureCause};
+use baton_model::hardware::Provided;
 use baton_model::ids::NodeId;
 use baton_model::node::power::PowerRequest;
+use baton_model::node::record::NodeRecord;
 use maintenance::Maintenance;
+use release::Release;
+use rescue::Rescue;
+use retire::Retire;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// An operation on the nodes of a selector: `/admin/v1/bulk/{action}`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,10 +41,18 @@ pub enum Action {
     EndMaintenance,
     Sync,
     Deploy,
+    Release,
+    Erase,
+    Rescue,
+    Unrescue,
+    Edit,
+    Retire,
+    Unretire,
+    Remove,
 }
 
 /// The actions by their names.
-pub const ACTIONS: [(&str, Action); 12] = [
+pub const ACTIONS: [(&str, Action); 20] = [
     ("on", Action::Power(PowerRequest::On)),
     ("off", Action::Power(PowerRequest::Off)),
     ("reboot", Action::Power(PowerRequest::Reboot)),
@@ -45,17 +65,65 @@ pub const ACTIONS: [(&str, Action); 12] = [
     ("end-maintenance", Action::EndMaintenance),
     ("sync", Action::Sync),
     ("deploy", Action::Deploy),
+    ("release", Action::Release),
+    ("erase", Action::Erase),
+    ("rescue", Action::Rescue),
+    ("unrescue", Action::Unrescue),
+    ("edit", Action::Edit),
+    ("retire", Action::Retire),
+    ("unretire", Action::Unretire),
+    ("remove", Action::Remove),
 ];
 
 /// What some actions need.
 pub struct Arguments {
-    /// The reason for a maintenance.
-    pub reason: Option<String>,
+    /// A request that has passed [`Action::check`].
+    pub request: BulkRequest,
+    /// What the configuration provides.
+    pub provided: Provided,
     /// A deployment whose image is verified.
     pub deploy: Option<deploy::Deploy>,
 }
 
 impl Action {
+    /// Checks a request for this many nodes.
+    ///
+    /// # Errors
+    /// What it lacks.
+    pub fn check(self, request: &BulkRequest, nodes: usize) -> Result<(), &'static str> {
+        let password = request.rescue_password.as_deref().unwrap_or_default();
+        match (self, &request.edit) {
+            (Self::Rescue, _) if password.trim().is_empty() => Err("A rescue needs a password."),
+            (Self::Edit, None) => Err(r#"Send "edit": {"patch": [...]}."#),
+            (Self::Edit, Some(edit))
+                if nodes > 1
+                    && (edit.bmc.is_some()
+                        || edit
+                            .patch
+                            .iter()
+                            .any(|one| one["path"] == "/name" && one["op"] != "remove")) =>
+            {
+                Err("A name or a BMC address is for one node, and the selector matches several.")
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Groups nodes by what the action does to their disks, if that depends on the node.
+    #[must_use]
+    pub fn effects(self, nodes: &[Arc<NodeRecord>], provided: Provided) -> Vec<FailureCause> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for node in nodes.iter().filter(|_| self == Self::Release) {
+            let group = groups.entry(release::effect(node, provided));
+            group.or_default().push(node.label());
+        }
+        let effect = |(cause, nodes): (&str, _)| FailureCause {
+            cause: cause.to_owned(),
+            nodes,
+        };
+        groups.into_iter().map(effect).collect()
+    }
+
     /// Runs the action on one machine.
     ///
     /// # Errors
@@ -66,7 +134,12 @@ impl Action {
         node: NodeId,
         arguments: &Arguments,
     ) -> Result<(), Failure> {
-        let Arguments { reason, deploy } = arguments;
+        let Arguments {
+            request,
+            deploy,
+            provided,
+        } = arguments;
+        let reason = &request.reason;
         match self {
             Self::Power(request) => runner.run(node, &power::Power(request)).await,
             Self::EmergencyOff => emergency::run(&runner, node, emergency::EmergencyOff).await,
@@ -76,6 +149,35 @@ impl Action {
             Self::EndMaintenance => runner.run(node, &Maintenance::End).await,
             Self::Sync => runner.run(node, &sync::PowerSync).await,
             Self::Deploy => runner.run(node, deploy.as_ref().ok_or("no image")?).await,
+            Self::Release | Self::Erase => {
+                let (overwrites, provided) = (self == Self::Erase, *provided);
+                runner
+                    .run(
+                        node,
+                        &Release {
+                            overwrites,
+                            provided,
+                        },
+                    )
+                    .await
+            }
+            Self::Rescue => {
+                let password = request.rescue_password.as_deref().unwrap_or_default();
+                runner.run(node, &Rescue::Begin(password)).await
+            }
+            Self::Unrescue => runner.run(node, &Rescue::End).await,
+            Self::Edit => {
+                runner
+                    .run(node, &edit::Edit(request.edit.as_ref().ok_or("no edit")?))
+                    .await
+            }
+            Self::Retire => runner.run(node, &Retire::Begin(reason.as_deref())).await,
+            Self::Unretire => runner.run(node, &Retire::End).await,
+            // Without its node, a kind cannot say that it is done.
+            Self::Remove => match runner.run(node, &Retire::Remove).await {
+                Err(_) if runner.record(node).is_err() => Ok(()),
+                result => result,
+            },
         }
     }
 }

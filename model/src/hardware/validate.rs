@@ -43,9 +43,36 @@ pub struct Provided {
     pub disallows_bios: bool,
     /// `[conductor] disallowed_deployment_boot_modes` has `uefi`.
     pub disallows_uefi: bool,
+    /// `[conductor] automated_clean`
+    pub cleans: bool,
+    /// What automated cleaning erases.
+    pub erasure: Erasure,
+}
+
+/// What automated cleaning does to the disks of a machine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Erasure {
+    /// It leaves them alone.
+    #[default]
+    Nothing,
+    /// It removes partition tables and the signatures of file systems.
+    Metadata,
+    /// It overwrites them.
+    Data,
+    /// A runbook decides.
+    Runbook,
 }
 
 impl Provided {
+    /// Returns what automated cleaning erases on this node.
+    #[must_use]
+    pub fn erasure_of(self, node: &NodeRecord) -> Erasure {
+        match node.automated_clean.unwrap_or(self.cleans) {
+            true => self.erasure,
+            false => Erasure::Nothing,
+        }
+    }
+
     /// Checks that a deployment in the node's boot mode is allowed. Ironic checks only
     /// `properties/boot_mode`, which does not decide how a machine boots, so baton checks both.
     ///

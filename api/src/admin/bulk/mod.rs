@@ -11,12 +11,13 @@ mod without_majority;
 use super::caller::Caller;
 use super::error::AdminError;
 use super::fleet::selected_in;
-use super::{Admin, AdminState, operations};
+use super::{Admin, operations};
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Path, Query};
 use axum::http::StatusCode;
 use baton_admin_types::{BulkLine, BulkPreview, BulkRequest, SelectQuery};
+use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{Item, Limits};
 use baton_fleet::kinds::{self, ACTIONS, Action, Arguments};
 use baton_model::level::Feature;
@@ -111,22 +112,22 @@ impl Plan {
 
 /// `GET /admin/v1/bulk/{action}?select=...`
 pub(super) async fn preview(
-    State(admin): AdminState,
     Path(action): Path<String>,
     Query(query): Query<SelectQuery>,
+    caller: Caller,
 ) -> JsonResult<BulkPreview> {
     let action = parse(&action)?;
-    let records = records(&admin, action).await;
-    blocking(|| describe(&admin, &records, action, &query))
+    let records = records(&caller.admin, action).await;
+    blocking(|| describe(&caller, &records, action, &query))
 }
 
 fn describe(
-    admin: &Admin,
+    caller: &Caller,
     records: &ClusterState,
     action: Action,
     query: &SelectQuery,
 ) -> JsonResult<BulkPreview> {
-    let plan = Plan::new(admin, records, action, &query.select)?;
+    let plan = Plan::new(&caller.admin, records, action, &query.select)?;
     let limit = query.limit.unwrap_or(usize::MAX);
     let listed = plan.nodes.iter().take(limit);
     let is_active: fn(&NodeRecord) -> bool = match action {
@@ -146,6 +147,7 @@ fn describe(
         digest: plan.digest(),
         deploy: (action == Action::Deploy)
             .then(|| kinds::deploy::preview(records, &plan.nodes, limit.min(PLANS_MAX))),
+        effects: action.effects(&plan.nodes, caller.provided()),
         warning: plan.warning,
         as_of: records
             .has(Feature::Preconditions)
@@ -186,6 +188,9 @@ pub(super) async fn run(
         return blocking(|| without_majority::start(caller, records, plan.nodes));
     }
     plan.confirmed.as_of = plan.confirmed.as_of.min(request.as_of.unwrap_or(u64::MAX));
+    action
+        .check(&request, plan.nodes.len())
+        .map_err(AdminError::bad)?;
     let limits = match action {
         Action::EmergencyOff | Action::Fence => Limits::EMERGENCY,
         _ => Limits::new(request.at_once, request.failures),
@@ -209,8 +214,12 @@ pub(super) async fn run(
                 Err(error) => return operation.fail(&error.into()),
             }
         }
-        let (admin, reason) = (&*admin, request.reason);
-        let arguments = &Arguments { reason, deploy };
+        let (admin, provided) = (&*admin, caller.provided());
+        let arguments = &Arguments {
+            request,
+            deploy,
+            provided,
+        };
         let each = operation.run_each(|node, runner| async move {
             tokio::select! {
                 biased;

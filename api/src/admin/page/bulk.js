@@ -32,6 +32,10 @@ export const ACTIONS = [
   { name: 'set-maintenance', title: 'Set maintenance', needsReason: true },
   { name: 'end-maintenance', title: 'End maintenance' },
   { name: 'sync', title: 'Read power state', did: 'requested' },
+  { name: 'release', title: 'Release', note: 'Their instances end.' },
+  { name: 'erase', title: 'Erase and release', note: 'Their instances end. All disks are overwritten, which can take hours.' },
+  { name: 'retire', title: 'Retire', note: 'They get no further instance.', needsReason: true },
+  { name: 'remove', title: 'Remove', note: 'Nodes without an instance are deleted. Their machines are neither switched nor erased.' },
   {
     name: 'emergency-off',
     title: 'Emergency power-off',
@@ -62,6 +66,7 @@ const question = (plan, note) => {
     special.length > 0 && el('b', {}, `Of these: ${special.join(', ')}.`),
     plan.skipped > 0 && `Skipped because they are in maintenance: ${count(plan.skipped)}.`,
     note,
+    ...(plan.effects ?? []).map(({ cause, nodes }) => `${listed(nodes)} ${cause.replace(/^./, (first) => first.toUpperCase())}.`),
   ]
     .filter(Boolean)
     .map((line) => el('p', {}, line));

@@ -20,7 +20,7 @@ const LABELS = {
   manage: 'Make manageable', provide: 'Make available', inspect: 'Inspect hardware', abort: 'Abort', unhold: 'Continue', active: 'Retry deployment', deleted: 'Undeploy',
 };
 const EFFECTS = {
-  provide: 'With automated cleaning, its disks are erased.', active: 'Its disks are erased.', deleted: 'It is switched off. With automated cleaning, its disks are erased.',
+  provide: 'With automated cleaning, its disks are erased.', active: 'Its disks are erased.', deleted: 'It will be switched off. With automated cleaning, its disks are erased.',
 };
 /** The states in which the bulk action `deploy` begins. */
 const DEPLOYABLE = new Set(['enroll', 'manageable', 'available', 'active', 'deploy failed', 'inspect failed']);

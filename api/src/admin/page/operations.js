@@ -15,7 +15,14 @@ const HEAD = [['Operation'], ['Status'], ['Progress', 'wrap'], ['Action', 'wrap'
 /** @type {Partial<Record<RolloutStatus, string>>} */
 const TAGS = { running: 'leader', paused: 'warn', stopped: 'bad' };
 /** @type {Record<string, string>} */
-const TITLES = { deploy: 'Deploy', enroll: 'Add machines', fence: 'Fence', passwords: 'Change BMC passwords' };
+const TITLES = {
+  deploy: 'Deploy',
+  enroll: 'Add machines',
+  fence: 'Fence',
+  rescue: 'Rescue',
+  edit: 'Edit',
+  passwords: 'Change BMC passwords',
+};
 
 /** @param {string | null} time */
 const when = (time) => (time ? new Date(time).toLocaleString() : '');

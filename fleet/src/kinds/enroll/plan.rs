@@ -208,6 +208,15 @@ fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &Login) -> Va
         let class = options.default_resource_class.as_deref();
         body["resource_class"] = class.unwrap_or(RESOURCE_CLASS).into();
     }
+    // The default of the type `redfish` is no console.
+    let consoles = options.enabled.interfaces.get(&Slot::Console);
+    if body["console_interface"].is_null()
+        && login.protocol == Protocol::Redfish
+        && !options.enabled.defaults.contains_key(&Slot::Console)
+        && consoles.is_some_and(|all| all.iter().any(|name| &**name == "redfish-ssh"))
+    {
+        body["console_interface"] = "redfish-ssh".into();
+    }
     let extra = wanted.extra(true);
     if !extra.is_empty() {
         body["extra"] = extra.into();

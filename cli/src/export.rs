@@ -1,0 +1,247 @@
+//! `baton nodes --columns` and `--format`: the nodes as a table, JSON, CSV or an Ansible inventory.
+
+use super::nodes::Node;
+use super::status::{columns, display_text};
+use super::{AdminClient, ClientError, with_query};
+use baton_admin_types as wire;
+use clap::ValueEnum;
+use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, HashMap};
+use std::fmt::Write as _;
+
+/// Number of names in one request for details, which keeps its URL below 16 KiB.
+const NAMES_AT_ONCE: usize = 50;
+
+/// How nodes are printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Format {
+    /// Aligned columns.
+    Table,
+    /// A list of objects.
+    Json,
+    /// For a spreadsheet. Without `--columns`, `baton enroll` reads it. It has no credentials.
+    Csv,
+    /// An inventory in YAML, with a group for each rack and state.
+    Ansible,
+}
+
+/// A fact about a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Column {
+    Name,
+    Uuid,
+    State,
+    Power,
+    Maintenance,
+    Retired,
+    Conductor,
+    Rack,
+    Address,
+    Bmc,
+    Mac,
+    Macs,
+    Model,
+    Serial,
+    Cpus,
+    MemoryMb,
+    Image,
+    ResourceClass,
+    Error,
+}
+
+impl Column {
+    fn key(self) -> String {
+        let name = self.to_possible_value();
+        name.map_or_else(String::new, |name| name.get_name().replace('-', "_"))
+    }
+
+    fn of(self, (node, details): &Row) -> Value {
+        let listed = |word: &str| json!(Some(word).filter(|word| *word != "-"));
+        match self {
+            Self::Name => json!(node.name),
+            Self::Uuid => json!(details.uuid),
+            Self::State => json!(node.state),
+            Self::Power => json!(node.power),
+            Self::Maintenance => json!(node.is_in_maintenance),
+            Self::Retired => json!(details.retired),
+            Self::Conductor => listed(&node.conductor),
+            Self::Rack => listed(&node.rack),
+            Self::Address => {
+                let fixed = details.static_address["address"].as_str();
+                json!(
+                    node.address
+                        .as_deref()
+                        .or(fixed.and_then(|text| text.split('/').next()))
+                )
+            }
+            Self::Bmc => json!(details.bmc),
+            Self::Mac => json!(details.mac),
+            Self::Macs => json!(details.macs),
+            Self::Model => json!(details.model),
+            Self::Serial => json!(details.serial),
+            Self::Cpus => json!(details.cpus),
+            Self::MemoryMb => json!(details.memory_mb),
+            Self::Image => json!(details.image),
+            Self::ResourceClass => json!(details.resource_class),
+            Self::Error => json!(details.error),
+        }
+    }
+}
+
+type Row = (Node, wire::Details);
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(" "),
+        other => other.to_string(),
+    }
+}
+
+/// Writes what `baton enroll` needs to create the same nodes.
+fn inventory_file(rows: &[Row]) -> String {
+    let header = [
+        "Name",
+        "UUID",
+        "BMC address",
+        "System ID",
+        "Rack",
+        "Resource class",
+        "MAC",
+        "OS address",
+        "Gateway",
+        "Nameservers",
+        "VLAN",
+    ];
+    let cells = |(node, details): &Row| {
+        let own = json!([
+            // A node without a name is listed by its UUID.
+            Some(&node.name).filter(|name| Some(name.as_str()) != details.uuid.as_deref()),
+            details.uuid,
+            details.bmc,
+            details.system_id,
+            details.rack,
+            details.resource_class,
+            details.mac,
+        ]);
+        let fixed =
+            ["address", "gateway", "nameservers", "vlan"].map(|key| &details.static_address[key]);
+        own.as_array()
+            .into_iter()
+            .flatten()
+            .chain(fixed)
+            .map(cell)
+            .collect()
+    };
+    baton_inventory::write_csv(&header, &rows.iter().map(cells).collect::<Vec<_>>())
+}
+
+/// Writes a value in YAML. Ansible would evaluate a text without the tag as a template.
+fn yaml(value: &Value) -> String {
+    let Value::String(text) = value else {
+        return value.to_string();
+    };
+    let escape = |letter: char| match letter {
+        ' '..='~' if !matches!(letter, '"' | '\\') => letter.to_string(),
+        _ => format!("\\U{:08x}", u32::from(letter)),
+    };
+    format!(
+        "!unsafe \"{}\"",
+        text.chars().map(escape).collect::<String>()
+    )
+}
+
+fn ansible(rows: &[Row], chosen: &[Column]) -> String {
+    let (mut text, mut groups) = ("all:\n  hosts:\n".to_owned(), BTreeMap::<_, String>::new());
+    for row in rows {
+        let name = json!(row.0.name);
+        let address = Some(("ansible_host".to_owned(), Column::Address.of(row)));
+        let facts = chosen
+            .iter()
+            .map(|column| (format!("baton_{}", column.key()), column.of(row)));
+        writeln!(text, "    {name}:").unwrap_or_default();
+        for (key, value) in address
+            .into_iter()
+            .chain(facts)
+            .filter(|(_, value)| !value.is_null())
+        {
+            writeln!(text, "      {key}: {}", yaml(&value)).unwrap_or_default();
+        }
+        for column in [Column::Rack, Column::State] {
+            if let Value::String(value) = column.of(row) {
+                let word = value.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
+                let hosts = groups
+                    .entry(format!("{}_{word}", column.key()))
+                    .or_default();
+                writeln!(hosts, "    {name}:").unwrap_or_default();
+            }
+        }
+    }
+    for (group, hosts) in groups {
+        write!(text, "{group}:\n  hosts:\n{hosts}").unwrap_or_default();
+    }
+    text
+}
+
+impl AdminClient {
+    /// Formats the selected nodes. Without `chosen` columns, a format has its own.
+    pub(super) async fn export(
+        &self,
+        nodes: Vec<Node>,
+        format: Format,
+        chosen: &[Column],
+    ) -> Result<String, ClientError> {
+        let mut details = HashMap::new();
+        for some in nodes.chunks(NAMES_AT_ONCE) {
+            let names: Vec<&str> = some.iter().map(|node| node.name.as_str()).collect();
+            let query = wire::DetailsQuery {
+                nodes: names.join(","),
+            };
+            let found: wire::FleetDetails = self
+                .fetch(&with_query("/admin/v1/fleet/details", &query))
+                .await?;
+            details.extend(found.nodes.into_iter().map(|one| (one.name.clone(), one)));
+        }
+        if details.values().any(|one| one.uuid.is_none()) {
+            return Err(ClientError::new(
+                "this needs a conductor of version 0.4 or later",
+            ));
+        }
+        let rows = nodes
+            .into_iter()
+            .filter_map(|node| details.remove(node.name.as_str()).map(|one| (node, one)));
+        let rows: Vec<Row> = rows.collect();
+        let keys: Vec<String> = chosen.iter().map(|column| column.key()).collect();
+        let values = |row| chosen.iter().map(move |column| column.of(row));
+        let text = match format {
+            Format::Csv if chosen.is_empty() => inventory_file(&rows),
+            Format::Csv => {
+                let cells = rows
+                    .iter()
+                    .map(|row| values(row).map(|value| cell(&value)).collect());
+                let header: Vec<&str> = keys.iter().map(String::as_str).collect();
+                baton_inventory::write_csv(&header, &cells.collect::<Vec<_>>())
+            }
+            Format::Ansible if chosen.is_empty() => ansible(&rows, Column::value_variants()),
+            Format::Ansible => ansible(&rows, chosen),
+            Format::Json => {
+                let objects = rows
+                    .iter()
+                    .map(|row| Map::from_iter(keys.iter().cloned().zip(values(row))));
+                format!("{:#}", Value::from_iter(objects))
+            }
+            Format::Table => {
+                let shown =
+                    |value| display_text(&Some(cell(&value)).filter(|text| !text.is_empty()));
+                let header = keys
+                    .iter()
+                    .map(|key| key.to_uppercase())
+                    .collect::<Vec<_>>();
+                let cells = rows.iter().map(|row| values(row).map(shown).collect());
+                columns(&[header].into_iter().chain(cells).collect::<Vec<_>>())
+            }
+        };
+        Ok(text.trim_end().to_owned())
+    }
+}

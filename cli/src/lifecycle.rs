@@ -1,0 +1,328 @@
+//! The commands for a machine after its first day: maintenance, release, rescue, edit, retire and
+//! remove. Each previews a bulk action, asks, and follows it.
+
+use super::args::{AdminArgs, FormatArgs, names};
+use super::batch::{Outcome, describe};
+use super::power::question_of;
+use super::render;
+use super::screen::{ask, ask_hidden, password_in};
+use super::status::display_text;
+use super::{ClientError, with_query};
+use baton_admin_types as wire;
+use clap::{Args, Subcommand};
+use clap_complete::engine::ArgValueCompleter;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+/// The machines of a command, and how to treat them.
+#[derive(Debug, Args)]
+pub struct Selection {
+    /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`.
+    #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
+    select: Vec<String>,
+    /// Show the selected machines, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask. Without a terminal, a command that would ask fails without this.
+    #[arg(long, short)]
+    yes: bool,
+    /// Maximum number of machines in progress.
+    #[arg(long, value_name = "N", default_value_t = 50)]
+    at_once: usize,
+    /// Number of failures to tolerate. After one more, no further machine is started.
+    #[arg(long, value_name = "N", default_value_t = 5)]
+    failures: usize,
+    #[command(flatten)]
+    admin: AdminArgs,
+    #[command(flatten)]
+    form: FormatArgs,
+}
+
+/// Commands that change nodes.
+#[derive(Debug, Subcommand)]
+pub enum LifecycleCommand {
+    /// Set or end maintenance. In maintenance, baton neither switches nor deploys a machine.
+    Maintenance {
+        /// Whether to set or to end it.
+        #[arg(value_parser = ["on", "off"])]
+        state: String,
+        /// The machines.
+        #[command(flatten)]
+        machines: Selection,
+        /// With `on`: why.
+        #[arg(long)]
+        reason: Option<String>,
+    },
+    /// Make machines available. This ends their instances, and cleans them.
+    #[command(alias = "undeploy")]
+    Release {
+        /// The machines.
+        #[command(flatten)]
+        machines: Selection,
+        /// Overwrite all disks, whatever automated cleaning does. This can take hours.
+        #[arg(long)]
+        erase: bool,
+    },
+    /// Boot deployed machines into a ramdisk in which you can log in. Their disks stay unchanged.
+    Rescue {
+        /// The machines.
+        #[command(flatten)]
+        machines: Selection,
+        /// A file with the password for the user `rescue`. Default: baton asks for it.
+        #[arg(long, value_name = "FILE")]
+        password_file: Option<PathBuf>,
+        /// Boot the installed system again.
+        #[arg(long, conflicts_with = "password_file")]
+        end: bool,
+    },
+    /// Rename a node, move its BMC, or change other fields.
+    #[command(group = clap::ArgGroup::new("change").args(["name", "bmc", "set", "unset"]).required(true).multiple(true))]
+    Edit {
+        /// The machines.
+        #[command(flatten)]
+        machines: Selection,
+        /// The new name of one node.
+        #[arg(long)]
+        name: Option<String>,
+        /// The new address of one node's BMC. baton sends a password only to the address for which
+        /// it was given, so it asks for the password.
+        #[arg(long, value_name = "ADDRESS")]
+        bmc: Option<String>,
+        /// A file with that password.
+        #[arg(long, value_name = "FILE", requires = "bmc")]
+        password_file: Option<PathBuf>,
+        /// Set a field of Ironic's node, such as `resource_class=gpu` or `extra/asset=A7`. Can be
+        /// repeated. `FIELD:=VALUE` takes JSON, such as `automated_clean:=false`.
+        #[arg(long, value_name = "FIELD=VALUE", value_parser = assignment)]
+        set: Vec<Value>,
+        /// Remove a field. Can be repeated.
+        #[arg(long, value_name = "FIELD")]
+        unset: Vec<String>,
+    },
+    /// Give machines no further instance. Those that run keep running.
+    Retire {
+        /// The machines.
+        #[command(flatten)]
+        machines: Selection,
+        /// Why.
+        #[arg(long)]
+        reason: Option<String>,
+        /// End the retirement. `baton release` then makes a machine available.
+        #[arg(long, conflicts_with = "reason")]
+        undo: bool,
+    },
+    /// Delete nodes that have no instance. Their machines are neither switched nor erased.
+    #[command(alias = "delete")]
+    Remove(Selection),
+}
+
+fn pointer(field: &str) -> String {
+    format!("/{}", field.trim_start_matches('/'))
+}
+
+/// Parses `FIELD=TEXT` or `FIELD:=JSON` into an operation of a JSON patch.
+fn assignment(text: &str) -> Result<Value, String> {
+    let (field, value) = text.split_once('=').ok_or("write FIELD=VALUE")?;
+    let (field, value) = match field.strip_suffix(':') {
+        Some(field) => (
+            field,
+            value
+                .parse()
+                .map_err(|error| format!("no JSON after `:=`: {error}"))?,
+        ),
+        None => (field, Value::from(value)),
+    };
+    Ok(json!({"op": "add", "path": pointer(field), "value": value}))
+}
+
+fn password(file: Option<PathBuf>, question: &str) -> Result<String, ClientError> {
+    let missing = || ClientError::new("without a terminal, the password needs --password-file");
+    file.map_or_else(
+        || ask_hidden(question).ok_or_else(missing),
+        |file| password_in(&file),
+    )
+}
+
+/// From how many machines a command asks.
+#[derive(Clone, Copy)]
+enum Asks {
+    Always = 1,
+    ForSeveral = 2,
+}
+
+impl LifecycleCommand {
+    pub(super) async fn run(
+        self,
+        print: &dyn Fn(&str),
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        use Asks::{Always, ForSeveral};
+        let mut body = wire::BulkRequest::new(String::new());
+        let (machines, action, what, asks) = match self {
+            Self::Maintenance {
+                state,
+                machines,
+                reason,
+            } if state == "on" => {
+                body.reason = reason;
+                (machines, "set-maintenance", "set maintenance", ForSeveral)
+            }
+            Self::Maintenance { machines, .. } => {
+                (machines, "end-maintenance", "end maintenance", ForSeveral)
+            }
+            Self::Release {
+                machines,
+                erase: false,
+            } => (machines, "release", "release", Always),
+            Self::Release { machines, .. } => {
+                (machines, "erase", "overwrite all disks and release", Always)
+            }
+            Self::Rescue {
+                machines,
+                end: true,
+                ..
+            } => (machines, "unrescue", "restart from the disk", ForSeveral),
+            Self::Rescue {
+                machines,
+                password_file,
+                ..
+            } => {
+                let ask = || password(password_file, "Password for the user `rescue`:");
+                body.rescue_password = (!machines.dry_run).then(ask).transpose()?;
+                (
+                    machines,
+                    "rescue",
+                    "restart into the rescue ramdisk",
+                    Always,
+                )
+            }
+            Self::Edit {
+                machines,
+                name,
+                bmc,
+                password_file,
+                mut set,
+                unset,
+            } => {
+                set.extend(name.map(|name| json!({"op": "add", "path": "/name", "value": name})));
+                set.extend(
+                    unset
+                        .iter()
+                        .map(|field| json!({"op": "remove", "path": pointer(field)})),
+                );
+                let moved = |address| {
+                    let password = password(password_file, "Password of the BMC:")?;
+                    Ok::<_, ClientError>(wire::MovedBmc { address, password })
+                };
+                let bmc = bmc.filter(|_| !machines.dry_run).map(moved).transpose()?;
+                body.edit = Some(wire::EditRequest { patch: set, bmc });
+                (machines, "edit", "edit", ForSeveral)
+            }
+            Self::Retire {
+                machines,
+                undo: true,
+                ..
+            } => (machines, "unretire", "end the retirement", ForSeveral),
+            Self::Retire {
+                machines, reason, ..
+            } => {
+                body.reason = reason;
+                (machines, "retire", "retire", ForSeveral)
+            }
+            Self::Remove(machines) => (machines, "remove", "delete the nodes", Always),
+        };
+        machines.run(action, (what, asks), body, print, warn).await
+    }
+}
+
+impl Selection {
+    async fn run(
+        self,
+        action: &str,
+        (what, asks): (&str, Asks),
+        mut body: wire::BulkRequest,
+        print: &dyn Fn(&str),
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let (operator, path) = (self.admin.operator()?, format!("/admin/v1/bulk/{action}"));
+        let select = self.select.join(" ");
+        if select.trim().is_empty() {
+            return Err(ClientError::new(
+                "the selector is empty; `*` selects all nodes",
+            ));
+        }
+        let limit = (!self.dry_run).then_some(render::NAMES_MAX);
+        let query = wire::SelectQuery {
+            select: select.clone(),
+            limit,
+        };
+        let preview: wire::BulkPreview = operator.fetch(&with_query(&path, &query)).await?;
+        preview.warning.as_deref().inspect(|text| warn(text));
+        if preview.matching == 0 {
+            return Err(ClientError::new(format!("no node matches `{select}`")));
+        }
+        let (count, is_json) = (preview.matching, self.form.is_json());
+        let effects = preview
+            .effects
+            .iter()
+            .map(describe)
+            .collect::<Vec<_>>()
+            .join("\n");
+        if self.dry_run {
+            let names = preview.names.iter().map(display_text);
+            let lines = names.chain([
+                effects,
+                format!("{what}: {count} machines; nothing was changed"),
+            ]);
+            print(&match is_json {
+                true => format!("{:#}", json!(preview)),
+                false => lines
+                    .filter(|line| !line.is_empty())
+                    .collect::<Vec<_>>()
+                    .join("\n"),
+            });
+            return Ok(());
+        }
+        if !self.yes && count >= asks as usize {
+            let names = || render::names(&preview.names, count as u64);
+            let shown = if effects.is_empty() { names() } else { effects };
+            match ask(&format!("{shown}\n{}", question_of(what, &preview))) {
+                Some(true) => body.digest = Some(preview.digest),
+                Some(false) => return Err(ClientError::new("nothing was changed")),
+                None => {
+                    return Err(ClientError::new(
+                        "nothing was changed: without a terminal, this needs --yes",
+                    ));
+                }
+            }
+        }
+        (body.select, body.as_of) = (select, preview.as_of);
+        (body.at_once, body.failures) = (self.at_once, self.failures);
+        if !is_json {
+            return operator.run_bulk(&path, &body, print).await;
+        }
+        let summary = operator.follow_bulk(&path, &body, &|_| {}).await?;
+        print(&format!("{:#}", json!(summary)));
+        Outcome::of(&summary).report(&|_| {})
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_text_unless_it_is_marked_as_json() {
+        for (text, path, value) in [
+            ("extra/asset=007", "/extra/asset", json!("007")),
+            ("/description=a:=b", "/description", json!("a:=b")),
+            ("automated_clean:=false", "/automated_clean", json!(false)),
+        ] {
+            assert_eq!(
+                assignment(text),
+                Ok(json!({"op": "add", "path": path, "value": value}))
+            );
+        }
+        assert!(assignment("name").is_err() && assignment("name:=x").is_err());
+    }
+}

@@ -1,0 +1,96 @@
+//! Takes a machine to `available`: ends its instance, or repeats a step that has failed.
+
+use crate::backend::Request;
+use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
+use crate::retry::Retries;
+use baton_model::hardware::{Erasure, Provided};
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::record::NodeRecord;
+use serde_json::json;
+
+pub(super) struct Release {
+    /// Whether all disks are overwritten, whatever automated cleaning does.
+    pub(super) overwrites: bool,
+    pub(super) provided: Provided,
+}
+
+/// What the last request has begun. Each is requested at most once, and in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    Nothing,
+    Undeploying,
+    Managing,
+    Overwriting,
+    Providing,
+    Ended,
+}
+
+/// Describes what a release does to the disks of a node, for a preview.
+pub(super) fn effect(node: &NodeRecord, provided: Provided) -> &'static str {
+    match provided.erasure_of(node) {
+        _ if node.provision_state == State::Available => "it is available, and stays as it is",
+        Erasure::Nothing => {
+            "nothing is erased, because automated cleaning is off or has no such step"
+        }
+        Erasure::Metadata => {
+            "partition tables and file systems of all disks are removed; the data is not overwritten"
+        }
+        Erasure::Data => "all disks are overwritten, which can take hours",
+        Erasure::Runbook => "the runbook for automated cleaning decides what is erased",
+    }
+}
+
+impl Kind for Release {
+    type Stage = Stage;
+    const FIRST: Stage = Stage::Nothing;
+    /// Otherwise a machine could stay `available` with the data of its last user.
+    const OUTLASTS_CLIENT: bool = true;
+    const RETRIES: Retries = Retries::PROVISION;
+
+    fn next(&self, last: &Stage, view: &View<'_>) -> Next<Stage> {
+        let (node, state, last) = (view.node, view.node.provision_state, *last);
+        if last == Stage::Ended {
+            return Ok(Step::Done);
+        }
+        // An undeployment also aborts a deployment.
+        let can_undeploy = last == Stage::Nothing && state.after(Verb::Delete).is_some();
+        if let Some(activity) = view.activity().filter(|_| !can_undeploy) {
+            return view.wait_for(activity);
+        }
+        if last != Stage::Nothing && (state.is_failed() || state == State::Enroll) {
+            return Err(node.last_error.as_deref().unwrap_or(state.as_str()).into());
+        }
+        let is_automatic = self.provided.erasure_of(node) == Erasure::Data;
+        let must_overwrite = self.overwrites
+            && last < Stage::Overwriting
+            && !(is_automatic
+                && (last == Stage::Undeploying || state == State::Manageable && !node.retired));
+        let end = |text: &str| Ok(Step::Report(text.to_owned(), Stage::Ended));
+        let (request, next) = match state {
+            _ if can_undeploy => (Request::verb(Verb::Delete), Stage::Undeploying),
+            _ if node.has_instance() => {
+                let text = format!("it is {state} and belongs to an instance or an allocation");
+                return Err(Failure::skipped(text));
+            }
+            State::Available if !must_overwrite => return end("available"),
+            State::Manageable if must_overwrite => {
+                let steps = json!([{"interface": "deploy", "step": "erase_devices"}]);
+                (
+                    Request::verb_with(Verb::Clean, "clean_steps", steps),
+                    Stage::Overwriting,
+                )
+            }
+            State::Manageable if node.retired => return end("manageable, because it is retired"),
+            State::Manageable => (Request::verb(Verb::Provide), Stage::Providing),
+            _ => (Request::verb(Verb::Manage), Stage::Managing),
+        };
+        if next <= last {
+            return Err("somebody else has changed the node meanwhile".into());
+        }
+        check_in_service(node)?;
+        if node.protected {
+            return Err(Failure::skipped("it is protected"));
+        }
+        Ok(Step::Send(request, next))
+    }
+}

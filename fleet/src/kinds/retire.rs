@@ -1,0 +1,69 @@
+//! Takes a machine out of use for good. None of these kinds touches an instance or a disk.
+
+use crate::backend::Request;
+use crate::kind::{Failure, Kind, Next, Step, View};
+use crate::retry::Retries;
+use baton_model::node::provision::{ProvisionState as State, Verb};
+use serde_json::json;
+
+pub(super) enum Retire<'a> {
+    /// It gets no further instance. With the reason.
+    Begin(Option<&'a str>),
+    End,
+    /// The node is deleted.
+    Remove,
+}
+
+#[derive(PartialEq, Eq)]
+pub(super) enum Stage {
+    Nothing,
+    Managing,
+    Ended,
+}
+
+impl Kind for Retire<'_> {
+    type Stage = Stage;
+    const FIRST: Stage = Stage::Nothing;
+    const RETRIES: Retries = Retries::TAKEOVER;
+
+    fn next(&self, stage: &Stage, view: &View<'_>) -> Next<Stage> {
+        let (node, state) = (view.node, view.node.provision_state);
+        let add = |path: &str, value| json!({"op": "add", "path": path, "value": value});
+        let needs_manage = match self {
+            _ if *stage == Stage::Ended => return Ok(Step::Done),
+            // The API would delete it, if it is in maintenance.
+            Self::Remove if node.has_instance() => {
+                return Err(Failure::skipped(
+                    "it has an instance; `baton release` ends that",
+                ));
+            }
+            Self::Remove if view.activity().is_some() => {
+                return Err(Failure::skipped(format!("it is {state}")));
+            }
+            Self::Remove => {
+                !node.maintenance && !matches!(state, State::Manageable | State::Enroll)
+            }
+            Self::Begin(_) => state == State::Available,
+            Self::End => false,
+        };
+        Ok(match self {
+            _ if needs_manage && *stage == Stage::Managing => view.wait_minutes(1)?,
+            _ if needs_manage && node.has_instance() => {
+                return Err(Failure::skipped(
+                    "it belongs to an instance or an allocation",
+                ));
+            }
+            _ if needs_manage => Step::Send(Request::verb(Verb::Manage), Stage::Managing),
+            Self::Begin(reason) => {
+                let reason = reason.map(|text| add("/retired_reason", json!(text)));
+                let patch = [add("/retired", json!(true))].into_iter().chain(reason);
+                Step::Send(Request::Patch(patch.collect()), Stage::Ended)
+            }
+            Self::End => Step::Send(
+                Request::Patch(json!([add("/retired", json!(false))])),
+                Stage::Ended,
+            ),
+            Self::Remove => Step::Send(Request::Delete, Stage::Ended),
+        })
+    }
+}
