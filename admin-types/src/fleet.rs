@@ -91,7 +91,8 @@ pub struct Details {
     /// This and the following fields are there since 0.4.0.
     pub uuid: Option<String>,
     pub serial: Option<String>,
-    /// A URL with the scheme `ipmi`, `https` or `http`.
+    /// A URL with the scheme `ipmi`, `https` or `http`. Null if a URL does not suffice, as with
+    /// IPMI bridging.
     pub bmc: Option<String>,
     pub system_id: Option<Box<str>>,
     /// Null unless it has been assigned.

@@ -71,6 +71,7 @@ impl EnrollArgs {
     /// Asks for confirmation. Returns the certificates that new BMCs may have; `None` to cancel.
     fn review(
         &self,
+        operator: &AdminClient,
         changing: &[&wire::EnrollMachine],
     ) -> Result<Option<BTreeSet<String>>, ClientError> {
         let mut trusted: BTreeSet<String> = self.trust.iter().cloned().collect();
@@ -83,7 +84,7 @@ impl EnrollArgs {
                     "nothing was changed: without a terminal, the certificates above need --yes, or --trust SHA256 for each",
                 ));
             }
-            return Ok(Some(trusted));
+            return Ok(operator.confirm("").then_some(trusted));
         }
         let count = changing.len();
         let question = match new.len() {
@@ -216,7 +217,7 @@ impl AdminClient {
                 ))),
             };
         }
-        let trusted = args.review(&changing)?;
+        let trusted = args.review(self, &changing)?;
         let trusted = trusted.ok_or_else(|| ClientError::new("cancelled; nothing was changed"))?;
         body.trust = Vec::from_iter(trusted);
         let (path, mut rotated) = ("/admin/v1/enroll", Ok(()));

@@ -1,20 +1,56 @@
-//! `baton nodes --columns` and `--format`: the nodes as a table, JSON, CSV or an Ansible inventory.
+//! `baton nodes`: prints nodes as a table, JSON, CSV or an Ansible inventory.
 
-use super::nodes::Node;
+use super::args::{AdminArgs, FormatArgs, names};
+use super::nodes::{self, Node};
 use super::status::{columns, display_text};
 use super::{AdminClient, ClientError, with_query};
 use baton_admin_types as wire;
 use clap::ValueEnum;
+use clap_complete::engine::ArgValueCompleter;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
+use std::net::IpAddr;
 
 /// Number of names in one request for details, which keeps its URL below 16 KiB.
 const NAMES_AT_ONCE: usize = 50;
 
+/// The arguments of `baton nodes`.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct NodesArgs {
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
+    /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
+    /// `rack=r12` or `state=active`. Default: all nodes.
+    #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
+    select: Vec<String>,
+    /// The facts to print, separated by commas.
+    #[arg(long, value_delimiter = ',', ignore_case = true)]
+    columns: Vec<Column>,
+    /// How to print them.
+    #[arg(long, conflicts_with_all = ["json", "output"])]
+    format: Option<Format>,
+    #[command(flatten)]
+    form: FormatArgs,
+}
+
+impl NodesArgs {
+    /// Returns the arguments that list all nodes.
+    pub(super) const fn all(admin: AdminArgs, form: FormatArgs) -> Self {
+        Self {
+            admin,
+            select: Vec::new(),
+            columns: Vec::new(),
+            format: None,
+            form,
+        }
+    }
+}
+
 /// How nodes are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Format {
+enum Format {
     /// Aligned columns.
     Table,
     /// A list of objects.
@@ -27,7 +63,7 @@ pub(super) enum Format {
 
 /// A fact about a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Column {
+enum Column {
     Name,
     Uuid,
     State,
@@ -67,12 +103,10 @@ impl Column {
             Self::Conductor => listed(&node.conductor),
             Self::Rack => listed(&node.rack),
             Self::Address => {
+                // A tenant can write it, and SSH would take some texts for options.
                 let fixed = details.static_address["address"].as_str();
-                json!(
-                    node.address
-                        .as_deref()
-                        .or(fixed.and_then(|text| text.split('/').next()))
-                )
+                let fixed = fixed.and_then(|text| text.split('/').next()?.parse::<IpAddr>().ok());
+                json!(node.address.clone().or(fixed.map(|ip| ip.to_string())))
             }
             Self::Bmc => json!(details.bmc),
             Self::Mac => json!(details.mac),
@@ -185,8 +219,30 @@ fn ansible(rows: &[Row], chosen: &[Column]) -> String {
 }
 
 impl AdminClient {
-    /// Formats the selected nodes. Without `chosen` columns, a format has its own.
-    pub(super) async fn export(
+    /// Formats the selected nodes.
+    pub(super) async fn nodes(
+        &self,
+        args: &NodesArgs,
+        warn: &dyn Fn(&str),
+    ) -> Result<String, ClientError> {
+        let nodes = self.selected(&args.select.join(" "), warn).await?;
+        match (args.format, args.form.is_json(), &args.columns[..]) {
+            (None, true, []) => Ok(nodes::json(nodes)),
+            (None | Some(Format::Table), _, []) => Ok(nodes::table(nodes)),
+            (Some(Format::Json), _, []) => {
+                self.export(nodes, Format::Json, Column::value_variants())
+                    .await
+            }
+            (None, true, chosen) => self.export(nodes, Format::Json, chosen).await,
+            (format, _, chosen) => {
+                self.export(nodes, format.unwrap_or(Format::Table), chosen)
+                    .await
+            }
+        }
+    }
+
+    /// Formats nodes with their details. Without `chosen` columns, a format has its own.
+    async fn export(
         &self,
         nodes: Vec<Node>,
         format: Format,

@@ -36,9 +36,9 @@ pub use deploy::DeployArgs;
 pub use doctor::CheckStart;
 pub use dry_run::DryRunArgs;
 pub use enroll::EnrollArgs;
+pub use export::NodesArgs;
 pub use import::IronicArgs;
 pub use lifecycle::{LifecycleCommand, Selection};
-pub use nodes::NodesArgs;
 pub use password::{PasswordCommand, RunArgs};
 pub use power::{PowerAction, PowerArgs};
 

@@ -1,35 +1,10 @@
-//! `baton nodes`: lists nodes. For other commands, this module also finds the nodes that match a
-//! selector (names, patterns and filters).
+//! Finds the nodes that match a selector (names, patterns and filters), and lists their states.
 
-use super::args::{AdminArgs, FormatArgs, names};
-use super::export::{Column, Format};
 use super::status::columns;
 use super::{AdminClient, ClientError, with_query};
 use baton_admin_types as wire;
-use clap::ValueEnum as _;
-use clap_complete::engine::ArgValueCompleter;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-
-/// The arguments of `baton nodes`.
-#[derive(Debug, clap::Args)]
-#[group(skip)]
-pub struct NodesArgs {
-    #[command(flatten)]
-    pub(super) admin: AdminArgs,
-    /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
-    /// `rack=r12` or `state=active`. Default: all nodes.
-    #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
-    select: Vec<String>,
-    /// The facts to print, separated by commas.
-    #[arg(long, value_delimiter = ',', ignore_case = true)]
-    columns: Vec<Column>,
-    /// How to print them.
-    #[arg(long, conflicts_with_all = ["json", "output"])]
-    format: Option<Format>,
-    #[command(flatten)]
-    form: FormatArgs,
-}
 
 /// A node as `/admin/v1/fleet` reports it.
 pub(super) struct Node {
@@ -78,7 +53,7 @@ fn read(fleet: &wire::Fleet) -> Vec<Node> {
     nodes
 }
 
-fn table(nodes: Vec<Node>) -> String {
+pub(super) fn table(nodes: Vec<Node>) -> String {
     let mut rows = vec![["NAME", "STATE", "POWER", "CONDUCTOR", "RACK", ""].map(str::to_owned)];
     rows.extend(nodes.into_iter().map(|node| {
         // Scripts split the columns before it, so whatever is optional shares the last one.
@@ -99,19 +74,6 @@ fn table(nodes: Vec<Node>) -> String {
     columns(&rows)
 }
 
-impl NodesArgs {
-    /// Returns the arguments that list all nodes.
-    pub(super) const fn all(admin: AdminArgs, form: FormatArgs) -> Self {
-        Self {
-            admin,
-            select: Vec::new(),
-            columns: Vec::new(),
-            format: None,
-            form,
-        }
-    }
-}
-
 impl AdminClient {
     /// Returns the nodes that match the selector, or all nodes if it is empty.
     pub(super) async fn selected(
@@ -129,39 +91,18 @@ impl AdminClient {
         }
         Ok(read(&fleet))
     }
+}
 
-    /// Formats the selected nodes.
-    pub(super) async fn nodes(
-        &self,
-        args: &NodesArgs,
-        warn: &dyn Fn(&str),
-    ) -> Result<String, ClientError> {
-        let nodes = self.selected(&args.select.join(" "), warn).await?;
-        let plain = if args.form.is_json() {
-            Format::Json
-        } else {
-            Format::Table
-        };
-        match (args.format, &args.columns[..]) {
-            (None, []) if args.form.is_json() => {}
-            (None | Some(Format::Table), []) => return Ok(table(nodes)),
-            (Some(Format::Json), []) => {
-                return self
-                    .export(nodes, Format::Json, Column::value_variants())
-                    .await;
-            }
-            (format, chosen) => return self.export(nodes, format.unwrap_or(plain), chosen).await,
-        }
-        let node = |node: Node| {
-            json!({
-                "name": node.name, "provision_state": node.state, "power": node.power, "conductor": node.conductor,
-                "rack": node.rack, "maintenance": node.is_in_maintenance, "address": node.address,
-                "system_started": (node.is_silent || node.address.is_some()).then_some(!node.is_silent),
-            })
-        };
-        let nodes: Vec<Value> = nodes.into_iter().map(node).collect();
-        Ok(format!("{:#}", Value::Array(nodes)))
-    }
+/// Formats nodes as `baton nodes --json` does without `--columns`.
+pub(super) fn json(nodes: Vec<Node>) -> String {
+    let node = |node: Node| {
+        json!({
+            "name": node.name, "provision_state": node.state, "power": node.power, "conductor": node.conductor,
+            "rack": node.rack, "maintenance": node.is_in_maintenance, "address": node.address,
+            "system_started": (node.is_silent || node.address.is_some()).then_some(!node.is_silent),
+        })
+    };
+    format!("{:#}", Value::from_iter(nodes.into_iter().map(node)))
 }
 
 #[cfg(test)]

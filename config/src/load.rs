@@ -63,6 +63,16 @@ impl Config {
     }
 }
 
+/// What `site_defaults` stands for. `baton setup` does not write these lines, because scripts add
+/// the same keys to its file, and TOML allows a key only once.
+const SITE_DEFAULTS: &str = r#"[DEFAULT]
+enabled_console_interfaces = ["ipmitool-socat", "redfish-ssh", "redfish-graphical", "no-console"]
+enabled_firmware_interfaces = ["redfish", "no-firmware"]
+enabled_rescue_interfaces = ["agent", "no-rescue"]
+[deploy]
+fast_track = true
+"#;
+
 impl Loading {
     fn load(self, path: Option<&Path>, env: &Environment) -> Result<Config, ConfigErrors> {
         let Some(path) = path else {
@@ -86,6 +96,14 @@ impl Loading {
             source.sort_by_key(|given| self.current_name(given).is_none());
             for given in source {
                 self.take(given);
+            }
+        }
+        if self.config.default.site_defaults {
+            for given in file::parse("site_defaults", SITE_DEFAULTS).0 {
+                let mut set = self.config.origins.keys();
+                if !set.any(|(section, key)| *section == given.section && *key == given.key) {
+                    self.take(given);
+                }
             }
         }
         self.finish()

@@ -156,7 +156,7 @@ impl Config {
         let priorities = self.clean_priorities();
         let runs = |step: &str| priorities.get(step) != Some(&0);
         Provided {
-            cleans: conductor.automated_clean,
+            skips_cleaning: !conductor.automated_clean,
             erasure: if self.cleaning_runbooks().is_some() {
                 Erasure::Runbook
             } else if runs("deploy.erase_devices") {

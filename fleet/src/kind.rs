@@ -31,6 +31,11 @@ pub trait Kind: Send + Sync {
     /// Why the operation ends for this machine.
     fn next(&self, stage: &Self::Stage, view: &View<'_>) -> Next<Self::Stage>;
 
+    /// Like [`Self::OUTLASTS_CLIENT`], for a kind in which that depends on the stage.
+    fn outlasts_client(_: &Self::Stage) -> bool {
+        Self::OUTLASTS_CLIENT
+    }
+
     /// Returns a request that removes what would block the next one. It is sent first, and again
     /// each second until that one has a response. Its own result is ignored.
     fn unblock(_: &ClusterState, _: &NodeRecord) -> Option<Request> {

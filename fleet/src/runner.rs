@@ -105,7 +105,14 @@ impl Runner {
                 Step::Send(request, next) => (request, Some(next)),
                 Step::Read(request) => (request, None),
                 Step::Wait(activity) => {
-                    self.wait::<K>(node, activity, &mut waiting, changed).await;
+                    self.wait(
+                        K::outlasts_client(&stage),
+                        node,
+                        activity,
+                        &mut waiting,
+                        changed,
+                    )
+                    .await;
                     continue;
                 }
                 Step::Enter(next) => return Ok(Some(next)),
@@ -161,7 +168,7 @@ impl Runner {
             is_halted: false,
         };
         let is_cancelled = match &self.origin {
-            Origin::Client { lines, .. } => lines.is_closed() && !K::OUTLASTS_CLIENT,
+            Origin::Client { lines, .. } => lines.is_closed() && !K::outlasts_client(stage),
             Origin::Rollout { machine, .. } => {
                 let rollouts = state.rollouts();
                 let status = rollouts
@@ -241,8 +248,9 @@ impl Runner {
     }
 
     /// Returns when the node changes, the client disconnects, or a report was due.
-    async fn wait<K: Kind>(
+    async fn wait(
         &self,
+        outlasts_client: bool,
         node: NodeId,
         activity: Option<&'static str>,
         waiting: &mut Waiting,
@@ -261,7 +269,7 @@ impl Runner {
         }
         tokio::select! {
             biased;
-            () = lines.closed(), if !K::OUTLASTS_CLIENT => return,
+            () = lines.closed(), if !outlasts_client => return,
             () = changed => return,
             () = sleep_until(waiting.since + REPORT_INTERVAL * (waiting.minutes + 1)) => waiting.minutes += 1,
         }

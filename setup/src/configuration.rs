@@ -27,12 +27,6 @@ const OF_ONE_CONDUCTOR: [(&str, &str); 16] = [
     ("pxe", "tftp_server"),
 ];
 
-const FEATURES: &str = r#"enabled_console_interfaces = ["ipmitool-socat", "redfish-ssh", "redfish-graphical", "no-console"]
-enabled_firmware_interfaces = ["redfish", "no-firmware"]
-enabled_rescue_interfaces = ["agent", "no-rescue"]
-default_rescue_interface = "agent"
-"#;
-
 fn template(site: &Site, layout: &Layout) -> String {
     let (name, address, ports) = (&site.own().name, site.own().address, site.ports());
     let [kernel, ramdisk] = layout.agent();
@@ -60,14 +54,13 @@ fn template(site: &Site, layout: &Layout) -> String {
     let others: Vec<_> = others
         .map(|other| format!("{}:{}", other.address, ports.cluster))
         .collect();
-    let features = match site.has_all_features {
-        true => FEATURES,
+    let defaults = match site.has_site_defaults {
+        true => {
+            "# Consoles, rescue and firmware updates are enabled, and `fast_track` is on.\nsite_defaults = true\n"
+        }
         false => "",
     };
     let mut more = String::new();
-    if site.fast_track {
-        more += "# Machines keep running the agent after cleaning, which saves the deployment a boot.\nfast_track = true\n";
-    }
     if site.boots_known_only {
         more += &format!("dhcp_hosts_directory = \"{}\"\n", layout.hosts().display());
     }
@@ -84,7 +77,7 @@ auth_strategy = "http_basic"
 http_basic_auth_user_file = "{users}"
 {boot}
 enabled_inspect_interfaces = ["redfish", "agent", "no-inspect"]
-{features}
+{defaults}
 [conductor]
 deploy_kernel = "file://{kernel}"
 deploy_ramdisk = "file://{ramdisk}"

@@ -161,11 +161,9 @@ pub(super) struct Site {
     /// Whether dnsmasq offers a boot file only to the machines that the conductor lists.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) boots_known_only: bool,
+    /// `[DEFAULT] site_defaults`
     #[serde(default, skip_serializing_if = "Not::not")]
-    pub(super) fast_track: bool,
-    /// Whether consoles, rescue and firmware updates are enabled.
-    #[serde(default, skip_serializing_if = "Not::not")]
-    pub(super) has_all_features: bool,
+    pub(super) has_site_defaults: bool,
     /// The branch of the published deploy agent. `None` is `master`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) agent_branch: Option<String>,
@@ -186,8 +184,7 @@ impl Site {
             relays: Vec::new(),
             bmc_address: None,
             boots_known_only: true,
-            fast_track: true,
-            has_all_features: true,
+            has_site_defaults: true,
             agent_branch: Some(STABLE_BRANCH.to_owned()),
         }
     }

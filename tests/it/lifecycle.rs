@@ -92,6 +92,12 @@ fn a_machine_is_rescued_released_retired_and_removed() {
         true,
         "because it is retired",
     );
+    says(
+        &site,
+        "release sim-00001 --yes",
+        false,
+        "only --erase cleans it",
+    );
     baton(&site, "retire sim-00001 --undo", true);
     says(&site, "release sim-00001 --yes", true, "available");
     let summary = baton(&site, "remove sim-00000 sim-00002 --yes --json", true);
@@ -111,6 +117,12 @@ fn a_machine_is_rescued_released_retired_and_removed() {
 #[ignore = "needs programs"]
 fn nodes_are_edited_and_exported() {
     let site = Rehearsal::enroll(MACHINES);
+    // Scripts for version 0.3 add these keys to the file of `baton setup`.
+    site.succeeds(
+        r#"sed -e '/^.deploy.$/a fast_track = false' -e '/^.DEFAULT.$/a enabled_rescue_interfaces = ["no-rescue"]' site/baton.toml > edited.toml"#,
+    );
+    let shown = site.succeeds("baton config show edited.toml");
+    assert!(shown.contains("fast_track = false") && shown.contains("redfish-ssh"));
     says(
         &site,
         "edit sim-00000 --name sim-00001",

@@ -9,6 +9,7 @@ use crate::http::ident::parse_uuid;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
 use baton_model::driver::BmcTarget;
+use baton_model::driver::redfish::SERVICE_ROOT;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
 use baton_model::nic;
@@ -88,6 +89,9 @@ fn details(state: &ClusterState, node: &NodeRecord, stored: Option<&Object>) -> 
     let source = instance["image_source"].as_str();
     let source = source.or_else(|| instance["boot_iso"].as_str());
     let (bmc, system_id) = match bmc_target(node) {
+        // The URL would lead to another machine.
+        Ok(BmcTarget::Ipmi(bmc)) if bmc.bridge.is_some() => (None, None),
+        Ok(BmcTarget::Redfish(bmc)) if &*bmc.root != SERVICE_ROOT => (None, None),
         Ok(BmcTarget::Redfish(bmc)) => (Some(bmc.origin.to_string()), bmc.system_id.clone()),
         Ok(BmcTarget::Ipmi(bmc)) if bmc.address.contains(':') => {
             (Some(format!("ipmi://[{}]:{}", bmc.address, bmc.port)), None)

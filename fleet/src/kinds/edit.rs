@@ -11,6 +11,12 @@ use baton_model::node::record::NodeRecord;
 use baton_model::url::Url;
 use serde_json::{Value, json};
 
+const OTHER_SECRETS: [&str; 3] = [
+    "ipmi_hex_kg_key",
+    "redfish_ssh_password",
+    "redfish_vnc_password",
+];
+
 pub(super) struct Edit<'a>(pub(super) &'a EditRequest);
 
 impl Kind for Edit<'_> {
@@ -25,6 +31,21 @@ impl Kind for Edit<'_> {
         let mut patch = self.0.patch.clone();
         if let Some(bmc) = &self.0.bmc {
             patch.extend(moved(view.node, &bmc.address, &bmc.password)?);
+            // The API would remove them with the former address.
+            let info = view.node.driver_info.to_map();
+            let is_set = |key| {
+                patch
+                    .iter()
+                    .any(|one| one["path"] == format!("/driver_info/{key}"))
+            };
+            if let Some(key) = OTHER_SECRETS
+                .iter()
+                .find(|key| info.contains_key(**key) && !is_set(**key))
+            {
+                return Err(
+                    format!("the new address also needs `--set driver_info/{key}=VALUE`").into(),
+                );
+            }
         }
         Ok(Step::Send(Request::Patch(patch.into()), true))
     }

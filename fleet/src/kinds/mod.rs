@@ -79,8 +79,6 @@ pub const ACTIONS: [(&str, Action); 20] = [
 pub struct Arguments {
     /// A request that has passed [`Action::check`].
     pub request: BulkRequest,
-    /// What the configuration provides.
-    pub provided: Provided,
     /// A deployment whose image is verified.
     pub deploy: Option<deploy::Deploy>,
 }
@@ -134,11 +132,7 @@ impl Action {
         node: NodeId,
         arguments: &Arguments,
     ) -> Result<(), Failure> {
-        let Arguments {
-            request,
-            deploy,
-            provided,
-        } = arguments;
+        let Arguments { request, deploy } = arguments;
         let reason = &request.reason;
         match self {
             Self::Power(request) => runner.run(node, &power::Power(request)).await,
@@ -150,16 +144,8 @@ impl Action {
             Self::Sync => runner.run(node, &sync::PowerSync).await,
             Self::Deploy => runner.run(node, deploy.as_ref().ok_or("no image")?).await,
             Self::Release | Self::Erase => {
-                let (overwrites, provided) = (self == Self::Erase, *provided);
-                runner
-                    .run(
-                        node,
-                        &Release {
-                            overwrites,
-                            provided,
-                        },
-                    )
-                    .await
+                let overwrites = self == Self::Erase;
+                runner.run(node, &Release { overwrites }).await
             }
             Self::Rescue => {
                 let password = request.rescue_password.as_deref().unwrap_or_default();

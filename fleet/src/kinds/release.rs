@@ -11,8 +11,9 @@ use serde_json::json;
 pub(super) struct Release {
     /// Whether all disks are overwritten, whatever automated cleaning does.
     pub(super) overwrites: bool,
-    pub(super) provided: Provided,
 }
+
+const RETIRED: &str = "it is retired, so only --erase cleans it";
 
 /// What the last request has begun. Each is requested at most once, and in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +29,10 @@ pub(super) enum Stage {
 /// Describes what a release does to the disks of a node, for a preview.
 pub(super) fn effect(node: &NodeRecord, provided: Provided) -> &'static str {
     match provided.erasure_of(node) {
+        _ if node.protected || node.maintenance => {
+            "it is protected or in maintenance, and is left alone"
+        }
+        _ if node.retired && !node.has_instance() => RETIRED,
         _ if node.provision_state == State::Available => "it is available, and stays as it is",
         Erasure::Nothing => {
             "nothing is erased, because automated cleaning is off or has no such step"
@@ -43,9 +48,12 @@ pub(super) fn effect(node: &NodeRecord, provided: Provided) -> &'static str {
 impl Kind for Release {
     type Stage = Stage;
     const FIRST: Stage = Stage::Nothing;
-    /// Otherwise a machine could stay `available` with the data of its last user.
-    const OUTLASTS_CLIENT: bool = true;
     const RETRIES: Retries = Retries::PROVISION;
+
+    /// A machine that has begun must not stay `available` with the data of its last user.
+    fn outlasts_client(last: &Stage) -> bool {
+        *last != Stage::Nothing
+    }
 
     fn next(&self, last: &Stage, view: &View<'_>) -> Next<Stage> {
         let (node, state, last) = (view.node, view.node.provision_state, *last);
@@ -60,11 +68,7 @@ impl Kind for Release {
         if last != Stage::Nothing && (state.is_failed() || state == State::Enroll) {
             return Err(node.last_error.as_deref().unwrap_or(state.as_str()).into());
         }
-        let is_automatic = self.provided.erasure_of(node) == Erasure::Data;
-        let must_overwrite = self.overwrites
-            && last < Stage::Overwriting
-            && !(is_automatic
-                && (last == Stage::Undeploying || state == State::Manageable && !node.retired));
+        let must_overwrite = self.overwrites && last < Stage::Overwriting;
         let end = |text: &str| Ok(Step::Report(text.to_owned(), Stage::Ended));
         let (request, next) = match state {
             _ if can_undeploy => (Request::verb(Verb::Delete), Stage::Undeploying),
@@ -80,7 +84,12 @@ impl Kind for Release {
                     Stage::Overwriting,
                 )
             }
-            State::Manageable if node.retired => return end("manageable, because it is retired"),
+            State::Manageable
+                if node.retired && matches!(last, Stage::Undeploying | Stage::Overwriting) =>
+            {
+                return end("manageable, because it is retired");
+            }
+            _ if node.retired && !must_overwrite => return Err(Failure::skipped(RETIRED)),
             State::Manageable => (Request::verb(Verb::Provide), Stage::Providing),
             _ => (Request::verb(Verb::Manage), Stage::Managing),
         };

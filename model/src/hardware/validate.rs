@@ -43,8 +43,8 @@ pub struct Provided {
     pub disallows_bios: bool,
     /// `[conductor] disallowed_deployment_boot_modes` has `uefi`.
     pub disallows_uefi: bool,
-    /// `[conductor] automated_clean`
-    pub cleans: bool,
+    /// `[conductor] automated_clean` is off.
+    pub skips_cleaning: bool,
     /// What automated cleaning erases.
     pub erasure: Erasure,
 }
@@ -53,11 +53,11 @@ pub struct Provided {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Erasure {
     /// It leaves them alone.
-    #[default]
     Nothing,
     /// It removes partition tables and the signatures of file systems.
     Metadata,
     /// It overwrites them.
+    #[default]
     Data,
     /// A runbook decides.
     Runbook,
@@ -67,7 +67,7 @@ impl Provided {
     /// Returns what automated cleaning erases on this node.
     #[must_use]
     pub fn erasure_of(self, node: &NodeRecord) -> Erasure {
-        match node.automated_clean.unwrap_or(self.cleans) {
+        match node.automated_clean.unwrap_or(!self.skips_cleaning) {
             true => self.erasure,
             false => Erasure::Nothing,
         }

@@ -214,12 +214,7 @@ pub(super) async fn run(
                 Err(error) => return operation.fail(&error.into()),
             }
         }
-        let (admin, provided) = (&*admin, caller.provided());
-        let arguments = &Arguments {
-            request,
-            deploy,
-            provided,
-        };
+        let (admin, arguments) = (&*admin, &Arguments { request, deploy });
         let each = operation.run_each(|node, runner| async move {
             tokio::select! {
                 biased;

@@ -208,14 +208,24 @@ fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &Login) -> Va
         let class = options.default_resource_class.as_deref();
         body["resource_class"] = class.unwrap_or(RESOURCE_CLASS).into();
     }
-    // The default of the type `redfish` is no console.
-    let consoles = options.enabled.interfaces.get(&Slot::Console);
-    if body["console_interface"].is_null()
-        && login.protocol == Protocol::Redfish
-        && !options.enabled.defaults.contains_key(&Slot::Console)
-        && consoles.is_some_and(|all| all.iter().any(|name| &**name == "redfish-ssh"))
+    // The hardware types default to no rescue, and `redfish` to no console, even if one is enabled.
+    let console = (login.protocol == Protocol::Redfish).then_some((
+        Slot::Console,
+        "console_interface",
+        "redfish-ssh",
+    ));
+    for (slot, field, name) in
+        console
+            .into_iter()
+            .chain([(Slot::Rescue, "rescue_interface", "agent")])
     {
-        body["console_interface"] = "redfish-ssh".into();
+        let mut enabled = options.enabled.interfaces.get(&slot).into_iter().flatten();
+        if body[field].is_null()
+            && !options.enabled.defaults.contains_key(&slot)
+            && enabled.any(|one| &**one == name)
+        {
+            body[field] = name.into();
+        }
     }
     let extra = wanted.extra(true);
     if !extra.is_empty() {
