@@ -11,15 +11,16 @@ mod without_majority;
 use super::caller::Caller;
 use super::error::AdminError;
 use super::fleet::selected_in;
-use super::{Admin, operations};
+use super::{Admin, AdminState, operations};
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
-use axum::extract::{Path, Query};
+use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use baton_admin_types::{BulkLine, BulkPreview, BulkRequest, SelectQuery};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{Item, Limits};
 use baton_fleet::kinds::{self, ACTIONS, Action, Arguments};
+use baton_model::hardware::Provided;
 use baton_model::level::Feature;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
@@ -112,22 +113,29 @@ impl Plan {
 
 /// `GET /admin/v1/bulk/{action}?select=...`
 pub(super) async fn preview(
+    State(admin): AdminState,
     Path(action): Path<String>,
     Query(query): Query<SelectQuery>,
-    caller: Caller,
+    caller: Result<Caller, AdminError>,
 ) -> JsonResult<BulkPreview> {
     let action = parse(&action)?;
-    let records = records(&caller.admin, action).await;
-    blocking(|| describe(&caller, &records, action, &query))
+    let records = records(&admin, action).await;
+    // Other previews work without the Bare Metal API.
+    let provided = match action {
+        Action::Release => caller?.provided(),
+        _ => Provided::default(),
+    };
+    blocking(|| describe(&admin, provided, &records, action, &query))
 }
 
 fn describe(
-    caller: &Caller,
+    admin: &Admin,
+    provided: Provided,
     records: &ClusterState,
     action: Action,
     query: &SelectQuery,
 ) -> JsonResult<BulkPreview> {
-    let plan = Plan::new(&caller.admin, records, action, &query.select)?;
+    let plan = Plan::new(admin, records, action, &query.select)?;
     let limit = query.limit.unwrap_or(usize::MAX);
     let listed = plan.nodes.iter().take(limit);
     let is_active: fn(&NodeRecord) -> bool = match action {
@@ -147,7 +155,7 @@ fn describe(
         digest: plan.digest(),
         deploy: (action == Action::Deploy)
             .then(|| kinds::deploy::preview(records, &plan.nodes, limit.min(PLANS_MAX))),
-        effects: action.effects(&plan.nodes, caller.provided()),
+        effects: action.effects(&plan.nodes, provided),
         warning: plan.warning,
         as_of: records
             .has(Feature::Preconditions)
