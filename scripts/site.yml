@@ -18,6 +18,7 @@ nav:
       - Set up a cluster:
           - how-to/create-a-cluster.md
           - how-to/kubernetes.md
+          - how-to/users.md
           - how-to/authentication.md
           - how-to/encryption.md
           - how-to/audit-log.md
@@ -156,3 +157,4 @@ nav:
           - adr/0056-one-runner-and-one-precondition-for-fleet-operations.md
           - adr/0057-write-the-admin-api-once-as-rust-types.md
           - adr/0058-complete-the-config-drive-when-it-is-served.md
+          - adr/0059-give-each-user-one-generated-token.md

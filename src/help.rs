@@ -3,11 +3,11 @@
 use clap::Command;
 
 /// The groups of commands. A test checks that each command is in one.
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Inspect the fleet",
         &[
-            "status", "top", "nodes", "node", "rack", "console", "dry-run",
+            "status", "top", "nodes", "node", "history", "rack", "console", "dry-run",
         ],
     ),
     (
@@ -44,6 +44,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "support-bundle",
         ],
     ),
+    ("Log in", &["login", "logout", "whoami", "user"]),
     ("Try baton", &["dev", "bmc-sim", "compute-sim"]),
     ("Get help", &["explain", "completion", "man"]),
 ];

@@ -34,8 +34,8 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(5);
 const BUSY: Duration = Duration::from_secs(60);
 
 /// Returns the extra timeout for a synchronous request, whose response waits for the BMC.
-const fn time_of_bmc(request: &NodeRequest) -> Duration {
-    match request {
+fn time_of_bmc(request: &NodeRequest) -> Duration {
+    match request.inner() {
         NodeRequest::Command(command) => BUSY.saturating_add(command.limit()),
         // The same timeouts as in the node actor.
         NodeRequest::Ask(call) if call.is_laborious() => WALK_TIMEOUT,
@@ -94,7 +94,7 @@ impl Router {
         let state = self.state.read();
         let record = state.node(request.node);
         let record = record.ok_or_else(|| Refused::no_such_node(request.node))?;
-        let concerns_work = match request.request.unguarded() {
+        let concerns_work = match request.request.inner() {
             NodeRequest::Heartbeat(_)
             | NodeRequest::Seen(_)
             | NodeRequest::Observed(_)

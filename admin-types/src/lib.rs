@@ -27,6 +27,7 @@ mod fleet;
 mod nodes;
 mod rollouts;
 mod sensors;
+mod users;
 
 pub use baselines::*;
 pub use bmcs::*;
@@ -40,6 +41,7 @@ pub use fleet::*;
 pub use nodes::*;
 pub use rollouts::*;
 pub use sensors::*;
+pub use users::*;
 
 /// The body of each response with an error status.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]

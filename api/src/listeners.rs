@@ -5,7 +5,7 @@
 use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
-use crate::admin::{AdminApi, AdminToken, ApiPorts, is_enrollment};
+use crate::admin::{AdminApi, AdminToken, ApiPorts, OnApiPort, page};
 use crate::audit::AuditLog;
 use crate::bmc_events::BmcEvents;
 use crate::cluster::Cluster;
@@ -13,7 +13,7 @@ use crate::cluster::changes::Changes;
 use crate::http::csrf::{name_of, refuse_foreign_page};
 use crate::http::identity::{Peer, is_public};
 use crate::http::origin::DeployListener;
-use crate::http::service::PublicApi;
+use crate::http::service::{HEALTHCHECK, PublicApi};
 use crate::listen::server::{ServeOptions, serve};
 use crate::listen::tls::Certificate;
 use crate::notifications::metrics::NotificationMetrics;
@@ -27,8 +27,8 @@ use baton_config::sections::AuthStrategy;
 use baton_config::tls::{self, CertificateError};
 use baton_model::node::system::REPORT_PATH;
 use baton_model::port::BoxFuture;
-use hyper::Request;
 use hyper::body::Incoming;
+use hyper::{Request, Uri};
 use prometheus_client::registry::Registry;
 use std::future::Future;
 use std::io;
@@ -145,27 +145,14 @@ where
     B::Error: Into<axum::BoxError>,
 {
     let (mut parts, body) = request.into_parts();
-    let requires_login = api.has_projects() || api.options().admin_requires_login;
-    if let Some(action) = operators.action(&parts, requires_login, is_open) {
-        match api.authorize(&parts, action).await {
-            Ok(identity) => parts.extensions.insert(identity),
-            Err(refused) => return refused.into_response(),
-        };
-    }
     if let Err(refused) = refuse_foreign_page(&parts, &[name_of(&parts)]) {
         return refused.into_response();
     }
-    let path = parts.uri.path();
-    let is_bulk = path.starts_with("/admin/v1/bulk/") || is_enrollment(path);
-    let is_api = path.starts_with("/v1");
-    if (is_bulk || is_api)
-        && let Err(refused) = operators.admit(&mut parts, is_open)
-    {
-        return refused.into_response();
+    if let Err(refused) = operators.gate.admit(&mut parts, api, is_open).await {
+        return refused;
     }
-    if is_bulk {
-        parts.extensions.insert(api.clone());
-    }
+    let is_api = parts.uri.path().starts_with("/v1");
+    parts.extensions.insert(api.clone());
     // A dry run makes the same checks as the Bare Metal API.
     parts.extensions.insert(api.options());
     let request = Request::from_parts(parts, body);
@@ -174,6 +161,29 @@ where
     } else {
         operators.handle(request).await
     }
+}
+
+/// Handles a request to the port of the API, with `[admin] on_api_port`.
+async fn handle_on_api_port(
+    operators: &AdminApi,
+    api: &PublicApi,
+    mut request: Request<Incoming>,
+) -> Response {
+    let path = request.uri().path();
+    if path.starts_with("/admin/") {
+        request.extensions_mut().insert(OnApiPort);
+        return handle_admin_request(operators, api, false, request).await;
+    }
+    // The dashboard's files contain no data, and show the form for the login.
+    if let Some(name) = path.strip_prefix("/page/") {
+        return page::file(name);
+    }
+    match path {
+        "/dashboard" | "/dashboard/" => return page::file("index.html"),
+        "/readyz" => *request.uri_mut() = Uri::from_static(HEALTHCHECK),
+        _ => {}
+    }
+    api.handle(request).await
 }
 
 /// Wraps `handler` to write an audit log line for each audited request.
@@ -320,9 +330,18 @@ impl Listeners {
             let operators = AdminApi::new(ports, token, Arc::new(Mutex::new(metrics)));
             let rollouts = operators.drive_audited(api.clone(), audit.clone());
             let shared_api = api.clone();
+            let is_open = config.default.auth_strategy == AuthStrategy::NoAuth;
+            let on_api_port = (config.admin.on_api_port && !is_open).then(|| operators.clone());
             let handler = audited(audit.clone(), move |request| {
-                let api = shared_api.clone();
-                async move { api.handle(request).await }
+                let (operators, api) = (on_api_port.clone(), shared_api.clone());
+                async move {
+                    match operators {
+                        Some(operators) => {
+                            Box::pin(handle_on_api_port(&operators, &api, request)).await
+                        }
+                        None => api.handle(request).await,
+                    }
+                }
             });
             let address = SocketAddr::new(config.api.host_ip, config.api.port);
             let option = "[api] host_ip, port";
@@ -334,7 +353,6 @@ impl Listeners {
                 &stop,
             )
             .await?;
-            let is_open = config.default.auth_strategy == AuthStrategy::NoAuth;
             let shared_api = api.clone();
             let admin_handler = audited(audit, move |request| {
                 let (operators, api) = (operators.clone(), shared_api.clone());

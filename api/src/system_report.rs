@@ -38,7 +38,7 @@ pub(crate) async fn store(
         }
         Ok(edited(&node, vec![NodeEdit::System(Some(system))]))
     };
-    cluster.change(format!("node {id}"), decide).await
+    cluster.change(None, format!("node {id}"), decide).await
 }
 
 /// Returns the source of the request, unless the system does not have that address, as behind NAT

@@ -1,9 +1,14 @@
 //! The arguments that many commands share.
 
+use super::login::Login;
 use super::{AdminClient, ClientError};
+use baton_config::user::names_admin_endpoint;
 use baton_config::{Config, Environment};
+use baton_terminal::output;
 use clap::Args;
 use clap_complete::engine::CompletionCandidate;
+use serde::Serialize;
+use serde_json::json;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,13 +19,27 @@ pub struct AdminArgs {
     /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
     #[arg(long, short, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
-    /// Admin endpoint of any conductor. Default: `[admin] listen` in the configuration.
+    /// Admin endpoint of any conductor. Default: `[admin] listen` in the configuration or, without
+    /// `--config`, the site of `baton login`.
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) admin: Option<String>,
 }
 
 impl AdminArgs {
     pub(super) fn operator(&self) -> Result<AdminClient, ClientError> {
+        let is_named = self.config.is_some() || self.admin.is_some() || names_admin_endpoint();
+        if !is_named && let Some(login) = Login::stored()? {
+            let requires_yes = load(None)?.admin.require_yes;
+            return Ok(AdminClient {
+                requires_yes,
+                ..login.client()?
+            });
+        }
+        self.conductor()
+    }
+
+    /// Ignores `baton login`, for the commands that concern one certain conductor.
+    pub(super) fn conductor(&self) -> Result<AdminClient, ClientError> {
         AdminClient::new(&load(self.config.as_deref())?, self.admin.as_deref())
     }
 }
@@ -28,7 +47,7 @@ impl AdminArgs {
 /// Arguments that select the output format.
 #[derive(Clone, Debug, Args)]
 pub struct FormatArgs {
-    /// Print JSON.
+    /// Print the result as JSON, and any progress to standard error.
     #[arg(long)]
     json: bool,
     /// Output format, as in `kubectl` and `openstack`.
@@ -40,9 +59,53 @@ impl FormatArgs {
     pub(super) const fn is_json(&self) -> bool {
         self.json || self.output.is_some()
     }
+
+    /// Returns the result of a command as JSON, or else `text`.
+    pub(super) fn either(&self, result: &impl Serialize, text: String) -> String {
+        if self.is_json() {
+            format!("{:#}", json!(result))
+        } else {
+            text
+        }
+    }
+
+    /// Returns the output of a command that reports its progress. `print` is standard output.
+    pub(super) fn output<'a>(&self, print: &'a dyn Fn(&str)) -> Output<'a> {
+        match self.is_json() {
+            true => Output {
+                print: &output::print_error,
+                json: Some(print),
+            },
+            false => Output::text(print),
+        }
+    }
 }
 
-/// Arguments of a command that prints a report of a conductor.
+/// With `--json`, standard output has only the result, and text goes to standard error.
+#[derive(Clone, Copy)]
+pub(super) struct Output<'a> {
+    pub(super) print: &'a dyn Fn(&str),
+    json: Option<&'a dyn Fn(&str)>,
+}
+
+impl<'a> Output<'a> {
+    pub(super) const fn text(print: &'a dyn Fn(&str)) -> Self {
+        Self { print, json: None }
+    }
+
+    pub(super) const fn is_json(self) -> bool {
+        self.json.is_some()
+    }
+
+    /// Prints the result, if JSON is wanted.
+    pub(super) fn result(self, result: &impl Serialize) {
+        if let Some(print) = self.json {
+            print(&format!("{:#}", json!(result)));
+        }
+    }
+}
+
+/// Arguments of a command that prints what a conductor responds.
 #[derive(Clone, Debug, Args)]
 pub struct ReportArgs {
     #[command(flatten)]

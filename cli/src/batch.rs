@@ -1,5 +1,6 @@
 //! Follows a bulk action, which a conductor runs, and reports its outcome.
 
+use super::args::Output;
 use super::status::display_text;
 use super::{AdminClient, ClientError};
 use baton_admin_types as wire;
@@ -14,9 +15,11 @@ impl AdminClient {
         &self,
         path: &str,
         body: &impl Serialize,
-        print: &dyn Fn(&str),
+        out: Output<'_>,
     ) -> Result<(), ClientError> {
+        let print = out.print;
         let summary = self.follow_bulk(path, body, print).await?;
+        out.result(&summary);
         if let Some(id) = summary.rollout {
             print(&format!(
                 "rollout {id} has started; `baton rollout follow {id}` waits for its result"

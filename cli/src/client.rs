@@ -3,11 +3,13 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use baton_admin_types::UNIX_USER_HEADER;
 use baton_config::tls::{system_authorities, trusting};
 use baton_http::{HttpRequest, NoResponse, Transport, error_text, json_request};
 use http_body_util::{BodyExt as _, LengthLimitError};
 use hyper::body::Body as _;
 use hyper::{Method, Request};
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use serde::Serialize;
@@ -64,6 +66,8 @@ pub(crate) struct Client {
     pub(crate) base: String,
     /// Name and value of the authentication header.
     credentials: Option<(&'static str, String)>,
+    /// The Unix user, whom a conductor records if the credentials name nobody.
+    pub(crate) unix_user: Option<String>,
 }
 
 impl Client {
@@ -98,6 +102,7 @@ impl Client {
             http: Transport::new(tls, name, LIMIT, RESPONSE_BYTES_MAX),
             base,
             credentials: None,
+            unix_user: None,
         }
     }
 
@@ -124,6 +129,12 @@ impl Client {
             .header("x-openstack-ironic-api-version", "latest");
         if let Some((name, value)) = &self.credentials {
             request = request.header(*name, value);
+        }
+        if let Some(name) = &self.unix_user {
+            request = request.header(
+                UNIX_USER_HEADER,
+                utf8_percent_encode(name, CONTROLS).to_string(),
+            );
         }
         json_request(request, body).expect("method, path and headers are well formed")
     }

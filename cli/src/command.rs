@@ -10,11 +10,13 @@ use super::enroll::EnrollArgs;
 use super::export::NodesArgs;
 use super::import::{IronicArgs, Move, secrets};
 use super::lifecycle::LifecycleCommand;
+use super::login::{LoginArgs, logout};
 use super::password::PasswordCommand;
 use super::power::PowerArgs;
 use super::racks::RackCommand;
 use super::rollout::RolloutCommand;
 use super::screen::repeat;
+use super::users::UserCommand;
 use super::{AdminClient, ClientError, doctor, support};
 use baton_model::port::BoxFuture;
 use clap::Subcommand;
@@ -51,6 +53,15 @@ pub enum FleetCommand {
         /// Refresh every second until Ctrl-C.
         #[arg(long, conflicts_with_all = ["json", "output"])]
         watch: bool,
+    },
+    /// Show who has changed a node, and how its operations have ended. Times are in UTC.
+    History {
+        /// The conductor and the output format.
+        #[command(flatten)]
+        report: ReportArgs,
+        /// Name, UUID, BMC address or MAC address of the node.
+        #[arg(add = ArgValueCompleter::new(names))]
+        node: String,
     },
     /// Attach to the serial console of a machine, or search its history.
     Console {
@@ -99,6 +110,9 @@ pub enum FleetCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// Name or UUID of the node.
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
@@ -109,6 +123,9 @@ pub enum FleetCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// The file, and defaults for its rows.
         #[command(flatten)]
         args: EnrollArgs,
@@ -119,6 +136,9 @@ pub enum FleetCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// The machines and the image.
         #[command(flatten)]
         args: DeployArgs,
@@ -128,6 +148,9 @@ pub enum FleetCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// The action and the machines.
         #[command(flatten)]
         args: PowerArgs,
@@ -194,6 +217,34 @@ pub enum FleetCommand {
         #[command(flatten)]
         form: FormatArgs,
     },
+    /// Log in to a site, which other commands then use. The credentials are stored in
+    /// `~/.config/baton/login.json`, or in the file that `BATON_LOGIN_FILE` names.
+    Login {
+        /// The site and the credentials.
+        #[command(flatten)]
+        args: LoginArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
+    },
+    /// Delete the stored login.
+    Logout,
+    /// Show the site that commands use, and your name and role there.
+    Whoami(ReportArgs),
+    /// List, add and revoke users and their tokens.
+    #[command(
+        args_conflicts_with_subcommands = true,
+        alias = "users",
+        alias = "token"
+    )]
+    User {
+        /// The conductor and the output format.
+        #[command(flatten)]
+        report: ReportArgs,
+        /// What to do.
+        #[command(subcommand)]
+        command: Option<UserCommand>,
+    },
     /// Import nodes from a running Ironic. Without `--move` or `--undo`, this is a dry run.
     Import {
         /// The conductor to connect to.
@@ -236,6 +287,9 @@ pub enum LockCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// Name, UUID, BMC address or MAC address of the node.
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
@@ -286,6 +340,13 @@ impl FleetCommand {
                         shown => shown?,
                     }
                 }
+                Self::History { report, node } => {
+                    report
+                        .admin
+                        .operator()?
+                        .history(&node, &report.form)
+                        .await?
+                }
                 Self::Nodes(args) => args.admin.operator()?.nodes(&args, warn).await?,
                 Self::Console { admin, node, args } => {
                     return admin.operator()?.console(&node, args, print).await;
@@ -303,7 +364,7 @@ impl FleetCommand {
                     if nodes.is_empty() {
                         return doctor::run(&config, check_start, print).await;
                     }
-                    let operator = AdminClient::new(&config, admin.admin.as_deref())?;
+                    let operator = admin.operator()?;
                     if let Some(folder) = record {
                         let [node] = nodes.as_slice() else {
                             return Err(ClientError::new("--record takes one node"));
@@ -318,7 +379,7 @@ impl FleetCommand {
                 }
                 Self::SupportBundle { admin, file } => {
                     let config = load(admin.config.as_deref())?;
-                    let operator = AdminClient::new(&config, admin.admin.as_deref())?;
+                    let operator = admin.operator()?;
                     support::write(&operator, &config, check_start, &file).await?
                 }
                 Self::Lock(LockCommand::List(ReportArgs { admin, form })) => {
@@ -326,22 +387,38 @@ impl FleetCommand {
                 }
                 Self::Lock(LockCommand::Break {
                     admin,
+                    form,
                     node,
                     reason,
-                }) => admin.operator()?.break_lock(&node, &reason, warn).await?,
-                Self::IgnoreUpdate { admin, node } => {
+                }) => {
+                    admin
+                        .operator()?
+                        .break_lock(&node, &reason, &form, warn)
+                        .await?
+                }
+                Self::IgnoreUpdate { admin, form, node } => {
                     let path = format!("/admin/v1/nodes/{node}/ignore-update");
                     admin.operator()?.post(&path, serde_json::json!({})).await?;
-                    format!("{node} no longer waits for the running tasks of its BMC")
+                    let text = format!("{node} no longer waits for the running tasks of its BMC");
+                    form.either(&serde_json::json!({"node": node}), text)
                 }
-                Self::Enroll { admin, args } => {
-                    return admin.operator()?.enroll(&args, print, warn).await;
+                Self::Enroll { admin, form, args } => {
+                    return admin
+                        .operator()?
+                        .enroll(&args, form.output(print), warn)
+                        .await;
                 }
-                Self::Deploy { admin, args } => {
-                    return admin.operator()?.deploy(args, print, warn).await;
+                Self::Deploy { admin, form, args } => {
+                    return admin
+                        .operator()?
+                        .deploy(args, form.output(print), warn)
+                        .await;
                 }
-                Self::Power { admin, args } => {
-                    return admin.operator()?.power(args, print, warn).await;
+                Self::Power { admin, form, args } => {
+                    return admin
+                        .operator()?
+                        .power(args, form.output(print), warn)
+                        .await;
                 }
                 Self::Password(command) => return command.run(print, warn).await,
                 Self::Corrections { report, command } => {
@@ -363,6 +440,14 @@ impl FleetCommand {
                 Self::DryRun { admin, args, form } => {
                     let operator = admin.operator()?;
                     return operator.dry_run(&args, form.is_json(), print, warn).await;
+                }
+                Self::Login { args, form } => args.run().await?.whoami(form.is_json()).await?,
+                Self::Logout => logout()?,
+                Self::Whoami(ReportArgs { admin, form }) => {
+                    admin.operator()?.whoami(form.is_json()).await?
+                }
+                Self::User { report, command } => {
+                    command.unwrap_or(UserCommand::List(report)).run().await?
                 }
                 Self::Import {
                     admin,
@@ -428,6 +513,9 @@ pub enum MembersCommand {
         /// The conductor that receives the request.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// Host name or ID of the conductor.
         conductor: String,
         /// Remove the conductor even if it is running.
@@ -440,6 +528,9 @@ pub enum MembersCommand {
         /// The conductor that receives the request.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// Host name of the conductor.
         conductor: String,
     },
@@ -448,6 +539,9 @@ pub enum MembersCommand {
         /// The conductor that receives the request.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// Host name of the conductor.
         conductor: String,
     },
@@ -456,6 +550,9 @@ pub enum MembersCommand {
         /// The conductor that receives the request.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// Host name or ID of a voting member. Default: any suitable one.
         conductor: Option<String>,
     },
@@ -484,27 +581,42 @@ impl MembersCommand {
                 Self::Status(ReportArgs { admin, form }) => {
                     admin.operator()?.status(form.is_json()).await
                 }
-                Self::Leave(admin) => admin.operator()?.leave().await,
+                Self::Leave(admin) => admin.conductor()?.leave().await,
                 Self::Remove {
                     admin,
+                    form,
                     conductor,
                     force,
-                } => admin.operator()?.remove(&conductor, force).await,
-                Self::Drain { admin, conductor } => {
-                    admin.operator()?.drain(&conductor, "drain").await?;
-                    Ok(format!(
-                        "draining {conductor}: its nodes move to other conductors"
-                    ))
+                } => admin.operator()?.remove(&conductor, force, &form).await,
+                Self::Drain {
+                    admin,
+                    form,
+                    conductor,
+                } => {
+                    let result = admin.operator()?.drain(&conductor, "drain").await?;
+                    let text = format!("draining {conductor}: its nodes move to other conductors");
+                    Ok(form.either(&result, text))
                 }
-                Self::Undrain { admin, conductor } => {
-                    admin.operator()?.drain(&conductor, "undrain").await?;
-                    Ok(format!("{conductor} is no longer drained"))
+                Self::Undrain {
+                    admin,
+                    form,
+                    conductor,
+                } => {
+                    let result = admin.operator()?.drain(&conductor, "undrain").await?;
+                    let text = format!("{conductor} is no longer drained");
+                    Ok(form.either(&result, text))
                 }
-                Self::TransferLeader { admin, conductor } => {
+                Self::TransferLeader {
+                    admin,
+                    form,
+                    conductor,
+                } => {
                     let operator = admin.operator()?;
-                    operator.transfer_leader(conductor.as_deref()).await
+                    operator.transfer_leader(conductor.as_deref(), &form).await
                 }
-                Self::Backup { admin, file, stale } => admin.operator()?.backup(&file, stale).await,
+                Self::Backup { admin, file, stale } => {
+                    admin.conductor()?.backup(&file, stale).await
+                }
             }
         })
     }

@@ -5,7 +5,7 @@
 //! has left uncorrected, the operator either resumes the correction or accepts the present power
 //! state.
 
-use super::args::{AdminArgs, ReportArgs};
+use super::args::{AdminArgs, FormatArgs, ReportArgs};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
 use baton_admin_types as wire;
@@ -23,6 +23,9 @@ pub enum CorrectionsCommand {
         /// The conductor.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// Reason, which `baton status` and the dashboard show.
         #[arg(long)]
         reason: String,
@@ -45,6 +48,9 @@ pub enum CorrectionsCommand {
 pub struct DecisionArgs {
     #[command(flatten)]
     admin: AdminArgs,
+    /// As text or JSON.
+    #[command(flatten)]
+    form: FormatArgs,
     /// Node names, patterns and filters, such as `rack=r12` or `held=outage`. Default: all waiting
     /// machines.
     #[arg(value_name = "SELECTOR")]
@@ -85,6 +91,7 @@ impl CorrectionsCommand {
             }
             Self::Hold {
                 admin,
+                form,
                 reason,
                 duration,
             } => {
@@ -96,10 +103,12 @@ impl CorrectionsCommand {
                 let duration_s = duration_s.map_err(|_| ClientError::new("--for is too long"))?;
                 let request = wire::HoldRequest { reason, duration_s };
                 let path = "/admin/v1/corrections/hold";
-                let wire::HoldResult { hold } = admin.operator()?.call(path, &request).await?;
-                Ok(hold
+                let result: wire::HoldResult = admin.operator()?.call(path, &request).await?;
+                let text = result
+                    .hold
                     .as_ref()
-                    .map_or_else(|| "the hold has ended".to_owned(), held))
+                    .map_or_else(|| "the hold has ended".to_owned(), held);
+                Ok(form.either(&result, text))
             }
             Self::Resume(args) => args.admin.operator()?.decide(&RESUME, &args, warn).await,
             Self::Accept(args) => args.admin.operator()?.decide(&ACCEPT, &args, warn).await,
@@ -146,7 +155,7 @@ impl AdminClient {
             });
             lines.extend(response.hold.as_ref().map(held));
         }
-        Ok(lines.join("\n"))
+        Ok(args.form.either(&response, lines.join("\n")))
     }
 }
 

@@ -1,7 +1,7 @@
 //! `baton deploy`: asks the user for confirmation, and has a conductor take the selected machines
 //! to `active`.
 
-use super::args::names;
+use super::args::{Output, names};
 use super::batch::describe;
 use super::status::columns;
 use super::{AdminClient, ClientError, with_query};
@@ -176,9 +176,10 @@ impl AdminClient {
     pub(super) async fn deploy(
         &self,
         args: DeployArgs,
-        print: &dyn Fn(&str),
+        out: Output<'_>,
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
+        let print = out.print;
         let keys = args.ssh_key.iter().map(|path| read_keys(path));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
         let user_data = args.user_data.as_deref().map(read_user_data).transpose()?;
@@ -255,7 +256,7 @@ impl AdminClient {
             ..wire::BulkRequest::new(select)
         };
         print("downloading and verifying the image");
-        let result = self.run_bulk(PATH, &body, print).await;
+        let result = self.run_bulk(PATH, &body, out).await;
         if args.dry_run {
             print("nothing was changed");
         } else if result.is_err() && !args.overwrite {

@@ -1,6 +1,7 @@
 //! `baton enroll`: sends a list of machines to a conductor, shows its preview, asks for
 //! confirmation, and follows the enrollment.
 
+use super::args::Output;
 use super::screen::{ask, ask_hidden, password_in};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
@@ -173,9 +174,10 @@ impl AdminClient {
     pub(super) async fn enroll(
         &self,
         args: &EnrollArgs,
-        print: &dyn Fn(&str),
+        out: Output<'_>,
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
+        let print = out.print;
         let mut body = wire::EnrollRequest {
             file: STANDARD.encode(read(&args.file)?),
             username: args.username.clone(),
@@ -209,6 +211,7 @@ impl AdminClient {
         let is_changing = |one: &&wire::EnrollMachine| !matches!(one.action, Unchanged | Error);
         let changing: Vec<_> = machines.iter().filter(is_changing).collect();
         if args.dry_run || (changing.is_empty() && args.new_passwords.is_none()) {
+            out.result(&serde_json::json!({"machines": machines}));
             let failed = machines.iter().filter(|one| one.action == Error);
             return match (failed.count(), machines.len()) {
                 (0, _) => Ok(()),
@@ -232,7 +235,7 @@ impl AdminClient {
             let rotation = self.rotate_expired(&nodes, file, args.password_length, print);
             rotated = rotation.await;
         }
-        let enrolled = self.run_bulk(path, &body, print).await;
+        let enrolled = self.run_bulk(path, &body, out).await;
         rotated.and(enrolled)
     }
 }

@@ -17,6 +17,7 @@ mod export;
 pub mod fence;
 mod import;
 mod lifecycle;
+mod login;
 mod nodes;
 mod password;
 mod power;
@@ -27,6 +28,7 @@ mod screen;
 mod sensors;
 mod status;
 mod support;
+mod users;
 
 pub use baseline::BaselineArgs;
 pub use client::ClientError;
@@ -42,6 +44,7 @@ pub use lifecycle::{LifecycleCommand, Selection};
 pub use password::{PasswordCommand, RunArgs};
 pub use power::{PowerAction, PowerArgs};
 
+use args::FormatArgs;
 use baton_admin_types as wire;
 use baton_config::Config;
 use baton_config::tls::authorities;
@@ -68,7 +71,7 @@ use tokio::try_join;
 const LEAVE_LIMIT: Duration = Duration::from_secs(120);
 
 /// Advice that is appended to the error for a 401 response.
-const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its configuration and as the same user, or set `[admin] token`.";
+const NEEDS_LOGIN: &str = " Run `baton` on the host of this conductor, with its configuration and as the same user, or set `[admin] token`, or use `baton login`.";
 
 /// How long `poll_until` tolerates failed requests. The polled conductor might be restarting, which
 /// takes less than this time and does not stop the operation on the node.
@@ -161,6 +164,8 @@ impl AdminClient {
         if let Some(token) = token {
             client.authenticate(token.expose());
         }
+        let uid = || rustix::process::getuid().as_raw().to_string();
+        client.unix_user = Some(baton_config::user::name().unwrap_or_else(uid));
         let unreachable_message = format!(
             "no conductor responds at the admin endpoint {address}; use --admin HOST:PORT for another one"
         );
@@ -262,7 +267,7 @@ impl AdminClient {
         &self,
         path: &str,
         json: bool,
-        render: fn(&T) -> String,
+        render: impl FnOnce(&T) -> String,
     ) -> Result<String, ClientError> {
         let report = self.get(path).await?;
         if json {
@@ -358,6 +363,19 @@ impl AdminClient {
         Ok(render::node(&parse(&found)?, &hardware.unwrap_or_default()))
     }
 
+    /// Formats the history of a node, the oldest row first.
+    async fn history(&self, node: &str, form: &FormatArgs) -> Result<String, ClientError> {
+        let node: wire::Node = self.fetch(&format!("/admin/v1/nodes/{node}")).await?;
+        let rows = self
+            .list_all(&format!("nodes/{}/history", node.uuid), "detail=true")
+            .await?;
+        let lines = rows.iter().map(|row| {
+            let [at, event] = status::cells![row["created_at"], row["event"]];
+            format!("{:.19}  {event}", at.replace('T', " "))
+        });
+        Ok(form.either(&rows, lines.collect::<Vec<_>>().join("\n")))
+    }
+
     /// Formats the list of node locks.
     async fn locks(&self, json: bool) -> Result<String, ClientError> {
         self.report("/admin/v1/locks", json, render::locks).await
@@ -369,6 +387,7 @@ impl AdminClient {
         &self,
         node: &str,
         reason: &str,
+        form: &FormatArgs,
         warn: &dyn Fn(&str),
     ) -> Result<String, ClientError> {
         let path = format!("/admin/v1/nodes/{node}/lock/break");
@@ -380,7 +399,7 @@ impl AdminClient {
         if let Some(warning) = &broken.warning {
             warn(warning);
         }
-        Ok(format!("{node} is no longer locked"))
+        Ok(form.either(&broken, format!("{node} is no longer locked")))
     }
 
     /// Makes the conductor leave the cluster, and waits until it has left.
@@ -402,27 +421,40 @@ impl AdminClient {
     }
 
     /// Removes a member permanently.
-    async fn remove(&self, conductor: &str, force: bool) -> Result<String, ClientError> {
+    async fn remove(
+        &self,
+        conductor: &str,
+        force: bool,
+        form: &FormatArgs,
+    ) -> Result<String, ClientError> {
         let conductor = conductor.to_owned();
         let request = wire::RemoveRequest { conductor, force };
-        let wire::Removed { removed } = self.call("/admin/v1/cluster/remove", &request).await?;
-        Ok(format!("removed conductor {removed} from the cluster"))
+        let result @ wire::Removed { removed } =
+            self.call("/admin/v1/cluster/remove", &request).await?;
+        Ok(form.either(
+            &result,
+            format!("removed conductor {removed} from the cluster"),
+        ))
     }
 
     /// Drains a conductor (moves its nodes to the others) or undrains it. `verb` is `drain` or
     /// `undrain`.
-    async fn drain(&self, conductor: &str, verb: &str) -> Result<(), ClientError> {
+    async fn drain(&self, conductor: &str, verb: &str) -> Result<Value, ClientError> {
         let path = format!("/admin/v1/conductors/{conductor}/{verb}");
-        self.post(&path, json!({})).await.map(drop)
+        self.post(&path, json!({})).await
     }
 
     /// Transfers leadership to `conductor`, or else to the most suitable member.
-    async fn transfer_leader(&self, conductor: Option<&str>) -> Result<String, ClientError> {
+    async fn transfer_leader(
+        &self,
+        conductor: Option<&str>,
+        form: &FormatArgs,
+    ) -> Result<String, ClientError> {
         let path = "/admin/v1/cluster/transfer-leader";
         let conductor = conductor.map(str::to_owned);
         let request = wire::TransferRequest { conductor };
-        let wire::Transferred { leader } = self.call(path, &request).await?;
-        Ok(format!("conductor {leader} is the leader now"))
+        let result @ wire::Transferred { leader } = self.call(path, &request).await?;
+        Ok(form.either(&result, format!("conductor {leader} is the leader now")))
     }
 
     /// Writes a backup of the cluster's records to a new file. With `stale`, uses the conductor's

@@ -2,7 +2,7 @@
 //! remove. Each previews a bulk action, asks, and follows it.
 
 use super::args::{AdminArgs, FormatArgs, names};
-use super::batch::{Outcome, describe};
+use super::batch::describe;
 use super::power::question_of;
 use super::render;
 use super::screen::{ask, ask_hidden, password_in};
@@ -261,7 +261,7 @@ impl Selection {
         if preview.matching == 0 {
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
-        let (count, is_json) = (preview.matching, self.form.is_json());
+        let count = preview.matching;
         let effects = preview
             .effects
             .iter()
@@ -274,13 +274,8 @@ impl Selection {
                 effects,
                 format!("{what}: {count} machines; nothing was changed"),
             ]);
-            print(&match is_json {
-                true => format!("{:#}", json!(preview)),
-                false => lines
-                    .filter(|line| !line.is_empty())
-                    .collect::<Vec<_>>()
-                    .join("\n"),
-            });
+            let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
+            print(&self.form.either(&preview, lines.join("\n")));
             return Ok(());
         }
         if !self.yes && count >= asks as usize {
@@ -298,12 +293,9 @@ impl Selection {
         }
         (body.select, body.as_of) = (select, preview.as_of);
         (body.at_once, body.failures) = (self.at_once, self.failures);
-        if !is_json {
-            return operator.run_bulk(&path, &body, print).await;
-        }
-        let summary = operator.follow_bulk(&path, &body, &|_| {}).await?;
-        print(&format!("{:#}", json!(summary)));
-        Outcome::of(&summary).report(&|_| {})
+        operator
+            .run_bulk(&path, &body, self.form.output(print))
+            .await
     }
 }
 

@@ -2,7 +2,7 @@
 //! A conductor does both, from a file. New passwords are generated here, and are on the operator's
 //! disk before anything is changed.
 
-use super::args::{AdminArgs, names};
+use super::args::{AdminArgs, FormatArgs, Output, names};
 use super::status::{cells, display_text};
 use super::{AdminClient, ClientError, enroll};
 use base64::Engine as _;
@@ -95,6 +95,8 @@ pub struct RunArgs {
     /// Maximum number of machines in progress at a time.
     #[arg(long, value_name = "N", default_value_t = 50)]
     at_once: usize,
+    #[command(flatten)]
+    form: FormatArgs,
 }
 
 /// Generates a password that begins with a letter, so that a spreadsheet keeps it as text. It has
@@ -274,7 +276,8 @@ impl PasswordCommand {
                 (admin, run, body)
             }
         };
-        let operator = admin.operator()?;
+        let (operator, out) = (admin.operator()?, run.form.output(print));
+        let print = out.print;
         let preview: wire::PasswordPreview =
             operator.call(&format!("{PATH}/preview"), &body).await?;
         for warning in &preview.warnings {
@@ -282,6 +285,7 @@ impl PasswordCommand {
         }
         if run.dry_run {
             print_accounts(&preview, print);
+            out.result(&preview);
             return Ok(());
         }
         let Self::Rotate {
@@ -292,11 +296,11 @@ impl PasswordCommand {
             ..
         } = self
         else {
-            return operator.run_bulk(PATH, &body, print).await;
+            return operator.run_bulk(PATH, &body, out).await;
         };
         review(&operator, &preview, yes, print)?;
         let Some(path) = save else {
-            return operator.run_bulk(PATH, &body, print).await;
+            return operator.run_bulk(PATH, &body, out).await;
         };
         let (name, accounts) = (path.display(), &preview.accounts);
         let lengths = operator.lengths(accounts, length, run.at_once).await;
@@ -307,7 +311,7 @@ impl PasswordCommand {
             "{name} has the new passwords; after an interruption, continue with `--from {name}`"
         ));
         body.file = BASE64_STANDARD.encode(file).into();
-        operator.run_bulk(PATH, &body, print).await
+        operator.run_bulk(PATH, &body, out).await
     }
 }
 
@@ -385,7 +389,7 @@ impl AdminClient {
         let mut result = Ok(());
         for select in selectors {
             body.select = Some(select);
-            result = result.and(self.run_bulk(PATH, &body, print).await);
+            result = result.and(self.run_bulk(PATH, &body, Output::text(print)).await);
         }
         result
     }

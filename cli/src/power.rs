@@ -5,7 +5,7 @@
 //! first fetches a preview from the conductor, which lists the machines that the action would
 //! affect.
 
-use super::args::names;
+use super::args::{Output, names};
 use super::batch::Outcome;
 use super::compat::is_unknown_path;
 use super::nodes::Node;
@@ -169,9 +169,10 @@ impl AdminClient {
     pub(super) async fn power(
         &self,
         args: PowerArgs,
-        print: &dyn Fn(&str),
+        out: Output<'_>,
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
+        let print = out.print;
         if args.emergency && args.action != PowerAction::Off {
             return Err(ClientError::new("--emergency works only with `off`"));
         }
@@ -185,11 +186,12 @@ impl AdminClient {
         let (select, limit) = (args.selector(), (!args.dry_run).then_some(0));
         let query = with_query(&path, &wire::SelectQuery { select, limit });
         let (status, preview) = self.send(Method::GET, &query, None).await?;
-        if is_unknown_path(status, &preview) {
+        if is_unknown_path(status, &preview) && !out.is_json() {
             return self.power_by_node(&args, print, warn).await;
         }
         let preview = parse(&self.checked(status, preview)?)?;
         if !args.review(self, &preview, print, warn)? {
+            out.result(&preview);
             return Ok(());
         }
         // The digest identifies the list of machines in the preview. If the request has a digest,
@@ -205,7 +207,9 @@ impl AdminClient {
             failures: args.failures,
             ..wire::BulkRequest::new(args.selector())
         };
-        Outcome::of(&self.follow_bulk(&path, &body, print).await?).report(print)
+        let summary = self.follow_bulk(&path, &body, print).await?;
+        out.result(&summary);
+        Outcome::of(&summary).report(print)
     }
 }
 

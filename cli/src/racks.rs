@@ -1,7 +1,7 @@
 //! `baton rack`: lists the racks, and assigns nodes to them.
 
 use super::ClientError;
-use super::args::{AdminArgs, ReportArgs};
+use super::args::ReportArgs;
 use super::status::{cells, columns};
 use baton_admin_types as wire;
 use clap::Subcommand;
@@ -13,9 +13,9 @@ pub enum RackCommand {
     List(ReportArgs),
     /// Assign the selected nodes to a rack.
     Set {
-        /// The conductor.
+        /// The conductor and the output format.
         #[command(flatten)]
-        admin: AdminArgs,
+        report: ReportArgs,
         /// Name of the rack.
         rack: String,
         /// Node names, patterns and filters, such as `node[01-40]` or `10.1.3.0/26`.
@@ -25,9 +25,9 @@ pub enum RackCommand {
     /// Remove the rack assignment of the selected nodes. Each node is then grouped by the IP
     /// address block of its BMC instead.
     Unset {
-        /// The conductor.
+        /// The conductor and the output format.
         #[command(flatten)]
-        admin: AdminArgs,
+        report: ReportArgs,
         /// Node names, patterns and filters, such as `rack=r12`.
         #[arg(required = true, value_name = "SELECTOR")]
         select: Vec<String>,
@@ -51,7 +51,7 @@ fn table(wire::Racks { racks }: &wire::Racks) -> String {
 
 impl RackCommand {
     pub(super) async fn run(self) -> Result<String, ClientError> {
-        let (admin, rack, select) = match self {
+        let (report, rack, select) = match self {
             Self::List(ReportArgs { admin, form }) => {
                 let operator = admin.operator()?;
                 return operator
@@ -59,25 +59,23 @@ impl RackCommand {
                     .await;
             }
             Self::Set {
-                admin,
+                report,
                 rack,
                 select,
-            } => (admin, Some(rack), select.join(" ")),
-            Self::Unset { admin, select } => (admin, None, select.join(" ")),
+            } => (report, Some(rack), select.join(" ")),
+            Self::Unset { report, select } => (report, None, select.join(" ")),
         };
         let body = wire::RackRequest {
             select: select.clone(),
             rack,
         };
-        let operator = admin.operator()?;
-        let wire::RackAssigned { rack, nodes } =
-            operator.call("/admin/v1/racks/assign", &body).await?;
-        match rack {
-            _ if nodes == 0 => Err(ClientError::new(format!("no node matches `{select}`"))),
-            Some(rack) => Ok(format!("{nodes} nodes are in rack {rack}")),
-            None => Ok(format!(
-                "{nodes} nodes are in the address blocks of their BMCs"
-            )),
-        }
+        let operator = report.admin.operator()?;
+        let result: wire::RackAssigned = operator.call("/admin/v1/racks/assign", &body).await?;
+        let text = match (result.nodes, &result.rack) {
+            (0, _) => return Err(ClientError::new(format!("no node matches `{select}`"))),
+            (nodes, Some(rack)) => format!("{nodes} nodes are in rack {rack}"),
+            (nodes, None) => format!("{nodes} nodes are in the address blocks of their BMCs"),
+        };
+        Ok(report.form.either(&result, text))
     }
 }

@@ -1,7 +1,7 @@
 //! `baton rollout`: shows, follows, pauses, resumes and cancels rollouts. A rollout runs a baseline
 //! or a deployment on many machines, in the cluster.
 
-use super::args::{AdminArgs, ReportArgs};
+use super::args::{AdminArgs, FormatArgs, Output, ReportArgs};
 use super::batch::Outcome;
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, with_query};
@@ -50,6 +50,8 @@ pub enum RolloutCommand {
 pub struct RolloutArgs {
     #[command(flatten)]
     admin: AdminArgs,
+    #[command(flatten)]
+    form: FormatArgs,
     /// Number of the rollout.
     id: u32,
 }
@@ -119,10 +121,10 @@ fn path_of(id: u32, machines: Option<wire::ListedMachines>) -> String {
 
 impl RolloutCommand {
     pub(super) async fn run(self, print: &dyn Fn(&str)) -> Result<(), ClientError> {
-        let order = async |RolloutArgs { admin, id }, verb: &str| {
+        let order = async |RolloutArgs { admin, form, id }, verb: &str| {
             let path = format!("{PATH}/{id}/{verb}");
             let rollout = admin.operator()?.call(&path, &json!({})).await?;
-            Ok::<_, ClientError>(progress(&rollout))
+            Ok::<_, ClientError>(form.either(&rollout, progress(&rollout)))
         };
         let text = match self {
             Self::List(ReportArgs { admin, form }) => {
@@ -138,10 +140,10 @@ impl RolloutCommand {
                     .report(&path, report.form.is_json(), detail)
                     .await?
             }
-            Self::Follow(RolloutArgs { admin, id }) => {
+            Self::Follow(RolloutArgs { admin, form, id }) => {
                 let operator = admin.operator()?;
                 let rollout = operator.fetch(&path_of(id, None)).await?;
-                return operator.follow_rollout(&rollout, print).await;
+                return operator.follow_rollout(&rollout, form.output(print)).await;
             }
             Self::Pause(args) => order(args, "pause").await?,
             Self::Resume(args) => order(args, "resume").await?,
@@ -164,7 +166,7 @@ impl AdminClient {
         print(&format!(
             "rollout {id} has started, and goes on if this command ends; `baton rollout pause {id}` pauses it"
         ));
-        self.follow_rollout(&rollout, print).await
+        self.follow_rollout(&rollout, Output::text(print)).await
     }
 
     /// Prints each failure and each change of the status, until no machine is in progress and none
@@ -172,8 +174,9 @@ impl AdminClient {
     async fn follow_rollout(
         &self,
         rollout: &wire::Rollout,
-        print: &dyn Fn(&str),
+        out: Output<'_>,
     ) -> Result<(), ClientError> {
+        let print = out.print;
         let id = rollout.id;
         let path = path_of(id, None);
         let brief = path_of(id, Some(wire::ListedMachines::None));
@@ -192,10 +195,11 @@ impl AdminClient {
             let news = self.poll_until(&brief, NEWS_LIMIT, has_news).await;
             news.map_err(lost())?;
             let now = self.poll_until(&path, NEWS_LIMIT, |_| true).await;
-            let wire::RolloutDetail {
-                rollout: now,
-                machines,
-            } = now.map_err(lost())?;
+            let detail: wire::RolloutDetail = now.map_err(lost())?;
+            if has_ended(&detail.rollout) {
+                out.result(&detail);
+            }
+            let (now, machines) = (detail.rollout, detail.machines);
             for machine in machines {
                 let [name, error] = cells![machine.name, machine.error];
                 if machine.error.is_some() && printed.insert(name.clone()) {

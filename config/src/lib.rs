@@ -34,6 +34,7 @@ mod suggest;
 pub mod switches;
 pub mod text_file;
 pub mod tls;
+pub mod user;
 mod views;
 
 pub use compat::renamed;

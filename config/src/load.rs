@@ -69,6 +69,8 @@ const SITE_DEFAULTS: &str = r#"[DEFAULT]
 enabled_console_interfaces = ["ipmitool-socat", "redfish-ssh", "redfish-graphical", "no-console"]
 enabled_firmware_interfaces = ["redfish", "no-firmware"]
 enabled_rescue_interfaces = ["agent", "no-rescue"]
+[admin]
+on_api_port = true
 [deploy]
 fast_track = true
 "#;

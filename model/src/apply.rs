@@ -40,6 +40,7 @@ use crate::node::steps::{leave_steps, step_of};
 use crate::node::unfinished::Unfinished;
 use crate::node::{cleanup, flash_guard, ramdisk};
 use crate::object::Kind;
+use crate::object::history::UserAction;
 use crate::object::rules::{check_lock, check_release};
 use crate::outbox::EventStatus;
 use crate::port::work::WorkRules;
@@ -148,6 +149,9 @@ impl Entry<'_> {
             Command::Rollout(command) => self.change_rollouts(command),
             Command::EmergencyOff(off) => self.emergency_off(off),
             Command::EmergencyFailed(node) => self.emergency_failed(node),
+            Command::Attributed((action, command)) => {
+                self.attributed(Some(action), |entry| entry.run(*command))
+            }
             #[cfg(feature = "next-version")]
             Command::NextVersion(text) => {
                 self.state.set_next_version(text);
@@ -333,7 +337,13 @@ impl Entry<'_> {
             record.epoch = record.epoch.next();
         }
         self.note_power_request(&mut record, &act.changes);
-        self.change_all(record, act.fence.session, act.changes)
+        let action = act.changes.iter().find_map(|change| match change {
+            NodeChange::UserAction(action) => Some(UserAction::clone(action)),
+            _ => None,
+        });
+        self.attributed(action, |entry| {
+            entry.change_all(record, act.fence.session, act.changes)
+        })
     }
 
     /// Applies all changes to a record on behalf of `session`, or none of them.
@@ -633,7 +643,10 @@ impl Entry<'_> {
                     intent.incarnation = Incarnation(0);
                 }
             }
-            NodeChange::RequireLevel2 | NodeChange::RequireLevel(_) | NodeChange::Guard(_) => {}
+            NodeChange::RequireLevel2
+            | NodeChange::RequireLevel(_)
+            | NodeChange::Guard(_)
+            | NodeChange::UserAction(_) => {}
             NodeChange::Fenced => record.unfenced = None,
             NodeChange::Asked { id, alone } => {
                 if alone {

@@ -40,6 +40,7 @@ use crate::node::provision::{ProvisionState, Verb};
 use crate::node::queued::Queued;
 use crate::node::record::{Fault, NodeRecord, RefusedLogin};
 use crate::node::unfinished::Unfinished;
+use crate::object::history::UserAction;
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Delivery;
 use crate::rollout::{Guard, RolloutCommand};
@@ -141,6 +142,9 @@ pub enum Command {
     /// An emergency power-off has not switched this node. It stops older fleet operations anyway.
     #[serde(serialize_with = "Since::<4>::variant")]
     EmergencyFailed(NodeId),
+    /// A user's command, with its row for the node history.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Attributed((UserAction, Box<Self>)),
     /// Simulates a command that a future version of baton adds, for upgrade tests.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -148,6 +152,15 @@ pub enum Command {
 }
 
 impl Command {
+    /// Returns the command without its user.
+    #[must_use]
+    pub fn inner(&self) -> &Self {
+        match self {
+            Self::Attributed((_, command)) => command,
+            other => other,
+        }
+    }
+
     /// Returns the name of the command, for logs.
     #[must_use]
     pub const fn name(&self) -> &'static str {
@@ -174,6 +187,7 @@ impl Command {
             Self::Rollout(_) => "rollout",
             Self::EmergencyOff(_) => "emergency-off",
             Self::EmergencyFailed(_) => "emergency-failed",
+            Self::Attributed((_, command)) => command.name(),
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => "next-version",
         }
@@ -460,6 +474,9 @@ pub enum NodeChange {
     /// Refuse the whole command unless this guard of a fleet operation holds.
     #[serde(serialize_with = "Since::<4>::variant")]
     Guard(Box<Guard>),
+    /// Add the request that caused these changes to the node history.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    UserAction(Box<UserAction>),
 }
 
 impl NodeChange {

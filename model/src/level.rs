@@ -197,6 +197,8 @@ features! {
         SystemUuids,
         /// Power commands wait for an update that the BMC runs.
         UpdateWait,
+        /// The records have users, and the node history has a row for each change by a user.
+        Users,
     }
 }
 

@@ -114,7 +114,7 @@ pub fn apply_with_notifications(
     position: impl Into<Position>,
     proposal: Proposal,
 ) -> (Applied, Vec<Notification>) {
-    let (command, at) = (proposal.command.clone(), proposal.at);
+    let (command, at) = (proposal.command.inner().clone(), proposal.at);
     let is_new = state.reply_to(proposal.id).is_none();
     let before = subject(state, &command);
     let applied = apply(state, position, proposal);

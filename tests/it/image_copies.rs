@@ -25,17 +25,17 @@ fn disk(version: u8) -> (Vec<u8>, String) {
     (disk, digits)
 }
 
-struct Site {
-    conductors: Vec<Running>,
+pub(crate) struct Site {
+    pub(crate) conductors: Vec<Running>,
     _simulator: Option<Running>,
     dir: tempfile::TempDir,
     /// The first of the conductors' four ports. The simulator has the next two.
-    port: u16,
+    pub(crate) port: u16,
 }
 
 impl Site {
     /// Starts `count` conductors, the first with these `options`, and enrolls the machines.
-    fn start(count: u8, options: &str) -> Self {
+    pub(crate) fn start(count: u8, options: &str) -> Self {
         let (dir, port) = (tempfile::tempdir().unwrap(), Endpoint::loopback().port);
         let mut site = Self {
             conductors: Vec::new(),
@@ -73,21 +73,21 @@ impl Site {
         site
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
-    fn baton(&self, line: &str) -> Command {
+    pub(crate) fn baton(&self, line: &str) -> Command {
         let mut command = Command::new(BATON);
         command.args(line.split_whitespace()).current_dir(&self.dir);
         command
     }
 
-    fn spawn(&self, line: &str) -> Running {
+    pub(crate) fn spawn(&self, line: &str) -> Running {
         Running(self.baton(line).spawn().unwrap())
     }
 
-    fn run(&self, line: &str) -> String {
+    pub(crate) fn run(&self, line: &str) -> String {
         succeeds(&mut self.baton(line))
     }
 

@@ -64,4 +64,5 @@ mod setup;
 mod signals;
 mod support;
 mod switches;
+mod users;
 mod walk;

@@ -3,18 +3,27 @@
 //!
 //! Without a configured token the endpoint listens on loopback only, and is open to every local
 //! process. With Keystone or `[admin] require_login`, only the API's operators may change anything
-//! ([`AdminToken::action`]). A backup holds the passwords of all BMCs, so it always needs a token.
+//! ([`AdminToken::admit`]). A backup holds the passwords of all BMCs, so it always needs a token.
 //! Requests from web pages are rejected by their `Host` header.
+//!
+//! The token of a user works in either case, with the rights of the user's role.
 
+use super::caller::SET_POWER;
 use super::error::AdminError;
 use super::{bulk, enroll, rollouts};
-use crate::http::policy::Action;
+use crate::audit::AuditedCall;
+use crate::http::error::ApiError;
+use crate::http::identity::users::{NAME_CHARS_MAX, UserToken};
+use crate::http::identity::{Identity, token_of};
+use crate::http::policy::{Access, Action, PUBLIC, Policy, ResourceOwnership};
+use crate::http::service::PublicApi;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use axum::response::{IntoResponse as _, Response};
+use baton_admin_types::{Role, UNIX_USER_HEADER};
 use baton_model::secret::Secret;
+use bytes::Bytes;
 use std::net::IpAddr;
 use subtle::ConstantTimeEq as _;
 
@@ -32,10 +41,22 @@ pub enum AdminToken {
 pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the host of this conductor, with its configuration \
                                       and as the same user, or set `[admin] token`.";
 
+/// Marks a request that has arrived at the port of the API, where the admin token does not count.
+#[derive(Clone, Copy)]
+pub(crate) struct OnApiPort;
+
+pub(super) const WHOAMI: &str = "/admin/v1/whoami";
+pub(super) const USERS: &str = "/admin/v1/users";
+
+const READ: Action = "baremetal:node:get:driver_info";
+const ADMINISTER: Action = "baremetal:node:delete";
+
 impl AdminToken {
     /// Admits a request, or returns the error response.
     pub(super) fn check(&self, request: &Parts) -> Result<(), AdminError> {
         match self {
+            // `admit` has authenticated the caller.
+            _ if request.extensions.get::<Identity>().is_some() => Ok(()),
             Self::Configured(_) if self.has_token(&request.headers) => Ok(()),
             Self::Configured(_) => Err(unauthorized(
                 "Send the value of `[admin] token`, as `Authorization: Bearer` or as the password of any user.",
@@ -49,41 +70,43 @@ impl AdminToken {
         }
     }
 
-    /// Returns the policy action that the caller must be allowed for all nodes, after a login as at
-    /// the API. `None` if [`AdminToken::check`] or the API decides, or if the request only reads
-    /// baton's own data. `is_open` means that the API needs no authentication.
-    pub(super) fn action(
+    /// Authenticates and authorizes a request, and adds its [`Identity`] unless the caller needs no
+    /// login here. `is_open` means that the API needs no authentication.
+    pub(crate) async fn admit(
         &self,
-        request: &Parts,
-        requires_login: bool,
+        request: &mut Parts,
+        api: &PublicApi,
         is_open: bool,
-    ) -> Option<Action> {
-        let path = request.uri.path();
-        let (is_read, is_bulk) = (request.method.is_safe(), bulk::is_authorized_by_api(path));
-        // A rollout uses the API as an administrator, so it must not be a way around its login.
-        // The preview of an enrollment connects to any host, as a new node would.
-        let is_enrollment = enroll::is_enrollment(path);
-        // Whoever chooses the password of a BMC knows it, so that too is for administrators.
-        let is_for_admins =
-            path.starts_with(rollouts::PATH) || path.starts_with(bulk::passwords::PATH);
-        let uses_api = is_bulk || !is_read && (is_enrollment || is_for_admins);
-        let needs_login = requires_login || uses_api && !is_open;
-        // Monitoring scripts are allowed to read without a login. Raw Redfish resources are an
-        // exception, because secrets in them are not masked.
-        let is_public = is_read
-            && !request.headers.contains_key("x-auth-token")
-            && !path.ends_with("/redfish")
-            && !is_bulk;
-        let has_token = matches!(self, Self::Configured(_)) || self.has_token(&request.headers);
-        if !needs_login || is_public || has_token || !is_local(request) || path.starts_with("/v1") {
-            None
-        } else if is_read || is_bulk {
-            Some("baremetal:node:get:driver_info")
-        } else if is_enrollment {
-            Some("baremetal:node:create")
-        } else {
-            Some("baremetal:node:delete")
+    ) -> Result<(), Response> {
+        let headers = &request.headers;
+        if request.extensions.get::<OnApiPort>().is_none() && UserToken::of(headers).is_none() {
+            self.check(request).map_err(AdminError::into_response)?;
+            if is_open || self.has_token(headers) {
+                request
+                    .extensions
+                    .insert(Identity::Admin(unix_user(headers)));
+                return Ok(());
+            }
+            if !needs_login(
+                request,
+                api.has_projects() || api.options().admin_requires_login,
+            ) {
+                return Ok(());
+            }
         }
+        let identity = api
+            .identify(request)
+            .await
+            .map_err(ApiError::into_response)?;
+        if let Err(refused) = authorize(api.policy(), &identity, action(request)) {
+            let (mut response, body) = (refused.into_response(), Bytes::new());
+            response
+                .extensions_mut()
+                .insert(AuditedCall { identity, body });
+            return Err(response);
+        }
+        request.extensions.insert(identity);
+        Ok(())
     }
 
     /// Like [`AdminToken::check`], for responses that contain secrets: the token is always
@@ -96,13 +119,76 @@ impl AdminToken {
     }
 
     /// Whether the token is in these headers.
-    pub(super) fn has_token(&self, headers: &HeaderMap) -> bool {
+    fn has_token(&self, headers: &HeaderMap) -> bool {
         let (Self::Configured(token) | Self::Generated(token)) = self;
-        headers
-            .get(header::AUTHORIZATION)
-            .and_then(|value| token_from_header(value.as_bytes()))
-            .is_some_and(|shown| shown.ct_eq(token.expose().as_bytes()).into())
+        token_of(headers).is_some_and(|shown| shown.ct_eq(token.expose().as_bytes()).into())
     }
+}
+
+/// Whether a local caller without a token has to log in. The API decides that for its own paths.
+fn needs_login(request: &Parts, requires_login: bool) -> bool {
+    let (path, has) = (request.uri.path(), |name| {
+        request.headers.contains_key(name)
+    });
+    if path.starts_with("/v1") {
+        false
+    } else if path == WHOAMI {
+        has("x-auth-token") || has("authorization")
+    } else if path.starts_with(USERS) || bulk::is_authorized_by_api(path) {
+        true
+    } else if request.method.is_safe() {
+        // Monitoring scripts are allowed to read without a login. Raw Redfish resources are an
+        // exception, because secrets in them are not masked.
+        requires_login && (has("x-auth-token") || path.ends_with("/redfish"))
+    } else {
+        // A rollout uses the API as an administrator, so it must not be a way around its login.
+        // The preview of an enrollment connects to any host, as a new node would. Whoever chooses
+        // the password of a BMC knows it.
+        requires_login
+            || path.starts_with(rollouts::PATH)
+            || enroll::is_enrollment(path)
+            || path.starts_with(bulk::passwords::PATH)
+    }
+}
+
+/// Returns the policy action that a caller who has logged in must be allowed for all nodes.
+fn action(request: &Parts) -> Action {
+    let path = request.uri.path();
+    if path.starts_with("/v1") {
+        PUBLIC
+    } else if request.method.is_safe() || bulk::is_authorized_by_api(path) {
+        READ
+    } else if path.ends_with("/power/read") {
+        SET_POWER
+    } else if enroll::is_enrollment(path) {
+        "baremetal:node:create"
+    } else {
+        ADMINISTER
+    }
+}
+
+fn authorize(policy: &Policy, identity: &Identity, action: Action) -> Result<(), ApiError> {
+    Access::new(policy, identity, action)?.check_also(action, ResourceOwnership::unknown)
+}
+
+/// Returns the role that describes best what the policy allows this caller.
+pub(super) fn role_of(policy: &Policy, identity: &Identity) -> Role {
+    let typical = [
+        (Role::Admin, ADMINISTER),
+        (Role::Member, "baremetal:node:set_provision_state"),
+        (Role::Power, SET_POWER),
+    ];
+    let found = typical
+        .into_iter()
+        .find(|(_, action)| authorize(policy, identity, action).is_ok());
+    found.map_or(Role::Reader, |(role, _)| role)
+}
+
+/// Returns the name that an administrator without a login claims. No name of HTTP Basic has a
+/// colon, so it cannot be taken for one.
+fn unix_user(headers: &HeaderMap) -> Option<Box<str>> {
+    let name = headers.get(UNIX_USER_HEADER)?.to_str().ok()?;
+    Some(format!("unix:{name:.NAME_CHARS_MAX$}").into())
 }
 
 fn unauthorized(text: &str) -> AdminError {
@@ -125,24 +211,12 @@ fn is_local(request: &Parts) -> bool {
     })
 }
 
-fn token_from_header(value: &[u8]) -> Option<Vec<u8>> {
-    let (scheme, rest) = value.split_at_checked(value.iter().position(|byte| *byte == b' ')?)?;
-    let rest = rest.trim_ascii();
-    if scheme.eq_ignore_ascii_case(b"bearer") {
-        Some(rest.to_vec())
-    } else if scheme.eq_ignore_ascii_case(b"basic") {
-        let pair = STANDARD.decode(rest).ok()?;
-        let colon = pair.iter().position(|byte| *byte == b':')?;
-        Some(pair.get(colon + 1..)?.to_vec())
-    } else {
-        None
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use axum::http::Request;
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
 
     fn request_with(name: header::HeaderName, value: &str) -> Parts {
         let request = Request::get("/").header(name, value).body(());

@@ -73,11 +73,7 @@ impl FromRequestParts<Arc<Admin>> for Caller {
             .get()
             .cloned()
             .ok_or_else(AdminError::no_api)?;
-        let identity = parts
-            .extensions
-            .get()
-            .cloned()
-            .unwrap_or(Identity::Anonymous);
+        let Ok(identity) = Identity::from_request_parts(parts, admin).await;
         let mut caller = Self::new(admin, api, parts.extensions.get().cloned()).with(identity);
         caller.user = caller.user.or_else(|| forwarded_user(parts));
         caller.peer = parts.extensions.get().copied();
@@ -354,11 +350,18 @@ impl Caller {
             }
             Request::BreakLock => {
                 self.check(SET_POWER, &record)?;
-                locks::break_current(admin, node, emergency::REASON, emergency::may_break).await?;
+                locks::break_current(
+                    admin,
+                    &self.identity,
+                    node,
+                    emergency::REASON,
+                    emergency::may_break,
+                )
+                .await?;
                 return Ok(Response::Done);
             }
             Request::SetRack(rack) => {
-                racks::set(admin, node, Some(rack)).await?;
+                racks::set(admin, &self.identity, node, Some(rack)).await?;
                 return Ok(Response::Done);
             }
             Request::Compare { runbook, read } => {

@@ -4,8 +4,10 @@
 use super::error::AdminError;
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
+use crate::cluster::attribution;
 use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
+use crate::http::identity::Identity;
 use crate::http::out::time;
 use axum::extract::{Path, State};
 use baton_admin_types as wire;
@@ -138,6 +140,7 @@ const ATTEMPTS_MAX: u32 = 16;
 pub(super) async fn break_lock(
     State(admin): AdminState,
     Path(ident): Path<String>,
+    identity: Identity,
     body: JsonBody<wire::BreakRequest>,
 ) -> JsonResult<wire::LockBroken> {
     let example = r#"{"reason": "…"}, and "intent": <id as shown in /admin/v1/locks> to break that lock only"#;
@@ -153,7 +156,7 @@ pub(super) async fn break_lock(
         return Err(AdminError::conflict(text));
     };
     let is_meant = |now: &NodeRecord| now.intent.as_ref().is_some_and(|held| held.id == intent);
-    let broken = break_current(&admin, node.id, &request.reason, is_meant).await?;
+    let broken = break_current(&admin, &identity, node.id, &request.reason, is_meant).await?;
     let (epoch, warning) = broken.ok_or_else(|| {
         let text = format!(
             "Node {} is not locked by intent {intent} any more.",
@@ -172,6 +175,7 @@ pub(super) async fn break_lock(
 /// new epoch (its fencing token) and a warning, or `None` if there was no such lock.
 pub(super) async fn break_current(
     admin: &Admin,
+    identity: &Identity,
     node: NodeId,
     reason: &str,
     is_meant: impl Fn(&NodeRecord) -> bool,
@@ -193,6 +197,7 @@ pub(super) async fn break_current(
             return Ok(None);
         };
         let command = Command::LockBreak(command);
+        let command = attribution::command(&admin.ports.state, identity.user().as_deref(), command);
         match admin.ports.proposer.propose(command).await? {
             Applied::Done { epoch, .. } => return Ok(Some((epoch, warning))),
             Applied::Refused(Refusal::Moved { .. }) => {}

@@ -29,7 +29,7 @@ mod members;
 mod nodes;
 mod openapi;
 mod operations;
-mod page;
+pub(crate) mod page;
 mod pins;
 pub(crate) mod power_metrics;
 mod racks;
@@ -44,10 +44,11 @@ mod staleness;
 mod token;
 mod trouble;
 mod typed;
+mod users;
 mod watch;
 
 pub use auth::AdminToken;
-pub(crate) use enroll::is_enrollment;
+pub(crate) use auth::OnApiPort;
 
 use self::cache::Cache;
 use self::select::Selector;
@@ -58,14 +59,13 @@ use crate::cluster::scan::blocking;
 use crate::http::budget::{Account, Budget};
 use crate::http::ident::parse_uuid;
 use crate::http::identity::Identity;
-use crate::http::policy::{Action, Policy};
+use crate::http::policy::Policy;
 use crate::http::request_id;
 use crate::http::service::PublicApi;
 use crate::options::response_bytes_max;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, State};
-use axum::http::request::Parts;
 use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -237,7 +237,7 @@ impl Admin {
 #[derive(Clone)]
 pub struct AdminApi {
     router: Router,
-    gate: Arc<AdminToken>,
+    pub(crate) gate: Arc<AdminToken>,
     admin: Arc<Admin>,
     requests: Budget,
     responses: Budget,
@@ -314,28 +314,6 @@ impl AdminApi {
         driver.run()
     }
 
-    /// Admits a request that arrived at the admin endpoint and is passed on to the Bare Metal API
-    /// (a `/v1` path or a bulk action). The caller is an administrator if the request has the admin
-    /// token, or if the API is open to everybody. Other callers go through the API's normal
-    /// authentication.
-    pub(crate) fn admit(&self, request: &mut Parts, is_open: bool) -> Result<(), AdminError> {
-        self.gate.check(request)?;
-        if is_open || self.gate.has_token(&request.headers) {
-            request.extensions.insert(Identity::Admin(None));
-        }
-        Ok(())
-    }
-
-    /// Returns the policy action for which a caller without the admin token needs permission.
-    pub(crate) fn action(
-        &self,
-        request: &Parts,
-        requires_login: bool,
-        is_open: bool,
-    ) -> Option<Action> {
-        self.gate.action(request, requires_login, is_open)
-    }
-
     /// Handles one request. Errors are returned as responses.
     pub async fn handle<B>(&self, request: Request<B>) -> Response
     where
@@ -347,7 +325,7 @@ impl AdminApi {
             return refused.into_response();
         }
         let path = parts.uri.path();
-        let has_file = is_enrollment(path) || path.starts_with(bulk::passwords::PATH);
+        let has_file = enroll::is_enrollment(path) || path.starts_with(bulk::passwords::PATH);
         let limit = match parts.uri.path() {
             _ if has_file => enroll::BODY_BYTES_MAX,
             rollouts::PATH => rollouts::create::BODY_BYTES_MAX,

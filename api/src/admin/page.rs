@@ -52,7 +52,7 @@ pub(super) async fn show(Path(name): Path<String>) -> Response {
 }
 
 /// Returns the dashboard file with this name.
-pub(super) fn file(name: &str) -> Response {
+pub(crate) fn file(name: &str) -> Response {
     let Some((_, kind, text)) = FILES.iter().find(|(known, ..)| *known == name) else {
         return AdminError::not_found("Unknown path.").into_response();
     };

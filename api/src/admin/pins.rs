@@ -7,8 +7,10 @@ use super::error::AdminError;
 use super::nodes::manager;
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
+use crate::cluster::attribution;
 use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
+use crate::http::identity::Identity;
 use axum::extract::{Path, State};
 use baton_admin_types as wire;
 use baton_model::command::{Command, EditNode, Reply as Applied};
@@ -50,6 +52,7 @@ pub(super) async fn list(State(admin): AdminState) -> JsonReply<wire::Pins> {
 pub(super) async fn set(
     State(admin): AdminState,
     Path(ident): Path<String>,
+    identity: Identity,
     body: JsonBody<wire::PinRequest>,
 ) -> JsonResult<wire::PinResult> {
     let request = body.parse(r#"{"conductor": "<host>"}"#)?;
@@ -69,24 +72,31 @@ pub(super) async fn set(
         );
         return Err(AdminError::conflict(text));
     }
-    edit(&admin, node.id, Some(request.conductor.into())).await
+    edit(&admin, &identity, node.id, Some(request.conductor.into())).await
 }
 
 /// `DELETE /admin/v1/nodes/{node}/pin`.
 pub(super) async fn clear(
     State(admin): AdminState,
     Path(ident): Path<String>,
+    identity: Identity,
 ) -> JsonResult<wire::PinResult> {
     let node = admin.node(&ident)?;
-    edit(&admin, node.id, None).await
+    edit(&admin, &identity, node.id, None).await
 }
 
-async fn edit(admin: &Admin, node: NodeId, pin: Option<Box<str>>) -> JsonResult<wire::PinResult> {
+async fn edit(
+    admin: &Admin,
+    identity: &Identity,
+    node: NodeId,
+    pin: Option<Box<str>>,
+) -> JsonResult<wire::PinResult> {
     let command = Command::NodeEdit(EditNode {
         node,
         expect: None,
         edits: vec![NodeEdit::Pin(pin.clone())],
     });
+    let command = attribution::command(&admin.ports.state, identity.user().as_deref(), command);
     match admin.ports.proposer.propose(command).await? {
         Applied::Done { .. } => {
             let state = admin.ports.state.read();

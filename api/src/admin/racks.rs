@@ -5,8 +5,10 @@ use super::fleet::selected;
 use super::trouble::NodeProblem;
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
+use crate::cluster::attribution;
 use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
+use crate::http::identity::Identity;
 use axum::extract::State;
 use baton_admin_types as wire;
 use baton_model::command::{Command, EditNode, Refusal, Reply as Applied};
@@ -50,6 +52,7 @@ fn count(state: &ClusterState) -> wire::Racks {
 /// Sets the rack of a node, unless the node has been deleted.
 pub(super) async fn set(
     admin: &Admin,
+    identity: &Identity,
     node: NodeId,
     rack: Option<Box<str>>,
 ) -> Result<(), AdminError> {
@@ -58,6 +61,7 @@ pub(super) async fn set(
         expect: None,
         edits: vec![NodeEdit::Rack(rack)],
     });
+    let edit = attribution::command(&admin.ports.state, identity.user().as_deref(), edit);
     match admin.ports.proposer.propose(edit).await? {
         Applied::Done { .. } | Applied::Refused(Refusal::NoSuchNode) => Ok(()),
         Applied::Refused(other) => Err(ApiError::refused(node, other).into()),
@@ -67,6 +71,7 @@ pub(super) async fn set(
 /// `POST /admin/v1/racks/assign`
 pub(super) async fn assign(
     State(admin): AdminState,
+    identity: Identity,
     body: JsonBody<wire::RackRequest>,
 ) -> JsonResult<wire::RackAssigned> {
     let example = r#"{"select": "<selector>", "rack": "<name>" or null}"#;
@@ -84,7 +89,9 @@ pub(super) async fn assign(
     let differing = nodes.iter().filter(|node| node.rack_name != rack);
     let differing: Vec<_> = blocking(|| differing.map(|node| node.id).collect());
     for part in differing.chunks(EDITS_AT_ONCE) {
-        let edits = part.iter().map(|&node| set(&admin, node, rack.clone()));
+        let edits = part
+            .iter()
+            .map(|&node| set(&admin, &identity, node, rack.clone()));
         try_join_all(edits.collect::<Vec<_>>()).await?;
     }
     Ok(JsonReply::of(&wire::RackAssigned {

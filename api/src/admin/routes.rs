@@ -2,9 +2,9 @@
 
 use super::openapi::{Describe, Document, Signature};
 use super::{
-    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, details,
-    dry_run, enroll, fleet, locks, members, nodes, operations, pins, racks, rebalance, rollouts,
-    sensors, staleness, watch,
+    Admin, attention, auth, baselines, bmcs, bulk, cluster, compute, conductors, corrections,
+    details, dry_run, enroll, fleet, locks, members, nodes, operations, pins, racks, rebalance,
+    rollouts, sensors, staleness, users, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
@@ -145,6 +145,14 @@ fn routes() -> Routes {
             "Makes another conductor the leader")
         .add(GET, "/admin/v1/cluster/backup", members::backup,
             "A backup of all records, including BMC passwords.")
+        .add(GET, auth::WHOAMI, users::whoami,
+            "The name and the role of the caller.")
+        .add(GET, auth::USERS, users::list,
+            "The users that all conductors share.")
+        .add(POST, auth::USERS, users::add,
+            "Adds a user, and returns their token.")
+        .add(DELETE, "/admin/v1/users/{user}", users::revoke,
+            "Removes a user, whose token then works no more.")
         .add(GET, "/admin/v1/bulk/{action}", bulk::preview,
             "The nodes that a bulk action would take. Changes nothing.")
         .add(POST, "/admin/v1/bulk/{action}", bulk::run,

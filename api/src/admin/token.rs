@@ -3,6 +3,7 @@
 //! local users who can read the data directory anyway can get the token.
 
 use super::AdminToken;
+use crate::http::identity::users::random_secret;
 use baton_config::Config;
 use baton_model::env::Entropy;
 use baton_model::secret::Secret;
@@ -15,8 +16,7 @@ impl AdminToken {
         if let Some(token) = config.admin.configured_token() {
             return Self::Configured(token);
         }
-        let parts = (0..4).map(|_| format!("{:016x}", entropy.next_u64()));
-        let token: String = parts.collect();
+        let token = random_secret(entropy);
         let file = config.admin_token_file();
         if let Err(error) = fs::write(&file, &token) {
             tracing::warn!(

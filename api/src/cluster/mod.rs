@@ -6,6 +6,7 @@
 //! retry if the record has changed. So two clients that patch one node concurrently both succeed,
 //! one after the other, each on the newest state.
 
+pub(crate) mod attribution;
 pub(crate) mod barrier;
 pub(crate) mod changes;
 mod locks;
@@ -183,7 +184,12 @@ impl Cluster {
     /// Proposes the change that `decide` computes from the newest state; `None` means that there is
     /// nothing to do. `decide` runs again after a conflicting change, and after waiting for a
     /// node's lock. `what` names the resource in the error if all attempts fail.
-    pub(crate) async fn change<F>(&self, what: String, decide: F) -> Result<(), ApiError>
+    pub(crate) async fn change<F>(
+        &self,
+        user: Option<&str>,
+        what: String,
+        decide: F,
+    ) -> Result<(), ApiError>
     where
         F: Fn() -> Result<Option<Change>, ApiError> + Send + Sync,
     {
@@ -203,7 +209,8 @@ impl Cluster {
                 self.locks.until_free(&change.nodes, deadline).await?;
                 continue;
             }
-            match self.proposer.propose(change.command).await? {
+            let command = attribution::command(&self.state, user, change.command);
+            match self.proposer.propose(command).await? {
                 Reply::Done { .. } => return Ok(()),
                 Reply::Refused(Refusal::Moved { .. }) => {}
                 Reply::Refused(Refusal::Locked { .. }) => {
@@ -225,8 +232,13 @@ impl Cluster {
     }
 
     /// Proposes a fixed change, one that was not computed from the current state.
-    pub(crate) async fn propose(&self, what: String, change: &Change) -> Result<(), ApiError> {
-        self.change(what, || Ok(Some(change.clone()))).await
+    pub(crate) async fn propose(
+        &self,
+        user: Option<&str>,
+        what: String,
+        change: &Change,
+    ) -> Result<(), ApiError> {
+        self.change(user, what, || Ok(Some(change.clone()))).await
     }
 
     /// Edits the node that the first segment of the path names. `decide` computes the edits from
@@ -236,7 +248,7 @@ impl Cluster {
         F: Fn(&NodeRecord) -> Result<Vec<NodeEdit>, ApiError> + Send + Sync,
     {
         let id = self.node(call).await?.id;
-        self.change(format!("node {id}"), || {
+        self.change(call.user.as_deref(), format!("node {id}"), || {
             let node = self.state().node(id).cloned();
             let node = node.ok_or_else(|| Refused::no_such_node(id))?;
             self.check_guard(call, &node)?;
@@ -341,6 +353,7 @@ impl Cluster {
             // attach.
             id.0 = format!("{id}-detach").into();
         }
+        let request = attribution::request(&self.state, call.user.as_deref(), node.id, request);
         let request = match call.guard {
             Some(guard) => NodeRequest::Guarded(Box::new((guard, request))),
             None => request,

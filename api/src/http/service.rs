@@ -8,7 +8,7 @@ use super::csrf::{name_of, refuse_foreign_page};
 use super::error::ApiError;
 use super::identity::{AuthStrategy, Identity, is_public};
 use super::metrics::Metrics;
-use super::policy::{Access, Action, Policy, ResourceOwnership};
+use super::policy::{Access, Policy};
 use super::reply::is_not_modified;
 use super::request_id;
 use super::route::Table;
@@ -22,6 +22,7 @@ use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use baton_model::env::Entropy;
+use baton_model::state::StateView;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use std::error::Error;
@@ -52,6 +53,7 @@ struct Inner {
     options: LiveOptions,
     entropy: Arc<dyn Entropy>,
     auth: AuthStrategy,
+    state: StateView,
     policy: Policy,
     metrics: Metrics,
     budget: Budget,
@@ -67,6 +69,7 @@ impl PublicApi {
         options: LiveOptions,
         policy: Policy,
         entropy: Arc<dyn Entropy>,
+        state: StateView,
     ) -> Self {
         let seed = std::array::from_fn(|_| entropy.next_u64());
         Self(Arc::new(Inner {
@@ -77,6 +80,7 @@ impl PublicApi {
             policy,
             options,
             entropy,
+            state,
             metrics: Metrics::default(),
             budget: Budget::default(),
             is_stopping: AtomicBool::new(false),
@@ -131,17 +135,14 @@ impl PublicApi {
         self.0.options.get().auth.has_projects()
     }
 
-    /// Authenticates a request and returns its caller, if the policy allows that caller `action` on
-    /// all nodes.
-    pub(crate) async fn authorize(
-        &self,
-        request: &Parts,
-        action: Action,
-    ) -> Result<Identity, ApiError> {
-        let identity = self.0.auth.identify(request).await?;
-        Access::new(&self.0.policy, &identity, action)?
-            .check_also(action, ResourceOwnership::unknown)?;
-        Ok(identity)
+    /// Authenticates a request.
+    pub(crate) async fn identify(&self, request: &Parts) -> Result<Identity, ApiError> {
+        self.0.auth.identify(request, &self.0.state).await
+    }
+
+    /// Returns the access policy.
+    pub(crate) fn policy(&self) -> &Policy {
+        &self.0.policy
     }
 
     /// Handles one request. Errors are returned as responses.
@@ -179,12 +180,7 @@ impl PublicApi {
                     .await
             }
             // An authentication error takes precedence over a version error.
-            Err(error) => self
-                .0
-                .auth
-                .identify(&parts)
-                .await
-                .and_then(|_| Err(error.into())),
+            Err(error) => self.identify(&parts).await.and_then(|_| Err(error.into())),
         };
         let mut response = result.unwrap_or_else(IntoResponse::into_response);
         if is_not_modified(if_none_match.as_ref(), &response) {
@@ -243,7 +239,7 @@ impl Inner {
         // The admin endpoint may have authenticated the caller already.
         let identity = match parts.extensions.remove::<Identity>() {
             Some(identity) => identity,
-            None => self.auth.identify(&parts).await?,
+            None => self.auth.identify(&parts, &self.state).await?,
         };
         let audited = audited.insert(AuditedCall {
             identity: identity.clone(),

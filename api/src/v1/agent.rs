@@ -125,7 +125,7 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
         // token, on any conductor.
         let id = node.id;
         cluster
-            .change(format!("node {id}"), || {
+            .change(None, format!("node {id}"), || {
                 let node = cluster.state().node(id).cloned();
                 let node = node
                     .filter(|node| token_to_give(node).is_some())
@@ -372,7 +372,9 @@ async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Resul
         nodes: Vec::new(),
         command: Command::NodeReport((node.id, collected)),
     };
-    cluster.propose(format!("node {}", node.id), &change).await
+    cluster
+        .propose(None, format!("node {}", node.id), &change)
+        .await
 }
 
 /// Splits the agent's JSON body into its unparsed top-level members.
@@ -469,7 +471,7 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
         nodes: vec![id],
         command: Command::NodeDiscover(Box::new(discovered)),
     };
-    cluster.propose(format!("node {id}"), &change).await?;
+    cluster.propose(None, format!("node {id}"), &change).await?;
     tracing::info!(node = %id, address = %port.mac, "created a node for an unknown machine");
     Ok(id)
 }

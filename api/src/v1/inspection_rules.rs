@@ -124,7 +124,10 @@ pub(crate) async fn delete_all(cluster: Handle, call: Call) -> Result<Reply, Api
     };
     for rule in all {
         let what = format!("inspection rule {}", rule.id);
-        match cluster.propose(what, &rule.delete(&cluster)).await {
+        match cluster
+            .propose(call.user.as_deref(), what, &rule.delete(&cluster))
+            .await
+        {
             // Somebody else deleted it meanwhile.
             Err(error) if error.status == StatusCode::NOT_FOUND => {}
             other => drop(other?),

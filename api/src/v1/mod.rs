@@ -35,7 +35,7 @@ impl PublicApi {
     pub fn new(deps: Deps, options: ApiOptions) -> Self {
         let options = LiveOptions::new(options);
         let entropy = Arc::clone(&deps.env.entropy);
-        let policy = deps.policy.clone();
+        let (policy, state) = (deps.policy.clone(), deps.state.clone());
         let cluster = Arc::new(Cluster::new(deps, options.clone()));
         let (router, table) = routes::routes().build();
         let router = router.route(HEALTHCHECK, get(healthcheck::check));
@@ -44,6 +44,7 @@ impl PublicApi {
             options,
             policy,
             entropy,
+            state,
         )
     }
 }

@@ -229,7 +229,7 @@ impl NodeGateway for Owner {
         request: NodeRequest,
     ) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
         Box::pin(async move {
-            let request = request.unguarded().clone();
+            let request = request.inner().clone();
             self.requests
                 .lock()
                 .expect("not poisoned")
@@ -302,7 +302,8 @@ impl NodeGateway for Owner {
                 NodeRequest::Console(_)
                 | NodeRequest::Probe(_)
                 | NodeRequest::Event(_)
-                | NodeRequest::Guarded(_) => Err(NodeError::NotOwner(None)),
+                | NodeRequest::Guarded(_)
+                | NodeRequest::Attributed(_) => Err(NodeError::NotOwner(None)),
                 NodeRequest::Inspect => Ok(NodeResponse::Live(NodeLive {
                     confirmed_at: Some(WallMs(1_700_000_000_000)),
                     confirmed_age_ms: Some(1500),

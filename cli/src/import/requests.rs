@@ -85,7 +85,7 @@ impl AdminClient {
     }
 
     /// Returns the records on all pages of a list.
-    pub(super) async fn list_all(
+    pub(crate) async fn list_all(
         &self,
         collection: &str,
         query: &str,

@@ -146,6 +146,7 @@ const fn kind_byte(kind: Kind) -> u8 {
         Kind::Firmware => 13,
         Kind::Report => 14,
         Kind::BiosRegistry => 15,
+        Kind::User => 16,
     }
 }
 

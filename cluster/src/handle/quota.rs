@@ -30,6 +30,7 @@ pub(super) fn check(
     used: u64,
     quota: u64,
 ) -> Result<usize, Refused> {
+    let command = command.inner();
     let record = target(command).and_then(|key| view.read().stored(key));
     let bytes = record.as_ref().map_or(0, encoded_len);
     if (used < quota && bytes < RECORD_BYTES_MAX) || !adds_data(command, record.as_ref()) {

@@ -26,6 +26,9 @@ section! {
     /// API, as they always do with Keystone. `baton` commands of root and of baton's user need
     /// none.
     require_login: bool = false, ours;
+    /// Also serve the admin API and the dashboard on the port of the API, for `baton login`. Every
+    /// request there needs a login, so this has no effect if `auth_strategy` is `noauth`.
+    on_api_port: bool = false, ours;
     /// Without a terminal, `baton` commands that would ask for confirmation need `--yes`. Otherwise
     /// those of version 0.3 warn, and act. The command reads this option, and not the conductor.
     require_yes: bool = false, ours;

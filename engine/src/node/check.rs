@@ -36,7 +36,9 @@ pub fn check_request(
         | NodeRequest::Heartbeat(_)
         | NodeRequest::Observed(_)
         | NodeRequest::Seen(_) => return Ok(()),
-        NodeRequest::Guarded(guarded) => return check_request(node, &guarded.1, rules),
+        NodeRequest::Guarded(_) | NodeRequest::Attributed(_) => {
+            return check_request(node, request.inner(), rules);
+        }
         NodeRequest::Ask(call) => return query::check(node, call),
         NodeRequest::Provision { verb, .. } => check_verb(node, *verb)?,
         // A request on behalf of a child node must not power on a parent that is in maintenance: a

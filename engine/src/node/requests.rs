@@ -22,6 +22,7 @@ use baton_model::node::edit::Refused;
 use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
+use baton_model::object::history::UserAction;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use baton_model::rollout::Guard;
 use baton_model::timeline::Entry;
@@ -45,6 +46,7 @@ pub(super) struct QueuedRequest {
     id: RequestId,
     request: NodeRequest,
     guard: Option<Box<Guard>>,
+    action: Option<Box<UserAction>>,
     since: Mono,
     /// When the request times out with 409.
     pub(super) deadline: Mono,
@@ -66,11 +68,15 @@ impl NodeCore {
             NodeRequest::Guarded(guarded) => (Some(Box::new(guarded.0)), guarded.1),
             other => (None, other),
         };
+        let (action, request) = match request {
+            NodeRequest::Attributed(attributed) => (Some(Box::new(attributed.0)), attributed.1),
+            other => (None, other),
+        };
         match request {
-            NodeRequest::Guarded(_) => {
+            NodeRequest::Guarded(_) | NodeRequest::Attributed(_) => {
                 out.push(Effect::refuse(
                     caller,
-                    Refused::new(400, "A request has at most one guard."),
+                    Refused::new(400, "A request has at most one guard and one user."),
                 ));
             }
             NodeRequest::Inspect => {
@@ -162,6 +168,7 @@ impl NodeCore {
                         id,
                         request,
                         guard,
+                        action,
                         since: context.now,
                         deadline: context.now + context.settings.lock_wait,
                         retries_login: true,
@@ -312,6 +319,7 @@ impl NodeCore {
         }
         let mut changes = vec![self.record_request_id(context, &id)];
         changes.extend(waiting.guard.map(NodeChange::Guard));
+        changes.extend(waiting.action.map(NodeChange::UserAction));
         let mut then = AfterCommit::Respond { caller };
         if let Some(queued) = self.paced(context, &request) {
             changes.extend([NodeChange::Queue(Some(queued)), NodeChange::LastError(None)]);

@@ -251,6 +251,7 @@ pub(super) fn of_request(
         | NodeRequest::Event(_)
         | NodeRequest::IgnoreUpdate
         | NodeRequest::Guarded(_)
+        | NodeRequest::Attributed(_)
         | NodeRequest::Console(_)
         | NodeRequest::Ask(_)
         | NodeRequest::Heartbeat(_)

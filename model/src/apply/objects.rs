@@ -12,6 +12,7 @@ use crate::machine::FoundPort;
 use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
 use crate::object::allocation::{self, Allocate};
+use crate::object::history::UserAction;
 use crate::object::rules::{check_create, check_delete, check_replace};
 use crate::object::{self, Kind, Object, ObjectCommand, PER_NODE_MAX, SERIAL_BITS, history, vif};
 use crate::state::Change;
@@ -150,15 +151,36 @@ impl Entry<'_> {
             self.made = self.made.saturating_add(1);
             self.put_object(row);
         }
-        let newest = self
-            .state
-            .objects()
-            .of_node(new.id, Kind::History, None)
-            .rev();
+        self.trim_history(new.id, history::ROWS_MAX, |row| !history::has_user(row));
+    }
+
+    /// Runs `change` and, if it succeeds, adds `action` to the history, before the rows that
+    /// `change` has written.
+    pub(super) fn attributed(
+        &mut self,
+        action: Option<UserAction>,
+        change: impl FnOnce(&mut Self) -> Result<Reply, Refusal>,
+    ) -> Result<Reply, Refusal> {
+        let Some(action) = action else {
+            return change(self);
+        };
+        let serial = self.next_serial();
+        self.made = self.made.saturating_add(1);
+        let reply = change(self)?;
+        if let Some(node) = self.state.node(action.node) {
+            self.put_object(action.row(node, &self.state.host_of(self.by), self.at, serial));
+            self.trim_history(action.node, history::USER_ROWS_MAX, history::has_user);
+        }
+        Ok(reply)
+    }
+
+    fn trim_history(&mut self, node: NodeId, rows_max: usize, counts: fn(&Object) -> bool) {
+        let rows = self.state.objects().of_node(node, Kind::History, None);
+        let newest = rows.rev().filter(|row| counts(row));
         let mut bytes = 0;
         let is_over = |(place, row): &(usize, &Arc<Object>)| {
             bytes += row.body.as_str().len();
-            *place >= history::ROWS_MAX || bytes > history::BYTES_MAX
+            *place >= rows_max || bytes > history::BYTES_MAX
         };
         let oldest: Vec<Uuid> = newest
             .enumerate()

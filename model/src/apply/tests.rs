@@ -5,6 +5,7 @@ mod bios_registry;
 mod conductors;
 mod events;
 mod notifications;
+mod users;
 
 use super::*;
 use crate::command::{ConductorUp, DeleteNode, EventDone, EventOutcome, ProposalId};

@@ -23,6 +23,12 @@ use std::collections::BTreeMap;
 /// JSON body for a volume target or connector. The API does not show this key.
 const AUTHORS: &str = "authors";
 
+/// Whether a key of [`Kept`] belongs to this module, and is no field of the API.
+#[must_use]
+pub fn is_internal(key: &str) -> bool {
+    matches!(key, AUTHORS | INSPECTED_BY_PROJECT)
+}
+
 /// A key in `NodeRecord::kept`. It is present if the node's last inspection was started by a
 /// project and not by an operator.
 const INSPECTED_BY_PROJECT: &str = "inspected_by_project";

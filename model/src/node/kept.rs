@@ -12,6 +12,11 @@ use std::fmt;
 pub struct Kept(BTreeMap<Box<str>, Box<str>>);
 
 impl Kept {
+    /// The names of the fields.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(AsRef::as_ref)
+    }
+
     /// One field.
     #[must_use]
     pub fn field(name: &str, value: &Value) -> Self {

@@ -2,7 +2,7 @@
 //! change, when the Raft log entry of that change is applied.
 
 use super::{Kind, Object, SERIAL_BITS, derived_id};
-use crate::ids::WallMs;
+use crate::ids::{NodeId, WallMs};
 use crate::json::Json;
 use crate::machine::Health;
 use crate::node::intent::IntentKind;
@@ -10,6 +10,7 @@ use crate::node::power::show;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::state::ClusterState;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// Most rows kept per node; the oldest go first. Ironic keeps 300 in its database.
@@ -19,6 +20,39 @@ pub const ROWS_MAX: usize = 64;
 /// 100,000 full histories take about 3 GiB per conductor. The row for the end of a deployment takes
 /// up to 2,000 bytes, and other rows about 400.
 pub(crate) const BYTES_MAX: usize = 32 << 10;
+
+/// Most rows of [`UserAction`]s kept per node: those of about five instances. They are counted
+/// apart, so that a script which edits a node each minute displaces no errors.
+pub const USER_ROWS_MAX: usize = 32;
+
+/// What a user has done to a node. Persisted in the log.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UserAction {
+    /// The node.
+    pub node: NodeId,
+    /// The user's name.
+    pub user: Box<str>,
+    /// The text of the history row.
+    pub event: Box<str>,
+}
+
+impl UserAction {
+    pub(crate) fn row(&self, node: &NodeRecord, host: &str, at: WallMs, serial: u64) -> Object {
+        let mut row = row(node, node, host, at, serial, "INFO", &self.event);
+        let mut body = row.body.to_map();
+        body.insert("user".to_owned(), (*self.user).into());
+        body.insert("event_type".to_owned(), "request".into());
+        body.remove("duration_seconds");
+        row.body = Json::from_map(&body);
+        row
+    }
+}
+
+/// Whether the row comes from a [`UserAction`]. This finds only the key, because JSON escapes the
+/// quotes in a value.
+pub(crate) fn has_user(row: &Object) -> bool {
+    row.body.as_str().contains(",\"user\":\"")
+}
 
 /// Returns the history rows for a change of a node record. A row is written for a new error, for
 /// the end of an operation such as a deployment, and for the start and the end of automatic
@@ -180,7 +214,7 @@ pub(crate) fn work_at(state: &ClusterState, node: &NodeRecord, place: u64) -> St
     let rows = state
         .objects()
         .of_node(node.id, Kind::History, Some(before));
-    let mut kinds = rows.filter_map(|row| {
+    let mut kinds = rows.filter(|row| !has_user(row)).filter_map(|row| {
         let kind = row.body.to_map().remove("event_type")?;
         kind.as_str().map(str::to_owned)
     });

@@ -11,6 +11,7 @@ pub mod history;
 pub mod rules;
 pub mod runbook;
 mod store;
+pub mod user;
 pub mod vif;
 pub mod volume;
 
@@ -78,11 +79,14 @@ pub enum Kind {
     /// A BIOS attribute registry, shared by all nodes with the same `bios_registry`.
     #[serde(serialize_with = "Since::<2>::unit_variant")]
     BiosRegistry,
+    /// A person or program that logs in with a token.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    User,
 }
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Port,
         Self::Portgroup,
         Self::Chassis,
@@ -98,6 +102,7 @@ impl Kind {
         Self::Firmware,
         Self::Report,
         Self::BiosRegistry,
+        Self::User,
     ];
 
     /// The noun of messages, as in `Port X could not be found.`
@@ -119,6 +124,7 @@ impl Kind {
             Self::BiosRegistry => "BIOS registry",
             Self::Firmware => "Firmware components",
             Self::Report => "Inspection report",
+            Self::User => "User",
         }
     }
 }
@@ -232,7 +238,8 @@ impl Object {
             | Kind::Bios
             | Kind::BiosRegistry
             | Kind::Firmware
-            | Kind::Report => None,
+            | Kind::Report
+            | Kind::User => None,
         }
     }
 }

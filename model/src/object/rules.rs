@@ -1,7 +1,7 @@
 //! The rules for creating, changing and deleting objects (all records other than nodes), with
 //! Ironic's statuses and texts. They are checked when a Raft log entry is applied.
 
-use super::{BODY_BYTES_MAX, Key, Kind, Object, PER_NODE_MAX};
+use super::{BODY_BYTES_MAX, Key, Kind, Object, PER_NODE_MAX, user};
 use crate::command::Refusal;
 use crate::ids::NodeId;
 use crate::node::edit::Refused;
@@ -62,6 +62,9 @@ pub(crate) fn check_replace(
     new: &Object,
 ) -> Result<(), Refusal> {
     check_common(state, new)?;
+    if !user::is_admin(new) {
+        user::check_not_last_admin(state, old)?;
+    }
     for object in [old, new] {
         let Some(node) = owner(state, object)? else {
             continue;
@@ -83,7 +86,8 @@ pub(crate) fn check_replace(
             | Kind::Bios
             | Kind::BiosRegistry
             | Kind::Firmware
-            | Kind::Report => {}
+            | Kind::Report
+            | Kind::User => {}
         }
     }
     Ok(())
@@ -91,6 +95,7 @@ pub(crate) fn check_replace(
 
 /// Checks whether an object may be deleted.
 pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), Refusal> {
+    user::check_not_last_admin(state, object)?;
     if object.kind == Kind::Chassis {
         let mut nodes = state.nodes_with(Attribute::Chassis(object.id));
         if nodes.next().is_some() {
@@ -149,7 +154,8 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
         | Kind::Bios
         | Kind::BiosRegistry
         | Kind::Firmware
-        | Kind::Report => {}
+        | Kind::Report
+        | Kind::User => {}
     }
     check_lock(state, node)
 }

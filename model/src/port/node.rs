@@ -15,6 +15,7 @@ use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
 use crate::node::ramdisk::Heartbeat;
 use crate::node::record::RefusedLogin;
+use crate::object::history::UserAction;
 use crate::rollout::Guard;
 use crate::timeline::Entry;
 use serde::{Deserialize, Serialize};
@@ -81,14 +82,18 @@ pub enum NodeRequest {
     /// A power request or provision request of a fleet operation.
     #[serde(serialize_with = "Since::<4>::variant")]
     Guarded(Box<(Guard, Self)>),
+    /// A user's request that takes the lock, with its row for the node history.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Attributed(Box<(UserAction, Self)>),
 }
 
 impl NodeRequest {
-    /// Returns the request without its guard.
+    /// Returns the request without its guard and its user.
     #[must_use]
-    pub fn unguarded(&self) -> &Self {
+    pub fn inner(&self) -> &Self {
         match self {
-            Self::Guarded(guarded) => &guarded.1,
+            Self::Guarded(guarded) => guarded.1.inner(),
+            Self::Attributed(attributed) => attributed.1.inner(),
             other => other,
         }
     }

@@ -6,9 +6,10 @@
 //! a random secret, so neither memory nor a core dump holds a password. Uncached pairs wait in a
 //! queue, with a small limit per IP address, so that a password guesser cannot lock others out.
 
-use super::{Identity, Person};
+use super::Identity;
 use crate::http::error::ApiError;
 use axum::http::StatusCode;
+use baton_admin_types::Role;
 use sha2::{Digest as _, Sha256};
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -228,29 +229,17 @@ fn parse(text: &str) -> HashMap<String, User> {
     users
 }
 
-/// Returns the identity of a user of the file. A role has the rights that Ironic grants it in
-/// system scope.
+/// Returns the identity of a user of the file.
 fn identity(user: &str, role: Option<&str>) -> Result<Identity, ApiError> {
-    let roles: &[&str] = match role {
-        None | Some("admin") => return Ok(Identity::Admin(Some(user.into()))),
-        Some("member") => &["member", "reader"],
-        Some("reader") => &["reader"],
-        Some(role) => {
-            tracing::error!(
-                user,
-                role,
-                "the file with the API users has an unknown role; use admin, member or reader"
-            );
-            let text = "The role of this user is not known; see the log of the conductor.";
-            return Err(ApiError::basic_auth(StatusCode::FORBIDDEN, text));
-        }
-    };
-    Ok(Identity::Person(Arc::new(Person {
-        user_name: Some(user.into()),
-        is_system: true,
-        roles: roles.iter().map(|role| (*role).into()).collect(),
-        ..Person::default()
-    })))
+    Identity::with_role(user, role.map_or(Role::Admin, Role::named)).ok_or_else(|| {
+        tracing::error!(
+            user,
+            role,
+            "the file with the API users has an unknown role; use admin, member, power or reader"
+        );
+        let text = "The role of this user is not known; see the log of the conductor.";
+        ApiError::basic_auth(StatusCode::FORBIDDEN, text)
+    })
 }
 
 fn check_format(user: &str, hash: &str) -> Result<(), ApiError> {

@@ -121,6 +121,7 @@ impl Fields {
             // Keystone omits the field if no admin project is configured.
             is_outside_admin_project: self.is_admin_project == Some(false),
             roles: self.roles.into_iter().map(|role| role.name).collect(),
+            has_power_role: false,
         }
     }
 }

@@ -2,17 +2,23 @@
 
 mod htpasswd;
 mod keystone;
+pub(crate) mod users;
 
 use super::error::ApiError;
 use crate::options::Auth;
+use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use baton_admin_types::Role;
+use baton_model::state::StateView;
 use htpasswd::Users;
 use keystone::Keystone;
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
+use users::UserToken;
 
 /// A request extension with the peer address of the connection.
 #[derive(Clone, Copy, Debug)]
@@ -48,9 +54,28 @@ pub(crate) struct Person {
     pub(crate) is_outside_admin_project: bool,
     /// Includes implied roles.
     pub(crate) roles: Vec<Box<str>>,
+    /// Has baton's role `power`. A role of that name in Keystone means nothing.
+    pub(crate) has_power_role: bool,
 }
 
 impl Identity {
+    /// Returns one of baton's own users, who has the rights of the role in system scope.
+    fn with_role(user: &str, role: Role) -> Option<Self> {
+        let roles: &[&str] = match role {
+            Role::Admin => return Some(Self::Admin(Some(user.into()))),
+            Role::Member => &["member", "reader"],
+            Role::Power | Role::Reader => &["reader"],
+            Role::Other => return None,
+        };
+        Some(Self::Person(Arc::new(Person {
+            user_name: Some(user.into()),
+            is_system: true,
+            roles: roles.iter().map(|role| (*role).into()).collect(),
+            has_power_role: role == Role::Power,
+            ..Person::default()
+        })))
+    }
+
     /// Returns the project that the caller's token is scoped to.
     pub(crate) fn project(&self) -> Option<Box<str>> {
         match self {
@@ -66,6 +91,15 @@ impl Identity {
             Self::Admin(user) => user.clone(),
             Self::Person(person) => person.user_name.clone(),
         }
+    }
+}
+
+/// For the handlers of the admin API, whose callers need not log in.
+impl<S: Sync> FromRequestParts<S> for Identity {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(parts.extensions.get().cloned().unwrap_or(Self::Anonymous))
     }
 }
 
@@ -89,7 +123,14 @@ impl AuthStrategy {
     }
 
     /// Authenticates a request. This precedes all other checks.
-    pub(crate) async fn identify(&self, request: &Parts) -> Result<Identity, ApiError> {
+    pub(crate) async fn identify(
+        &self,
+        request: &Parts,
+        state: &StateView,
+    ) -> Result<Identity, ApiError> {
+        if let Some(token) = UserToken::of(&request.headers) {
+            return token.authenticate(state);
+        }
         match self {
             Self::NoAuth => Ok(Identity::Admin(None)),
             Self::Keystone(keystone) => match request.headers.get("x-auth-token") {
@@ -133,6 +174,22 @@ pub(crate) fn is_public(path: &str) -> bool {
     };
     matches!(path, "" | "/v1" | "/v1/lookup" | "/v1/continue_inspection")
         || path.strip_prefix("/v1/heartbeat/").is_some_and(is_ident)
+}
+
+/// Returns the bearer token, or the password of HTTP Basic.
+pub(crate) fn token_of(headers: &HeaderMap) -> Option<Vec<u8>> {
+    let value = headers.get(header::AUTHORIZATION)?.as_bytes();
+    let (scheme, rest) = value.split_at_checked(value.iter().position(|byte| *byte == b' ')?)?;
+    let rest = rest.trim_ascii();
+    if scheme.eq_ignore_ascii_case(b"bearer") {
+        Some(rest.to_vec())
+    } else if scheme.eq_ignore_ascii_case(b"basic") {
+        let pair = STANDARD.decode(rest).ok()?;
+        let colon = pair.iter().position(|byte| *byte == b':')?;
+        Some(pair.get(colon + 1..)?.to_vec())
+    } else {
+        None
+    }
 }
 
 /// Parses the user and password from an HTTP Basic `Authorization` header.

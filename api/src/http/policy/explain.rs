@@ -1,7 +1,7 @@
 //! Explains a policy decision: the rule, with the result of each of its parts.
 
 use super::language::{Check, Operand};
-use super::{OF_AGENTS, Person, Policy, PolicyCaller, ResourceOwnership};
+use super::{Person, Policy, PolicyCaller, ResourceOwnership};
 use baton_config::nearest;
 
 /// A hypothetical request whose policy decision is to be explained.
@@ -62,7 +62,7 @@ impl Policy {
         of.insert("node.lessee", case.lessee.clone());
         let asking = PolicyCaller {
             person: &person,
-            is_public_api: OF_AGENTS.contains(&case.action.as_str()),
+            action: &case.action,
         };
         let judge = |check: &Check| check.evaluate(&self.rules, &asking, &of);
         let verdict = if judge(rule) == Some(true) {

@@ -32,6 +32,13 @@ const OF_AGENTS: [Action; 3] = [
     "baremetal:driver:ipa_continue_inspection",
 ];
 
+/// The actions for which the role `power` counts as `member`. Fencing uses maintenance.
+const OF_POWER_ROLE: [Action; 3] = [
+    "baremetal:node:set_power_state",
+    "baremetal:node:set_maintenance",
+    "baremetal:node:clear_maintenance",
+];
+
 /// The rule for seeing a node, and what belongs to it.
 const SEE: Action = "baremetal:node:get";
 
@@ -125,7 +132,7 @@ pub(crate) struct Access {
 /// The caller as policy rules see it.
 struct PolicyCaller<'a> {
     person: &'a Person,
-    is_public_api: bool,
+    action: &'a str,
 }
 
 impl Caller for PolicyCaller<'_> {
@@ -137,7 +144,7 @@ impl Caller for PolicyCaller<'_> {
             "user_id" => (person.user_id.as_deref(), Fact::Unknown),
             "user_domain_id" => (person.user_domain_id.as_deref(), Fact::Unknown),
             "is_admin_project" => (flag(!person.is_outside_admin_project), Fact::Unknown),
-            "is_public_api" => (flag(self.is_public_api), Fact::Unknown),
+            "is_public_api" => (flag(OF_AGENTS.contains(&self.action)), Fact::Unknown),
             // A token has only one scope (domain, project or system), so the attributes of the
             // other scopes have no value.
             "domain_id" => (person.domain_id.as_deref(), Fact::Nothing),
@@ -153,6 +160,9 @@ impl Caller for PolicyCaller<'_> {
     fn has_role(&self, role: &str) -> bool {
         let mut roles = self.person.roles.iter();
         roles.any(|has| has.eq_ignore_ascii_case(role))
+            || self.person.has_power_role
+                && role.eq_ignore_ascii_case("member")
+                && OF_POWER_ROLE.contains(&self.action)
     }
 }
 
@@ -160,10 +170,7 @@ impl Policy {
     /// Whether `person` may perform `action` on the resource; `None` if that depends on an unknown
     /// attribute, such as the owner.
     fn evaluate(&self, person: &Person, action: &str, of: &ResourceOwnership) -> Option<bool> {
-        let asking = PolicyCaller {
-            person,
-            is_public_api: OF_AGENTS.contains(&action),
-        };
+        let asking = PolicyCaller { person, action };
         let rule = self.rules.get(action)?;
         if self.refuses_scope(person, action) {
             return Some(false);

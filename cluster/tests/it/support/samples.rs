@@ -302,6 +302,7 @@ fn commands() -> Vec<Command> {
         Command::NodeDelete(DeleteNode {
             node: NODE,
             available_too: true,
+            precondition: None,
         }),
         Command::NodeAct(ActOnNode {
             node: NODE,
@@ -387,6 +388,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
             | Command::Rollout(_)
             | Command::EmergencyOff(_)
             | Command::EmergencyFailed(_)
+            | Command::Attributed(_)
             | Command::NodeDiscover(_) => command.name(),
             #[cfg(feature = "next-version")]
             Command::NextVersion(_) => command.name(),

@@ -1,0 +1,82 @@
+//! Users and their roles.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Lets people and secret scanners recognise the token of a user.
+pub const TOKEN_PREFIX: &str = "baton_";
+
+/// The header in which a caller without a name of their own gives that of their Unix user.
+pub const UNIX_USER_HEADER: &str = "x-baton-unix-user";
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    Reader,
+    Power,
+    Member,
+    Admin,
+    #[serde(other)]
+    #[schemars(skip)]
+    Other,
+}
+
+impl Role {
+    /// The roles that a user can have. Each allows all that the former ones do.
+    pub const ALL: [Self; 4] = [Self::Reader, Self::Power, Self::Member, Self::Admin];
+
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Reader => "reader",
+            Self::Power => "power",
+            Self::Member => "member",
+            Self::Admin => "admin",
+            Self::Other => "unknown",
+        }
+    }
+
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        let known = Self::ALL.into_iter().find(|role| role.as_str() == name);
+        known.unwrap_or(Self::Other)
+    }
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct WhoAmI {
+    /// Null without a login.
+    pub user: Option<Box<str>>,
+    pub role: Role,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Users {
+    pub users: Vec<User>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct User {
+    pub name: Box<str>,
+    pub role: Role,
+    /// When the user got the current token.
+    pub issued_at: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct UserRequest {
+    pub name: String,
+    pub role: Role,
+    /// Gives an existing user this role and a new token.
+    #[serde(default)]
+    pub replace: bool,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct UserAdded {
+    pub name: String,
+    pub role: Role,
+    /// Also the user's password. It cannot be read again.
+    pub token: String,
+}

@@ -1,0 +1,95 @@
+//! The tokens of the users in the replicated records.
+//!
+//! A token is the id of its user's record and 256 random bits. Nobody can guess those, so a fast
+//! hash protects them, and a check needs neither a queue nor a cache.
+
+use super::{Identity, credentials, token_of, unauthorized};
+use crate::http::error::ApiError;
+use axum::http::{HeaderMap, header};
+use baton_admin_types::{Role, TOKEN_PREFIX};
+use baton_model::env::Entropy;
+use baton_model::json::Json;
+use baton_model::object::user::ROLE;
+use baton_model::object::{Kind, Object};
+use baton_model::secret::is_same;
+use baton_model::state::StateView;
+use data_encoding::HEXLOWER;
+use serde_json::{Map, Value};
+use sha2::{Digest as _, Sha256};
+use uuid::Uuid;
+
+/// The longest name of a user: enough for an e-mail address.
+pub(crate) const NAME_CHARS_MAX: usize = 64;
+
+/// The key in a user's body that has the hash of the token.
+const HASH: &str = "token_sha256";
+
+/// Returns 256 random bits, as hexadecimal digits.
+pub(crate) fn random_secret(entropy: &dyn Entropy) -> String {
+    let parts = (0..4).map(|_| format!("{:016x}", entropy.next_u64()));
+    parts.collect()
+}
+
+/// Gives the user this role and a new token, and returns the token.
+pub(crate) fn issue(user: &mut Object, role: Role, entropy: &dyn Entropy) -> String {
+    let token = format!(
+        "{TOKEN_PREFIX}{}_{}",
+        user.id.simple(),
+        random_secret(entropy)
+    );
+    user.body = Json::from_map(&Map::from_iter([
+        (ROLE.to_owned(), role.as_str().into()),
+        (HASH.to_owned(), hash(token.as_bytes()).into()),
+    ]));
+    token
+}
+
+fn hash(token: &[u8]) -> String {
+    HEXLOWER.encode(&Sha256::digest(token))
+}
+
+fn field(user: &Object, key: &str) -> String {
+    let body = user.body.to_map();
+    body.get(key)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+        .to_owned()
+}
+
+pub(crate) fn role_of(user: &Object) -> Role {
+    Role::named(&field(user, ROLE))
+}
+
+/// Credentials that have the form of a user's token. That is longer than any password of an
+/// `htpasswd` file can be.
+pub(crate) struct UserToken {
+    user: Uuid,
+    hash: String,
+    /// The name that HTTP Basic has sent with it.
+    name: Option<String>,
+}
+
+impl UserToken {
+    pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
+        let token = token_of(headers)?;
+        let (id, secret) = str::from_utf8(&token)
+            .ok()?
+            .strip_prefix(TOKEN_PREFIX)?
+            .split_once('_')?;
+        let basic = credentials(headers.get(header::AUTHORIZATION)?.as_bytes());
+        Some(Self {
+            user: Uuid::try_parse(id).ok().filter(|_| secret.len() == 64)?,
+            hash: hash(&token),
+            name: basic.ok().map(|(name, _)| name),
+        })
+    }
+
+    /// Uses this conductor's records as they are, so that logins work without a majority.
+    pub(super) fn authenticate(&self, state: &StateView) -> Result<Identity, ApiError> {
+        let user = state.read().objects().get(Kind::User, self.user).cloned();
+        user.filter(|user| is_same(&field(user, HASH), &self.hash))
+            .filter(|user| self.name.is_none() || self.name.as_deref() == user.name.as_deref())
+            .and_then(|user| Identity::with_role(user.name.as_deref()?, role_of(&user)))
+            .ok_or_else(|| unauthorized("The token is wrong, revoked, or that of another user."))
+    }
+}

@@ -1,0 +1,292 @@
+//! `baton login`: stores the site and the credentials that other commands use by default.
+
+use super::client::Client;
+use super::screen::{ask_hidden, password_in};
+use super::{AdminClient, ClientError, parse, trusted_in};
+use baton_admin_types::{TOKEN_PREFIX, WhoAmI};
+use baton_config::{text_file, user};
+use hyper::{Method, Uri};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write as _};
+use std::net::IpAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const WHOAMI: &str = "/admin/v1/whoami";
+
+/// `baton login`
+#[derive(Debug, clap::Args)]
+pub struct LoginArgs {
+    /// The API of any conductor, such as `10.0.0.1` or `https://c1:6385`.
+    #[arg(required_unless_present = "os_cloud")]
+    url: Option<String>,
+    /// User of an `htpasswd` file. A token of `baton user add` needs no name.
+    #[arg(long, short, alias = "username", value_name = "NAME", requires = "url")]
+    user: Option<String>,
+    /// File whose first line is the token or the password. Default: ask.
+    #[arg(long, alias = "token-file", value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// The site's CA certificate, `/etc/baton/ca.pem` of a conductor. Default: the system's CAs.
+    #[arg(long, alias = "os-cacert", value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// Without a URL, take the site and the user from this entry of `clouds.yaml`.
+    #[arg(long, env, value_name = "NAME")]
+    os_cloud: Option<String>,
+}
+
+/// The content of the login file. `auth` in `clouds.yaml` has the same names.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Login {
+    endpoint: String,
+    username: Option<String>,
+    password: String,
+    cacert: Option<PathBuf>,
+}
+
+#[derive(Deserialize)]
+struct Clouds {
+    clouds: BTreeMap<String, Cloud>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Cloud {
+    auth_type: String,
+    auth: Login,
+    #[serde(alias = "baremetal_endpoint_override")]
+    endpoint: Option<String>,
+    cacert: Option<PathBuf>,
+}
+
+/// Returns the URL of an API, for an address as people type it.
+fn base_url(text: &str) -> Result<String, ClientError> {
+    let text = text.trim();
+    let is_bare = !text.contains("://");
+    let scheme = if is_bare { "https://" } else { "" };
+    // The message omits the text, which may have a password.
+    let invalid =
+        || ClientError::new("write the site as HOST or https://HOST:PORT, without a user");
+    let url: Uri = format!("{scheme}{text}").parse().map_err(|_| invalid())?;
+    let authority = url.authority().filter(|all| !all.as_str().contains('@'));
+    let (scheme, authority) = url.scheme_str().zip(authority).ok_or_else(invalid)?;
+    let host = authority.host().trim_matches(['[', ']']);
+    let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    if scheme != "https" && !(scheme == "http" && is_local) {
+        return Err(ClientError::new(
+            "a login needs https://, because others could read the password",
+        ));
+    }
+    let port = if is_bare && authority.as_str() == authority.host() {
+        ":6385"
+    } else {
+        ""
+    };
+    let path = url
+        .path()
+        .trim_end_matches('/')
+        .trim_end_matches("/v1")
+        .trim_end_matches("/dashboard");
+    Ok(format!("{scheme}://{authority}{port}{path}"))
+}
+
+fn read(file: &Path) -> Result<String, ClientError> {
+    text_file::read(file).map_err(ClientError::because(format!(
+        "could not read {}",
+        file.display()
+    )))
+}
+
+fn login_file() -> Result<PathBuf, ClientError> {
+    user::login_file().ok_or_else(|| ClientError::new("set HOME or BATON_LOGIN_FILE"))
+}
+
+impl Login {
+    pub(super) fn stored() -> Result<Option<Self>, ClientError> {
+        let Some(file) = user::login_file().filter(|file| file.exists()) else {
+            return Ok(None);
+        };
+        let damaged = format!(
+            "{} is damaged; run `baton login` or `baton logout`",
+            file.display()
+        );
+        serde_json::from_str(&read(&file)?).map_err(|_| ClientError::new(damaged))
+    }
+
+    fn of_cloud(name: &str) -> Result<Self, ClientError> {
+        let missing = "found no clouds.yaml; set OS_CLIENT_CONFIG_FILE to its path";
+        let file = user::clouds_file().ok_or_else(|| ClientError::new(missing))?;
+        let error = |text: String| ClientError::new(format!("{}: {text}", file.display()));
+        // The parser's message would quote lines with passwords.
+        let Clouds { mut clouds } = serde_saphyr::from_str(&read(&file)?).map_err(|cause| {
+            let line = cause.location().map_or(1, |location| location.line());
+            error(format!("line {line} is not valid in a clouds.yaml"))
+        })?;
+        let cloud = clouds.remove(name).ok_or_else(|| {
+            let names = Vec::from_iter(clouds.into_keys()).join(", ");
+            error(format!("there is no cloud {name}; it has: {names}"))
+        })?;
+        if cloud.auth_type != "http_basic" {
+            return Err(error(format!(
+                "`auth_type` of {name} is not http_basic; log in with a URL and a token of `baton user add`"
+            )));
+        }
+        Ok(Self {
+            endpoint: cloud.endpoint.unwrap_or(cloud.auth.endpoint),
+            cacert: cloud.cacert,
+            ..cloud.auth
+        })
+    }
+
+    pub(super) fn client(&self) -> Result<AdminClient, ClientError> {
+        let base = base_url(&self.endpoint)?;
+        let mut client = match &self.cacert {
+            Some(file) => Client::trusting(base, trusted_in(file)?, None),
+            None => Client::new(base),
+        };
+        match (&self.username, self.password.trim()) {
+            (Some(user), _) => client.authenticate_as(user, &self.password),
+            (None, token)
+                if token.starts_with(TOKEN_PREFIX)
+                    && token.bytes().all(|byte| byte.is_ascii_graphic()) =>
+            {
+                client.authenticate(token)
+            }
+            _ => {
+                return Err(ClientError::new(
+                    "that is no token of `baton user add`; a password needs --user NAME",
+                ));
+            }
+        }
+        Ok(AdminClient {
+            unreachable_message: format!(
+                "could not connect to {}; `baton login` takes another conductor, and the site's CA with --ca-file",
+                client.base
+            ),
+            client,
+            login_advice: " Run `baton login` with valid credentials.",
+            lock_wait: Duration::ZERO,
+            requires_yes: false,
+        })
+    }
+
+    fn store(mut self, file: &Path) -> std::io::Result<()> {
+        self.cacert = self.cacert.map(std::path::absolute).transpose()?;
+        file.parent().map(fs::create_dir_all).transpose()?;
+        let draft = file.with_extension(format!("{}.part", std::process::id()));
+        let mut out = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&draft)?;
+        out.write_all(&serde_json::to_vec_pretty(&self)?)?;
+        fs::rename(draft, file)
+    }
+}
+
+impl LoginArgs {
+    /// Checks the credentials, and stores them. Returns the client that uses them.
+    pub(super) async fn run(self) -> Result<AdminClient, ClientError> {
+        let mut login = match self.url {
+            Some(endpoint) => Login {
+                endpoint,
+                username: self.user,
+                ..Login::default()
+            },
+            None => Login::of_cloud(&self.os_cloud.unwrap_or_default())?,
+        };
+        login.endpoint = base_url(&login.endpoint)?;
+        login.cacert = self.ca_file.or(login.cacert);
+        if let Some(file) = &self.password_file {
+            login.password = password_in(file)?;
+        } else if login.password.is_empty() {
+            let question = if login.username.is_some() {
+                "Password:"
+            } else {
+                "Token:"
+            };
+            let missing = || ClientError::new("without a terminal, give --password-file");
+            login.password = ask_hidden(question).ok_or_else(missing)?;
+        }
+        let client = login.client()?;
+        let (status, body) = client.send(Method::GET, WHOAMI, None).await?;
+        if status == 404 {
+            return Err(ClientError::new(format!(
+                "{} does not serve the admin API; the conductor needs version 0.4, authentication, and `[admin] on_api_port = true`",
+                login.endpoint
+            )));
+        }
+        parse::<WhoAmI>(&client.checked(status, body)?)?;
+        let file = login_file()?;
+        login.store(&file).map_err(ClientError::because(format!(
+            "could not write {}",
+            file.display()
+        )))?;
+        Ok(client)
+    }
+}
+
+/// `baton logout`
+pub(super) fn logout() -> Result<String, ClientError> {
+    let file = login_file()?;
+    match fs::remove_file(&file) {
+        Ok(()) => Ok(format!("removed {}", file.display())),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            Ok("you were not logged in".to_owned())
+        }
+        Err(error) => Err(ClientError::because(format!(
+            "could not remove {}",
+            file.display()
+        ))(error)),
+    }
+}
+
+impl AdminClient {
+    pub(super) async fn whoami(&self, json: bool) -> Result<String, ClientError> {
+        let render = |WhoAmI { user, role }: &WhoAmI| {
+            let user = user.as_deref().unwrap_or("not logged in");
+            format!(
+                "you are {user} at {}, with the role {}",
+                self.client.base,
+                role.as_str()
+            )
+        };
+        self.report(WHOAMI, json, render).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_site_is_named_as_people_type_it() {
+        for text in [
+            "c1",
+            " c1:6385 ",
+            "https://c1:6385/v1/",
+            "https://c1:6385/dashboard#/fleet",
+        ] {
+            assert_eq!(base_url(text).unwrap(), "https://c1:6385", "{text}");
+        }
+        assert_eq!(base_url("[::1]").unwrap(), "https://[::1]:6385");
+        assert_eq!(base_url("https://lb/metal/").unwrap(), "https://lb/metal");
+        for text in ["", "a b", "http://c1", "https://ann:s3cret@c1"] {
+            assert!(!base_url(text).unwrap_err().to_string().contains("s3cret"));
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn an_accepted_address_makes_valid_requests_over_tls(text in r"(https?://)?[a-c0-9:/@?#%\[\] .ä]{0,16}") {
+            if let Ok(base) = base_url(&text) {
+                let url: Uri = format!("{base}{WHOAMI}").parse().unwrap();
+                assert_eq!(url.scheme_str(), Some("https"));
+                assert!(url.path().ends_with(WHOAMI));
+            }
+        }
+    }
+}
