@@ -41,7 +41,7 @@ pub enum Request {
     Patch(Value),
     /// A JSON patch that changes the driver, and resets the interfaces.
     ChangeDriver(Value),
-    /// Deletes the node. Only the runner checks its precondition, and the API its own rules.
+    /// Deletes the node.
     Delete,
     /// Creates a port of the node.
     CreatePort(Map<String, Value>),

@@ -17,8 +17,8 @@
 //!   that old and new versions of baton compute the same state.
 
 use crate::command::{
-    ActOnNode, BreakLock, Command, DiscoveredNode, EditNode, Fence, NodeChange, Proposal, Refusal,
-    Reply, Session, by,
+    ActOnNode, BreakLock, Command, DeleteNode, DiscoveredNode, EditNode, Fence, NodeChange,
+    Proposal, Refusal, Reply, Session, by,
 };
 use crate::compat::broken_lock;
 use crate::console;
@@ -129,7 +129,7 @@ impl Entry<'_> {
             }
             Command::NodeCreate(record) => self.create(*record),
             Command::NodeEdit(edit) => self.edit(edit),
-            Command::NodeDelete(delete) => self.delete(delete.node, delete.available_too),
+            Command::NodeDelete(delete) => self.delete(&delete),
             Command::NodeAct(act) => self.act(act),
             Command::EventsDone(events) => Ok(self.events_done(&events)),
             Command::LockBreak(command) => self.break_lock(command),
@@ -269,9 +269,14 @@ impl Entry<'_> {
         Ok(self.put(record))
     }
 
-    fn delete(&mut self, node: NodeId, available_too: bool) -> Result<Reply, Refusal> {
+    fn delete(&mut self, command: &DeleteNode) -> Result<Reply, Refusal> {
+        let node = command.node;
         let record = self.record(node)?;
-        check_deletable(&record, available_too).map_err(Refusal::Rule)?;
+        if let Some(precondition) = command.precondition {
+            let checked = self.state.check_precondition(precondition, &record);
+            checked.map_err(Refusal::Rule)?;
+        }
+        check_deletable(&record, command.available_too).map_err(Refusal::Rule)?;
         check_lock(self.state, &record)?;
         self.state.remove_node(node);
         self.touch(Change::Node(node));

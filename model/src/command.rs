@@ -43,6 +43,7 @@ use crate::node::unfinished::Unfinished;
 use crate::object::history::UserAction;
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Delivery;
+use crate::precondition::Precondition;
 use crate::rollout::{Guard, RolloutCommand};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -283,6 +284,9 @@ pub struct DeleteNode {
     pub node: NodeId,
     /// `[conductor]allow_deleting_available_nodes` of the conductor that received the request.
     pub available_too: bool,
+    /// Set if a fleet operation deletes the node.
+    #[serde(with = "Since::<4>")]
+    pub precondition: Option<Precondition>,
 }
 
 /// The fencing token of an owner's proposal. `apply` refuses the proposal if the session no longer

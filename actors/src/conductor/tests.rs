@@ -343,6 +343,7 @@ async fn a_node_that_is_deleted_and_created_again_at_once_has_its_new_machine() 
         let deleted = world.cluster.commit(Command::NodeDelete(DeleteNode {
             node,
             available_too: true,
+            precondition: None,
         }));
         assert!(matches!(deleted, Reply::Done { .. }), "{deleted:?}");
         assert_eq!(world.node_at(1, 2), node);

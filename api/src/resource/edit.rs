@@ -62,7 +62,7 @@ pub(crate) async fn delete<T: Editable>(
     let item = item(cluster, call, resource).await?;
     let what = format!("{} {}", resource.word, item.ident());
     cluster
-        .propose(call.user.as_deref(), what, &item.delete(cluster))
+        .propose(call.user.as_deref(), what, &item.delete(cluster, call))
         .await?;
     Ok(Reply::done(None))
 }

@@ -150,5 +150,5 @@ pub(crate) trait Editable: Item {
     }
 
     /// Returns the change that deletes this item.
-    fn delete(&self, cluster: &Cluster) -> Change;
+    fn delete(&self, cluster: &Cluster, call: &Call) -> Change;
 }

@@ -288,7 +288,11 @@ pub(crate) async fn delete(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let allocation = of_node(&cluster, &call).await?;
     let what = format!("allocation {}", allocation.id);
     cluster
-        .propose(call.user.as_deref(), what, &allocation.delete(&cluster))
+        .propose(
+            call.user.as_deref(),
+            what,
+            &allocation.delete(&cluster, &call),
+        )
         .await?;
     Ok(Reply::done(None))
 }

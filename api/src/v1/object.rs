@@ -306,7 +306,7 @@ impl Editable for ObjectItem {
         }
     }
 
-    fn delete(&self, _: &Cluster) -> Change {
+    fn delete(&self, _: &Cluster, _: &Call) -> Change {
         Change {
             nodes: self.node.into_iter().collect(),
             command: Command::Object(ObjectCommand::Delete {

@@ -390,6 +390,7 @@ async fn a_wait_ends_when_the_node_is_deleted() {
     world.cluster.apply(Command::NodeDelete(DeleteNode {
         node,
         available_too: true,
+        precondition: None,
     }));
     let causes = json!([{"cause": "the node was deleted", "nodes": ["a"]}]);
     assert_eq!(next(&mut lines, "causes", AT_ONCE).await, causes);

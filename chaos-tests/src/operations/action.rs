@@ -29,6 +29,10 @@ pub enum Action {
     Off,
     /// `baton power reboot`
     Reboot,
+    /// `baton power soft-off`
+    SoftOff,
+    /// `baton power soft-reboot`
+    SoftReboot,
     /// `baton power off --emergency`
     Emergency,
     /// Fencing by a cluster manager.
@@ -57,10 +61,14 @@ pub enum Action {
     Erase,
     /// `baton rescue`
     Rescue,
+    /// The end of a rescue.
+    Unrescue,
     /// `baton edit`
     Edit,
     /// `baton retire`
     Retire,
+    /// The end of a retirement.
+    Unretire,
     /// `baton remove`
     Remove,
 }
@@ -75,7 +83,12 @@ impl Action {
     /// Changes a new node so that the action has something to do.
     pub(super) fn prepare(self, node: &mut NodeRecord) {
         match self {
-            Self::Off | Self::Reboot | Self::Emergency | Self::Fence => {
+            Self::Off
+            | Self::SoftOff
+            | Self::Reboot
+            | Self::SoftReboot
+            | Self::Emergency
+            | Self::Fence => {
                 node.power_state = Some(PowerState::On);
             }
             Self::On => node.power_state = Some(PowerState::Off),
@@ -84,6 +97,8 @@ impl Action {
                 node.power_state = Some(PowerState::Off);
             }
             Self::EndMaintenance => node.maintenance = true,
+            Self::Unretire => node.retired = true,
+            Self::Unrescue => node.provision_state = State::Rescue,
             Self::Enroll => {
                 (node.provision_state, node.power_state) = (State::Enroll, Some(PowerState::Off));
             }
@@ -94,7 +109,8 @@ impl Action {
 
     /// Returns the path below `/admin/v1`, and the body. If the action has such options, it takes
     /// one machine at a time, and tolerates all failures.
-    pub(super) fn request(self, nodes: &[NodeRecord]) -> (&'static str, Value) {
+    #[must_use]
+    pub fn request(self, nodes: &[NodeRecord]) -> (&'static str, Value) {
         let names: Vec<&str> = nodes.iter().map(super::name).collect();
         let mut body = json!({"select": names.join(" "), "at_once": 1, "failures": nodes.len()});
         let file = |password: &str| {
@@ -110,6 +126,8 @@ impl Action {
             Self::On => "bulk/on",
             Self::Off => "bulk/off",
             Self::Reboot => "bulk/reboot",
+            Self::SoftOff => "bulk/soft-off",
+            Self::SoftReboot => "bulk/soft-reboot",
             Self::Emergency => "bulk/emergency-off",
             Self::Fence => "bulk/fence",
             Self::Unfence => "bulk/unfence",
@@ -119,6 +137,8 @@ impl Action {
             Self::Release => "bulk/release",
             Self::Erase => "bulk/erase",
             Self::Retire => "bulk/retire",
+            Self::Unretire => "bulk/unretire",
+            Self::Unrescue => "bulk/unrescue",
             Self::Remove => "bulk/remove",
             Self::Rescue => {
                 body["rescue_password"] = "secret".into();
@@ -160,8 +180,8 @@ impl Action {
         let (node, hardware) = (machine.node(), machine.hardware());
         let has_started = machine.starts().count() == 1;
         match self {
-            Self::On | Self::Reboot | Self::Unfence => has_started,
-            Self::Off | Self::Emergency => !hardware.is_on(),
+            Self::On | Self::Reboot | Self::SoftReboot | Self::Unfence => has_started,
+            Self::Off | Self::SoftOff | Self::Emergency => !hardware.is_on(),
             Self::Fence => !hardware.is_on() && node.maintenance,
             Self::SetMaintenance => node.maintenance,
             Self::EndMaintenance => !node.maintenance,
@@ -180,8 +200,10 @@ impl Action {
                     && node.provision_state == State::Available
             }
             Self::Rescue => has_started && node.provision_state == State::Rescue,
+            Self::Unrescue => has_started && node.provision_state == State::Active,
             Self::Edit => node.resource_class.as_deref() == Some("edited"),
             Self::Retire => node.retired,
+            Self::Unretire => !node.retired,
             Self::Remove => !has_node,
             Self::Baseline => hardware.bios()["Hyperthreading"] == "On",
         }

@@ -28,10 +28,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-/// Defines `KINDS`, and a test for each row.
+/// Defines `KINDS`, `ROWS`, and a test for each row.
 macro_rules! table {
     (test file action $columns:literal $($test:ident $kind:literal $action:ident $cells:literal)+) => {
         const KINDS: &[&str] = &[$($kind),+];
+        const ROWS: &[Action] = &[$(Action::$action),+];
         $(
             #[test]
             #[ignore = "slow"]
@@ -47,6 +48,8 @@ table! {
     on              "power"       On             "done/done  skip/skip  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     off             "power"       Off            "done/done  done/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     reboot          "power"       Reboot         "done/done  skip/skip  done*/skip  done/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
+    soft_off        "power"       SoftOff        "done/done  late/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
+    soft_reboot     "power"       SoftReboot     "done/done  skip/skip  done*/skip  done/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
     emergency       "emergency"   Emergency      "done/done  done/done  done/done   done/done   done/done   gone/gone   skip/skip    (done)/(done)  (done)/(done)"
     fence           "fence"       Fence          "done/done  done/done  done/done   done/done   done/done   gone/gone   skip/skip    (done)/(done)  (done)/(done)"
     unfence         "fence"       Unfence        "done/done  skip/skip  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
@@ -61,8 +64,10 @@ table! {
     release         "release"     Release        "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/done* fail/done*   (done)/(skip)  (done)/(skip)"
     erase           "release"     Erase          "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/skip  fail/done*   (done)/(skip)  (fail)/(skip)"
     rescue          "rescue"      Rescue         "done/done  fail/skip  done*/skip  late/skip   done*/skip  done*/done* fail/done*   (done)/(skip)  (done)/(skip)"
+    unrescue        "rescue"      Unrescue       "done/done  skip/skip  done*/skip  done/skip   done*/skip  done*/done* skip/done*   (done)/(skip)  (done)/(skip)"
     edit            "edit"        Edit           "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     retire          "retire"      Retire         "done/done  skip/skip  skip/skip   skip/skip   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
+    unretire        "retire"      Unretire       "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     remove          "retire"      Remove         "done/done  skip/skip  skip/skip   skip/skip   skip/skip   gone/gone   done*/done*  (skip)/(skip)  (skip)/(skip)"
 }
 
@@ -115,6 +120,15 @@ fn every_kind_has_a_row() {
     assert_eq!(kinds, KINDS.iter().copied().collect());
 }
 
+/// A file can have several kinds, and a kind several actions.
+#[test]
+fn every_bulk_action_has_a_row() {
+    let paths: Vec<&str> = ROWS.iter().map(|row| row.request(&[]).0).collect();
+    for (name, _) in baton_fleet::kinds::ACTIONS {
+        assert!(paths.contains(&&*format!("bulk/{name}")), "{name}");
+    }
+}
+
 struct Cell {
     column: Column,
     operation: Operation,
@@ -129,7 +143,7 @@ impl Cell {
             (Column::Request(Interference::Protection), _) => [Active, Active],
             // Further requests follow the cleaning of the first machine.
             (_, Action::Deploy | Action::DetachedDeploy) => [Manageable, Available],
-            (_, Action::Release | Action::Rescue) => [Active, Active],
+            (_, Action::Release | Action::Rescue | Action::Unrescue) => [Active, Active],
             (_, Action::Baseline | Action::Erase | Action::Retire | Action::Remove) => {
                 [Available, Available]
             }
@@ -158,6 +172,7 @@ impl Cell {
             | Action::Sync
             | Action::Edit
             | Action::Retire
+            | Action::Unretire
             | Action::Remove => true,
             Action::Deploy
             | Action::DetachedDeploy
@@ -350,4 +365,29 @@ fn a_stop_wins_against_a_request_that_is_on_its_way() {
         found.iter().any(|one| one.invariant == "stays_stopped"),
         "{found:?}"
     );
+}
+
+/// The API deletes any node that is in maintenance, so only the precondition keeps these.
+#[test]
+#[ignore = "slow"]
+fn maintenance_wins_against_a_removal_that_is_on_its_way() {
+    let world = &mut cluster(Plant::None);
+    let mut outcomes = BTreeSet::new();
+    for delay_ms in (0..8 * RUNNER_DELAY_MS).step_by(20) {
+        let mut operation =
+            Operation::new(world, Action::Remove, &[Manageable]).expect("a new machine");
+        let node = operation.nodes[0].id;
+        operation.start(world, RUNNER);
+        assert!(world.wait(LIMIT_MS, 1, |_| operation.is_confirmed()));
+        world.wait(delay_ms, 1, |_| false);
+        let mut maintenance = Interference::Maintenance.attempt(world, LEADER, node);
+        assert!(world.wait(LIMIT_MS, 5, |world| {
+            maintenance.poll(world).is_some() && operation.results(world).is_some()
+        }));
+        let state = world.conductors()[&LEADER].state.copy();
+        let is_kept = state.node(node).is_some();
+        assert_eq!(maintenance.poll(world), Some(is_kept), "{delay_ms} ms");
+        outcomes.insert(is_kept);
+    }
+    assert_eq!(outcomes.len(), 2, "the delays must span the deletion");
 }

@@ -108,6 +108,7 @@ async fn at_the_quota_only_what_adds_data_is_refused() {
     let delete = Command::NodeDelete(DeleteNode {
         node: NodeId(Uuid::from_u128(1)),
         available_too: true,
+        precondition: None,
     });
     for (command, expected) in [
         (fill(1, "extra", MB + 1), 507),

@@ -369,6 +369,7 @@ fn names_and_instances_are_unique_and_edits_wait_for_the_lock_only_where_work_de
     let delete = log.run(Command::NodeDelete(DeleteNode {
         node: first,
         available_too: true,
+        precondition: None,
     }));
     assert_eq!(
         delete,

@@ -337,6 +337,7 @@ fn what_belongs_to_a_node_goes_with_it() {
     world.done(Command::NodeDelete(crate::command::DeleteNode {
         node,
         available_too: true,
+        precondition: None,
     }));
     assert_eq!(world.state.objects().iter().count(), 0);
 }

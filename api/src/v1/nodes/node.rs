@@ -334,12 +334,13 @@ impl Editable for Node {
         Ok(edited(self, draft.edits))
     }
 
-    fn delete(&self, cluster: &Cluster) -> Change {
+    fn delete(&self, cluster: &Cluster, call: &Call) -> Change {
         Change {
             nodes: vec![self.id],
             command: Command::NodeDelete(DeleteNode {
                 node: self.id,
                 available_too: cluster.options().allow_deleting_available_nodes,
+                precondition: call.guard.map(|guard| guard.precondition),
             }),
         }
     }

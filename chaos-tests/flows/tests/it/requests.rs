@@ -204,6 +204,7 @@ fn a_waiting_node_is_deleted_in_maintenance_from_feature_level_3_on() {
         let reply = world.commit(Command::NodeDelete(DeleteNode {
             node: NODE,
             available_too: false,
+            precondition: None,
         }));
         let is_locked = matches!(reply, Reply::Refused(Refusal::Locked { .. }));
         assert_eq!(is_locked, level == 2, "{reply:?}");

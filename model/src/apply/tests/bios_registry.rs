@@ -34,6 +34,7 @@ fn a_registry_is_sent_and_stored_once_and_goes_with_its_last_node() {
         log.run(Command::NodeDelete(DeleteNode {
             node,
             available_too: true,
+            precondition: None,
         }));
         assert_eq!(stored(&log), count);
     }

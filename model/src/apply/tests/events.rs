@@ -158,6 +158,7 @@ fn the_record_of_an_event_goes_with_its_instance_once_nothing_waits() {
     log.run(Command::NodeDelete(DeleteNode {
         node,
         available_too: true,
+        precondition: None,
     }));
     let is_event = |stored| matches!(stored, crate::state::Stored::Outbox(_));
     assert!(!log.state.all_stored().any(is_event));
