@@ -14,6 +14,8 @@ pub struct BaselineQuery {
 pub struct Baselines {
     pub total: usize,
     pub baselines: Vec<Baseline>,
+    /// For the request of a rollout. Null below feature level 4.
+    pub as_of: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

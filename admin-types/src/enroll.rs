@@ -26,6 +26,9 @@ pub struct EnrollRequest {
     /// Send the preview as lines of JSON.
     #[serde(default)]
     pub lines: bool,
+    /// From the preview, as for a bulk action. Since 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<u64>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -50,6 +53,8 @@ pub struct EnrollHead {
     pub format: String,
     pub warnings: Vec<String>,
     pub total: usize,
+    /// For the request. Null below feature level 4.
+    pub as_of: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

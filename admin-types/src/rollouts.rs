@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 pub struct RolloutRequest {
     pub runbook: String,
     pub runbook_revision: Option<u64>,
+    /// From the comparison with the baseline, as for a bulk action. Since 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<u64>,
     /// By name or UUID. They are started in this order, as far as the limits allow.
     pub nodes: BTreeMap<String, ConfirmedNode>,
     pub at_once: Option<usize>,

@@ -160,6 +160,8 @@ impl AdminClient {
         let mut nodes = self.selected(&select, warn).await?;
         let mut raw = self.compare(runbook, &select).await?;
         let mut report: wire::Baselines = parse(&raw)?;
+        // The reads below can take minutes, and `--yes` was given before them.
+        let as_of = report.as_of;
         let mut unread = BTreeSet::new();
         if args.read || args.apply.is_some() {
             let mut all = BTreeSet::new();
@@ -198,7 +200,7 @@ impl AdminClient {
             _ => all.iter().map(describe).collect::<Vec<_>>().join("\n\n"),
         });
         if args.apply.is_some() {
-            self.apply_baseline(args, &only(report)?, nodes, &unread, print)
+            self.apply_baseline(args, &only(report)?, as_of, nodes, &unread, print)
                 .await?;
         }
         match unread.len() {
@@ -213,6 +215,7 @@ impl AdminClient {
         &self,
         args: &BaselineArgs,
         baseline: &wire::Baseline,
+        as_of: Option<u64>,
         mut nodes: Vec<Node>,
         unread: &BTreeSet<String>,
         print: &dyn Fn(&str),
@@ -285,6 +288,7 @@ impl AdminClient {
         let request = wire::RolloutRequest {
             runbook,
             runbook_revision: baseline.revision,
+            as_of,
             nodes: nodes.collect(),
             at_once: Some(args.at_once),
             per_rack: args.per_rack,

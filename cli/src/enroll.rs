@@ -188,6 +188,7 @@ impl AdminClient {
             retry_logins: args.retry_logins,
             logins_only: false,
             lines: true,
+            as_of: None,
         };
         let (mut head, mut machines) = (None, Vec::new());
         let on_line = |line| match line {
@@ -223,6 +224,7 @@ impl AdminClient {
         let trusted = args.review(self, &changing)?;
         let trusted = trusted.ok_or_else(|| ClientError::new("cancelled; nothing was changed"))?;
         body.trust = Vec::from_iter(trusted);
+        body.as_of = head.as_of;
         let (path, mut rotated) = ("/admin/v1/enroll", Ok(()));
         if let Some(file) = &args.new_passwords {
             // The last request reports the rows that still fail.

@@ -19,6 +19,15 @@ pub struct Confirmation {
     pub at: WallMs,
 }
 
+impl Confirmation {
+    /// Moves it back to the `as_of` of a preview, if the request has one.
+    #[must_use]
+    pub fn with_preview(self, as_of: Option<u64>) -> Self {
+        let as_of = self.as_of.min(as_of.unwrap_or(u64::MAX));
+        Self { as_of, ..self }
+    }
+}
+
 /// The condition under which a request of a fleet operation is accepted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Precondition {

@@ -50,6 +50,7 @@ mod packages;
 mod page;
 mod partitions;
 mod passwords;
+mod previews;
 mod probes;
 mod quota;
 mod rack;

@@ -14,6 +14,7 @@ use crate::cluster::scan::blocking;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
 use baton_fleet::backend::Comparison;
+use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object, runbook};
 use baton_model::state::ClusterState;
@@ -221,7 +222,9 @@ fn report(admin: &Admin, query: wire::BaselineQuery) -> JsonResult<wire::Baselin
     for (runbook, body) in marked.iter().take(BASELINES_MAX) {
         baselines.push(compare(runbook, body, &machines, names_max));
     }
+    let confirmed = state.confirm(machines.iter().map(|(node, _)| &**node), now);
     Ok(JsonReply::of(&wire::Baselines {
+        as_of: state.has(Feature::Preconditions).then_some(confirmed.as_of),
         total: marked.len(),
         baselines,
     }))

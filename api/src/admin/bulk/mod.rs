@@ -195,7 +195,7 @@ pub(super) async fn run(
     if lacks_majority {
         return blocking(|| without_majority::start(caller, records, plan.nodes));
     }
-    plan.confirmed.as_of = plan.confirmed.as_of.min(request.as_of.unwrap_or(u64::MAX));
+    plan.confirmed = plan.confirmed.with_preview(request.as_of);
     action
         .check(&request, plan.nodes.len())
         .map_err(AdminError::bad)?;

@@ -59,7 +59,7 @@ impl Request {
         let body: EnrollRequest = serde_json::from_slice(body).map_err(|_| {
             AdminError::bad(
                 "Send `file` in base64, and optionally the texts `username`, `password` and `rack`, the lists \
-                 `trust` and `trust_changed`, and the flags `retry_logins`, `logins_only` and `lines`.",
+                 `trust` and `trust_changed`, the number `as_of`, and the flags `retry_logins`, `logins_only` and `lines`.",
             )
         })?;
         admin.needs(Feature::Enrollment, "Enrolling from a file")?;
@@ -91,11 +91,13 @@ impl Request {
             baton_inventory::read(&file).map_err(|error| unusable(error.to_string()))?;
         let (state, options) = (admin.ports.state.copy(), api.options());
         let (entries, warnings) = entries(&state, inventory.rows, &defaults);
+        let confirmed = state.confirm(state.nodes().map(Arc::as_ref), admin.ports.env.clock.wall());
         Ok(Self {
             head: EnrollHead {
                 format: inventory.format.to_owned(),
                 warnings: inventory.warnings.into_iter().chain(warnings).collect(),
                 total: entries.len(),
+                as_of: state.has(Feature::Preconditions).then_some(confirmed.as_of),
             },
             entries,
             planner: Planner {
@@ -109,7 +111,7 @@ impl Request {
                 retries_logins: body.retry_logins,
                 logins_only: body.logins_only,
             },
-            confirmed: state.confirm(state.nodes().map(Arc::as_ref), admin.ports.env.clock.wall()),
+            confirmed: confirmed.with_preview(body.as_of),
             wants_lines: body.lines,
         })
     }

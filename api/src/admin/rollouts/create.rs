@@ -121,7 +121,8 @@ pub(in crate::admin) async fn run(
             .ports
             .state
             .copy()
-            .confirm(nodes.iter().map(Arc::as_ref), admin.ports.env.clock.wall()),
+            .confirm(nodes.iter().map(Arc::as_ref), admin.ports.env.clock.wall())
+            .with_preview(request.as_of),
         deployment: None,
     };
     Ok(JsonReply::of(&store(&admin, settings, machines).await?))
