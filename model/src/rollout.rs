@@ -10,7 +10,7 @@ use crate::node::provision::ProvisionState;
 use crate::precondition::{Confirmation, Precondition};
 use crate::shared_map::SharedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -90,7 +90,12 @@ pub struct Deployment {
     pub raid: bool,
     /// What the check of the image has found.
     pub facts: ImageFacts,
+    /// These machines are refused.
+    pub unbootable: Unbootable,
 }
+
+/// The nodes for which no conductor can provide the deploy agent, by the cause.
+pub type Unbootable = Vec<(String, BTreeSet<NodeId>)>;
 
 impl fmt::Debug for Deployment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

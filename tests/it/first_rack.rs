@@ -5,7 +5,7 @@
 use crate::manual::{Example, page};
 use crate::rack::Endpoint;
 use crate::support::{BATON, Running, eventually, exchange, get};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::Path;
@@ -384,4 +384,95 @@ fn a_mirrored_root_is_created_and_a_lost_boot_device_is_reported() {
                 .then_some(())
         });
     }
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn an_instance_stays_if_its_machine_alone_cannot_boot_the_agent() {
+    let site = Rehearsal::enroll("--ipmi 0 --redfish 3 --personality idrac --step-ms 50");
+    let deploy = site.shown("baton deploy");
+    site.succeeds(&deploy);
+    let images = site.dir.path().join("site/images");
+    let arm = [&[0; 0x38][..], b"ARM\x64", &[0; 1024]].concat();
+    fs::write(images.join("arm"), arm).unwrap();
+    for (name, file) in [("sim-00000", "arm"), ("sim-00001", "missing")] {
+        let url = format!("file://{}", images.join(file).display());
+        site.baremetal(&format!(
+            "node set {name} --driver-info deploy_kernel={url} --driver-info deploy_ramdisk={url}"
+        ));
+    }
+    for options in ["--dry-run", ""] {
+        let (has_succeeded, printed) = site.run(&format!("{deploy} --overwrite {options}"));
+        assert!(!has_succeeded && printed.contains("1 of 3 machines succeeded"));
+        assert!(printed.contains("the kernel is for aarch64") && printed.contains("/missing"));
+    }
+    for (number, writes) in [1, 1, 2].into_iter().enumerate() {
+        assert_eq!(site.machine(number, "/disk")["writes"], writes);
+        assert_eq!(site.machine(number, "")["power"], "on");
+        let shown = site.succeeds(&format!("baton node sim-{number:05} {CONFIG}"));
+        assert!(shown.contains(&format!("came up at 198.18.0.{}", number + 1)));
+    }
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn a_bond_is_used_and_the_preview_names_hints_and_networks_that_do_not_fit() {
+    let site = Rehearsal::enroll("--ipmi 0 --redfish 4 --personality idrac --step-ms 50");
+    let card = |id, mac| json!({"id": id, "type": "phy", "ethernet_mac_address": mac});
+    let cabled = "02:5a:00:00:00:04";
+    let bond = json!([card("a", "02:5a:00:00:00:03"), card("b", cabled), {
+        "id": "bond0", "type": "bond", "ethernet_mac_address": cabled, "bond_mode": "802.3ad", "bond_links": ["a", "b"],
+    }]);
+    // Only the first machine has these cards.
+    for (number, hints, links) in [
+        (0, json!({"serial": "s== disk0000000", "size": 480}), &bond),
+        (1, json!({"serial": "DISK0000000"}), &bond),
+        (2, json!({"size": 515}), &json!([card("b", cabled)])),
+        (3, json!({"serial": "<in> DISK", "wwn": "0x5000"}), &bond),
+    ] {
+        let data = json!({"links": links, "networks": [], "services": []});
+        let address = json!({"address": format!("192.0.2.1{number}/24"), "vlan": 120});
+        site.baremetal(&format!(
+            "node set sim-{number:05} --property root_device='{hints}' --network-data '{data}' --extra static_address='{address}'"
+        ));
+    }
+    site.baremetal("node secure boot on sim-00003");
+    eventually("Secure Boot", || {
+        let node = site.nodes().remove(3);
+        (node["secure_boot"] == true && node["reservation"].is_null()).then_some(())
+    });
+    let deploy = site.shown("baton deploy");
+    let printed = site.succeeds(&format!("{deploy} --dry-run"));
+    for (warning, names) in [
+        ("no inspected disk matches", "sim-00001 sim-00002"),
+        ("is no port of the node", "sim-00001 sim-00003"),
+        ("only the static address", "sim-00002"),
+        ("Secure Boot is on", "sim-00003"),
+    ] {
+        let mut lines = printed.lines().skip_while(|line| !line.contains(warning));
+        assert_eq!(lines.nth(1).map(str::trim), Some(names), "{warning}");
+    }
+    let row = [
+        "sim-00000",
+        "size=480",
+        "the bond",
+        "192.0.2.10/24 in VLAN 120",
+    ];
+    assert!(
+        printed
+            .lines()
+            .any(|line| row.iter().all(|cell| line.contains(cell)))
+    );
+
+    let first = deploy.replace("rack=r1", "sim-00000");
+    let config = r#"{"ignition": {"version": "3.4.0"}}"#;
+    fs::write(site.dir.path().join("own.ign"), config).unwrap();
+    let printed = site.succeeds(&format!(
+        "{first} --dry-run --first-boot ignition --user-data own.ign"
+    ));
+    assert!(printed.contains("sim-00000: warning: Ignition does not read network_data"));
+    assert!(site.succeeds(&first).contains("up at 192.0.2.10"));
+    let data = &site.machine(0, "/disk")["config_drive"]["network_data.json"];
+    assert_eq!(data["links"][3]["vlan_link"], "bond0");
+    assert_eq!(data["networks"][0]["link"], data["links"][3]["id"]);
 }

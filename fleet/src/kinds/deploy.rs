@@ -87,6 +87,7 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
         wait_minutes: request.wait_minutes,
         raid: request.raid,
         facts: ImageFacts::default(),
+        unbootable: Vec::new(),
     })
 }
 
@@ -177,17 +178,23 @@ impl Kind for Deploy {
             return Err(Failure::skipped(text));
         }
         self.check_interfaces(node)?;
+        let mut unbootable = self.wanted.unbootable.iter();
+        if let Some((cause, _)) = unbootable.find(|(_, nodes)| nodes.contains(&node.id)) {
+            return Err(cause.as_str().into());
+        }
         let facts = &self.wanted.facts;
         fit::check(facts, node, &stored_inventory(view.state, node.id))?;
+        let network = Network::of(view.state, node)?;
+        let warning = fit::warning(facts, node).or(first_boot::warning(&network, &self.wanted));
+        let drive = first_boot::config_drive(node, network, &self.wanted)?;
         // After `Busy`, a node that has failed or is not verified would get no further attempt.
         if let (None, false, Some(warning)) = (
             last,
             next == Verifying || node.provision_state.is_failed(),
-            fit::warning(facts, node),
+            warning,
         ) {
             return Ok(Step::Report(warning.to_owned(), Stage::Deploy(Busy)));
         }
-        let drive = first_boot::config_drive(node, Network::of(view.state, node)?, &self.wanted)?;
         let mut arguments = Map::from_iter([("configdrive".to_owned(), drive)]);
         if self.wanted.raid {
             arguments.extend(raid::steps(node)?.map(|steps| ("deploy_steps".to_owned(), steps)));

@@ -6,6 +6,7 @@ use crate::ids::{ConductorId, NodeId};
 use crate::image_facts::ImageFacts;
 use crate::machine::{CallResponse, ProvisionCall, ProvisionError};
 use crate::node::record::NodeRecord;
+use crate::rollout::Unbootable;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::sync::{Arc, Weak};
@@ -50,6 +51,8 @@ pub struct CheckedImage {
     pub digits: Option<Box<str>>,
     /// What the image contains.
     pub facts: ImageFacts,
+    /// What the check of the boot files has found.
+    pub unbootable: Unbootable,
 }
 
 /// A request of another conductor about the files of deployments. It is sent only with

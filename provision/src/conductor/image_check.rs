@@ -6,7 +6,7 @@ use crate::boot::BootImage;
 use crate::image::{Image, ImageError};
 use baton_model::authority::authors;
 use baton_model::causes::with_causes;
-use baton_model::ids::ConductorId;
+use baton_model::ids::{ConductorId, NodeId};
 use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
 use baton_model::level::Feature;
@@ -15,6 +15,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::ownership::others;
 use baton_model::port::BoxFuture;
 use baton_model::port::provision::{CheckedImage, FileRequest, FileResponse, ImageCheck, Targets};
+use baton_model::rollout::Unbootable;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ const GROUPS_MAX: usize = 32;
 /// Nodes that need the same files.
 struct Group {
     first: Arc<NodeRecord>,
+    nodes: BTreeSet<NodeId>,
     /// All that can manage one of the nodes, now or after a takeover.
     conductors: BTreeSet<ConductorId>,
 }
@@ -68,18 +70,23 @@ impl Inner {
             Some(image) => self.images.facts(image).await.map_err(describe)?,
             None => ImageFacts::default(),
         };
+        let checked = |digits, unbootable| CheckedImage {
+            digits,
+            facts,
+            unbootable,
+        };
         if !self.records.state.read().has(Feature::ImageCopies) {
-            return Ok(CheckedImage { digits, facts });
+            return Ok(checked(digits, Unbootable::new()));
         }
         let Targets { nodes, author } = targets;
         let nodes: Arc<[_]> = nodes.into();
-        self.check_boot_files(&nodes).await?;
+        let unbootable = self.check_boot_files(&nodes).await?;
         let tenancy = |_: &Self, node: &NodeRecord| Some((node.owner.clone(), node.lessee.clone()));
         let groups = self.groups(&nodes, tenancy).await?;
         if let Some(path) = self.images.path_of(&node) {
             // Only the API decides whether a project may name a file of a conductor.
             if author.is_some() {
-                return Ok(CheckedImage { digits, facts });
+                return Ok(checked(digits, unbootable));
             }
             if let (None, Some(image)) = (&digits, &image) {
                 // Without a checksum in the records, a rebuild takes a newer version of the file.
@@ -88,13 +95,16 @@ impl Inner {
                 let found = self.request_all(&all.collect(), &import).await;
                 let same = FileResponse::Sha256(image.sha256().into());
                 if found.iter().all(|(_, response)| *response == same) {
-                    return Ok(CheckedImage { digits, facts });
+                    return Ok(checked(digits, unbootable));
                 }
                 digits = Some(self.images.sha256_of(path).await.map_err(describe)?.into());
                 set_checksum(&mut node, digits.as_deref());
             }
         }
-        for Group { first, conductors } in groups {
+        for Group {
+            first, conductors, ..
+        } in groups
+        {
             // Each tenancy has a key of its own in the store, and has to get the image from its
             // source. For Glance and registries, the rights of a node decide when it is deployed.
             if digits.is_some() {
@@ -105,7 +115,7 @@ impl Inner {
                 self.distribute(&image, &conductors).await?;
             }
         }
-        Ok(CheckedImage { digits, facts })
+        Ok(checked(digits, unbootable))
     }
 
     /// Prepares the image of a node, unless its machine downloads it without a conductor.
@@ -135,11 +145,11 @@ impl Inner {
     }
 
     /// Fails if a conductor lacks boot files that another has, or if no machine could boot. Files
-    /// that only some machines need, and that no conductor has, fail only these machines.
+    /// that only some machines need, and that no conductor has, fail only the returned machines.
     async fn check_boot_files(
         self: &Arc<Self>,
         nodes: &Arc<[Arc<NodeRecord>]>,
-    ) -> Result<(), String> {
+    ) -> Result<Unbootable, String> {
         let files = |this: &Self, node: &NodeRecord| {
             let method = BootMethod::of(node).filter(|_| this.boots_own_files(node))?;
             let is_network = method == BootMethod::Network;
@@ -154,19 +164,22 @@ impl Inner {
             }
         };
         let mut can_any_boot = !nodes.iter().all(|node| self.boots_own_files(node));
-        let mut error = None;
-        for Group { first, conductors } in self.groups(nodes, files).await? {
-            let request = FileRequest::PrepareBoot(first.id);
-            let responses = self.request_all(&conductors, &request).await;
+        let mut unbootable = Unbootable::new();
+        for group in self.groups(nodes, files).await? {
+            let request = FileRequest::PrepareBoot(group.first.id);
+            let responses = self.request_all(&group.conductors, &request).await;
             match failure(&responses, "provide the deploy agent") {
                 Some(text) if responses.iter().any(|(_, one)| *one == FileResponse::Done) => {
                     return Err(text);
                 }
-                Some(text) => error = Some(text),
+                Some(text) => unbootable.push((text, group.nodes)),
                 None => can_any_boot = true,
             }
         }
-        error.filter(|_| !can_any_boot).map_or(Ok(()), Err)
+        match unbootable.last() {
+            Some((text, _)) if !can_any_boot => Err(text.clone()),
+            _ => Ok(unbootable),
+        }
     }
 
     /// Groups the nodes that have a `key` by it. That takes a second for 100,000 nodes.
@@ -182,11 +195,13 @@ impl Inner {
                 if let Some(key) = key(&this, node) {
                     let group = groups.entry(key).or_insert_with(|| Group {
                         first: Arc::clone(node),
+                        nodes: BTreeSet::new(),
                         conductors: BTreeSet::new(),
                     });
                     // No conductor has the id 0.
                     let all = others(state.conductors(), node, ConductorId(0));
                     group.conductors.extend(all);
+                    group.nodes.insert(node.id);
                 }
             }
             groups.into_values().take(GROUPS_MAX).collect()

@@ -117,8 +117,9 @@ fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
         let entries = head.get(446..510).unwrap_or_default().chunks(16);
         let entries = entries.filter_map(|entry| Some((*entry.get(4)?, number(entry, 8, 4)?)));
         let partitions: Vec<_> = entries.filter(|(kind, _)| *kind != 0).collect();
-        // The signature of a boot sector alone does not tell how the disk is divided.
-        if partitions.is_empty() {
+        // The signature of a boot sector alone does not tell how the disk is divided. But a file
+        // system that fills the disk begins with code.
+        if partitions.is_empty() && has_code {
             return Ok(facts);
         }
         facts.boots_with_bios = Some(has_code);
@@ -240,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signed_loader_is_found_and_a_bare_signature_tells_nothing() {
+    fn a_signed_loader_is_found_and_a_bare_signature_boots_nothing() {
         let expected = ImageFacts {
             boots_with_uefi: Some(true),
             boots_with_bios: Some(false),
@@ -249,7 +250,14 @@ mod tests {
             has_signed_loader: Some(true),
         };
         assert_eq!(facts(&disk()), Ok(expected));
-        assert_eq!(facts(&disk()[..512]), Ok(ImageFacts::default()));
+        let mut sector = disk()[..512].to_vec();
+        let bare = facts(&sector).unwrap();
+        assert_eq!(
+            [bare.boots_with_uefi, bare.boots_with_bios],
+            [Some(false); 2]
+        );
+        sector[0] = 0xeb;
+        assert_eq!(facts(&sector), Ok(ImageFacts::default()));
     }
 
     proptest! {

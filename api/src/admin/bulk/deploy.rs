@@ -119,6 +119,7 @@ impl Checked {
         // With the digits, all machines get the same image even if its URL changes meanwhile.
         self.wanted.checksum = image.digits.or(self.wanted.checksum);
         self.wanted.facts = image.facts;
+        self.wanted.unbootable = image.unbootable;
         let wanted = Arc::new(self.wanted);
         let Some((mut settings, machines)) = self.rollout else {
             return Ok(Prepared::ForClient(Deploy::new(

@@ -111,6 +111,13 @@ fn host_name(name: &str) -> String {
     }
 }
 
+/// Returns a warning if the config drive cannot have the network that the operator has described.
+pub(super) fn warning(network: &Network, wanted: &Deployment) -> Option<&'static str> {
+    (wanted.has_ignition && matches!(network, Network::Given(_) | Network::Bond(..))).then_some(
+        "warning: Ignition does not read network_data, so only --user-data configures its links and addresses",
+    )
+}
+
 /// Returns `configdrive` for the provision request.
 pub(super) fn config_drive(
     node: &NodeRecord,

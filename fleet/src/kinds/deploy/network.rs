@@ -43,9 +43,7 @@ impl Network {
         let address = address.transpose();
         let address =
             address.map_err(|reason| format!("extra.static_address is invalid: {reason}"))?;
-        let data = node.kept.get("network_data");
-        let data = data.and_then(|text| serde_json::from_str::<Value>(text).ok());
-        Ok(match (data, address) {
+        Ok(match (network_data(node), address) {
             (Some(data), address) if link(&data, |one| one["type"] == "bond").is_some() => {
                 Self::Bond(data, address)
             }
@@ -70,7 +68,11 @@ impl Network {
     }
 }
 
-fn link(data: &Value, is_wanted: impl Fn(&Value) -> bool) -> Option<&Value> {
+pub(super) fn network_data(node: &NodeRecord) -> Option<Value> {
+    serde_json::from_str(node.kept.get("network_data")?).ok()
+}
+
+pub(super) fn link(data: &Value, is_wanted: impl Fn(&Value) -> bool) -> Option<&Value> {
     data["links"].as_array()?.iter().find(|one| is_wanted(one))
 }
 

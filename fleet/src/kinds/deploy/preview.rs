@@ -1,6 +1,6 @@
 //! What a deployment would do with each machine, by the records alone.
 
-use super::network::Network;
+use super::network::{Network, link, network_data};
 use baton_admin_types::{DeployPlan, DeployPreview, FailureCause};
 use baton_model::machine::DISK_BYTES_MIN;
 use baton_model::nic::{self, NAMED_MAC, NO_PORT};
@@ -8,7 +8,7 @@ use baton_model::node::ramdisk::BootMethod;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use baton_model::text::one_line;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -63,13 +63,68 @@ fn plan(state: &ClusterState, node: &NodeRecord) -> DeployPlan {
     }
 }
 
+/// Returns the root device hints that the agent uses.
+fn hints(node: &NodeRecord) -> Option<Map<String, Value>> {
+    let mut places = [&node.instance_info, &node.properties].into_iter();
+    places.find_map(|all| match all.to_map().remove("root_device")? {
+        Value::Object(hints) if !hints.is_empty() => Some(hints),
+        _ => None,
+    })
+}
+
+/// Whether a disk of an inventory contradicts a hint. Expressions are not compared, nor are names
+/// and models, which a BMC spells differently from Linux.
+fn contradicts(disk: &Value, key: &str, hint: &Value) -> bool {
+    let hint = text(hint);
+    let hint = hint.trim().trim_start_matches("s==").trim_start();
+    match (key, &disk[key]) {
+        _ if hint.contains(['<', '>', '=']) => false,
+        ("serial" | "wwn", Value::String(own)) => !own.trim().eq_ignore_ascii_case(hint),
+        ("serial" | "wwn" | "size", Value::Null) => true,
+        ("size", own) => {
+            let sizes = own.as_u64().zip(hint.parse::<u64>().ok());
+            sizes.is_some_and(|(bytes, gib)| bytes >> 30 != gib)
+        }
+        _ => false,
+    }
+}
+
+/// Whether the hints exclude all disks of the last inspection. That is no proof of a failure: disks
+/// get replaced, and a BMC lists drives where Linux sees their volume.
+fn lacks_root_disk(state: &ClusterState, node: &NodeRecord) -> bool {
+    hints(node).is_some_and(|mut hints| {
+        let inventory = nic::stored_inventory(state, node.id);
+        let disks = inventory["disks"].as_array().into_iter().flatten();
+        // An empty bay matches nothing, but what no disk reports is unknown.
+        hints.retain(|key, _| disks.clone().any(|disk| !disk[key].is_null()));
+        let is_excluded = |disk| hints.iter().any(|(key, hint)| contradicts(disk, key, hint));
+        !hints.is_empty() && disks.clone().all(is_excluded)
+    })
+}
+
+/// Returns what keeps the system from getting the `network_data` of its node.
+fn network_data_warning(state: &ClusterState, node: &NodeRecord) -> Option<&'static str> {
+    let data = network_data(node)?;
+    if let Network::Static(_) = Network::of(state, node).ok()? {
+        return Some("network_data has no bond, so the system gets only the static address");
+    }
+    let ports = nic::ports(state, node.id);
+    let is_unknown = |link: &Value| {
+        let mac = link["ethernet_mac_address"].as_str().map(nic::normalized);
+        link["type"] == "phy" && mac.is_some_and(|mac| ports.iter().all(|(own, _)| *own != mac))
+    };
+    (!ports.is_empty() && link(&data, is_unknown).is_some()).then_some(
+        "network_data has a MAC address that is no port of the node; if the machine lacks it, cloud-init configures no network",
+    )
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), Into::into)
+}
+
 /// Describes the disk that the agent takes (`hardware.py`, `get_os_install_device`).
 fn disk(state: &ClusterState, node: &NodeRecord) -> String {
-    let hints =
-        [&node.instance_info, &node.properties].map(|all| all.to_map().remove("root_device"));
-    let mut hints = hints.iter().flatten().filter_map(Value::as_object);
-    if let Some(hints) = hints.find(|hints| !hints.is_empty()) {
-        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), Into::into);
+    if let Some(hints) = hints(node) {
         let pairs = hints
             .iter()
             .map(|(key, value)| format!("{key}={}", text(value)));
@@ -105,7 +160,12 @@ fn warnings(state: &ClusterState, node: &NodeRecord) -> impl Iterator<Item = &'s
             boots_ipxe && node.secure_boot == Some(true),
             "Secure Boot is on, and refuses an iPXE that is not signed: switch it off, or boot by virtual media",
         ),
+        (
+            lacks_root_disk(state, node),
+            "no inspected disk matches the root device hints (a size is in GiB); without such a disk or volume, the deployment fails after erasing",
+        ),
     ];
     all.into_iter()
         .filter_map(|(holds, text)| holds.then_some(text))
+        .chain(network_data_warning(state, node))
 }
