@@ -60,8 +60,8 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Make this host a conductor: configuration, certificates, API user, deploy agent and network
-    /// boot. It is safe to run again.
-    Setup(SetupArgs),
+    /// boot. It is safe to run again. It also backs up and restores the site.
+    Setup(Box<SetupArgs>),
     /// Run one conductor until SIGTERM or Ctrl-C.
     Run {
         /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
@@ -210,13 +210,14 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         }
         Command::Setup(args) => {
             let check = |config: &Config| prepare::check(config).context(Misconfigured);
-            return block_on(baton_setup::run(args, &*clocks::env().clock, check));
+            return block_on(baton_setup::run(*args, &*clocks::env().clock, check));
         }
         Command::Dev(args) => return block_on(simulators::dev(args)),
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {
             let running = command.run(&output::print, &output::warn, |config| {
                 let checked = prepare::check(config).and_then(|()| prepare::check_writable(config));
+                let checked = checked.and_then(|()| baton_setup::check_host(config));
                 checked.map_err(|error| format!("{error:#}"))
             });
             return block_on(async { Ok(running.await?) });

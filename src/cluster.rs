@@ -15,7 +15,7 @@ use baton_engine::EngineRules;
 use baton_terminal::output;
 use clap::{Args, Subcommand};
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufReader, Read};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub(crate) enum ClusterCommand {
     Restore {
         #[command(flatten)]
         config: ConfigArgs,
-        /// The backup file.
+        /// The file from `baton cluster backup`, or `-` for standard input.
         file: PathBuf,
     },
     /// Print a new key for `encryption_key_file`.
@@ -168,7 +168,10 @@ async fn join(config: &Config, given: Vec<String>) -> anyhow::Result<String> {
 }
 
 async fn restore(config: &Config, file: &Path) -> anyhow::Result<String> {
-    let from = File::open(file).with_context(|| format!("could not open {}", file.display()))?;
+    let from: Box<dyn Read + Send> = match File::open(file) {
+        Err(_) if file == Path::new("-") => Box::new(std::io::stdin()),
+        opened => Box::new(opened.with_context(|| format!("could not open {}", file.display()))?),
+    };
     let options = Options::from_config(config)?;
     let address = options.address.clone();
     let restored = Cluster::restore(options, clocks::env(), &EngineRules, BufReader::new(from))

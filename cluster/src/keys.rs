@@ -135,7 +135,7 @@ impl Keys {
 
     /// Encrypts `value` with the associated data `aad`, which is the value's storage key. Without
     /// encryption keys, returns the value unchanged.
-    pub(crate) fn seal(&self, aad: &[u8], value: Vec<u8>) -> Result<Vec<u8>, KeyError> {
+    pub fn seal(&self, aad: &[u8], value: Vec<u8>) -> Result<Vec<u8>, KeyError> {
         let Some(key) = self.0.first() else {
             return Ok(value);
         };
@@ -170,6 +170,12 @@ impl Keys {
         let payload = Payload { msg: sealed, aad };
         let opened = key.cipher.decrypt(&XNonce::from(*nonce), payload);
         opened.map(Into::into).map_err(|_| KeyError::Changed)
+    }
+
+    /// Decrypts a value from [`Keys::seal`], and refuses one that is not encrypted.
+    pub fn open_sealed(&self, aad: &[u8], bytes: &[u8]) -> Result<Vec<u8>, KeyError> {
+        bytes.strip_prefix(&MAGIC).ok_or(KeyError::Changed)?;
+        self.open(aad, bytes).map(Cow::into_owned)
     }
 
     /// Whether the value is encrypted with the first key, or is unencrypted if there are no keys.

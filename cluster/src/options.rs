@@ -204,6 +204,9 @@ impl Options {
             peers,
             join,
             encryption_key_file,
+            // Read for the host facts.
+            backup_directory: _,
+            local_options: _,
             // Read by `Config::session_periods`.
             session_ttl_ms: _,
         } = &config.cluster;

@@ -107,6 +107,10 @@ impl Loading {
                     self.take(given);
                 }
             }
+            // Only the data directory is writable wherever a conductor runs.
+            if !self.config.origins.contains_key(&("log", "audit_file")) {
+                self.config.log.audit_file = Some(self.config.cluster.data_dir.join("audit.log"));
+            }
         }
         self.finish()
     }

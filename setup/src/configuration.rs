@@ -8,7 +8,7 @@ use std::net::Ipv4Addr;
 use toml::{Table, Value};
 
 /// Options that describe one conductor. Edits of them are not carried over.
-const OF_ONE_CONDUCTOR: [(&str, &str); 16] = [
+pub const OF_ONE_CONDUCTOR: [(&str, &str); 16] = [
     ("DEFAULT", "host"),
     ("conductor", "rack"),
     ("cluster", "data_dir"),
@@ -50,13 +50,14 @@ fn template(site: &Site, layout: &Layout) -> String {
     // Several conductors on one host each have a loopback address of their own.
     let local = Some(address).filter(Ipv4Addr::is_loopback);
     let local = local.unwrap_or(Ipv4Addr::LOCALHOST);
-    let others = site.conductors.iter().filter(|other| *other != site.own());
-    let others: Vec<_> = others
-        .map(|other| format!("{}:{}", other.address, ports.cluster))
-        .collect();
+    let others = site.others();
+    let backups = match site.backups.and(layout.account) {
+        Some(_) => format!("backup_directory = \"{}\"\n", layout.backups.display()),
+        None => String::new(),
+    };
     let defaults = match site.has_site_defaults {
         true => {
-            "# Consoles, rescue and firmware updates are enabled, and `fast_track` is on.\nsite_defaults = true\n"
+            "# Consoles, rescue, firmware updates, `fast_track` and the audit log are on.\nsite_defaults = true\n"
         }
         false => "",
     };
@@ -90,7 +91,7 @@ join = {others:?}
 ca_file = "{ca}"
 cert_file = "{certificate}"
 key_file = "{key}"
-
+{backups}
 [api]
 host_ip = "{address}"
 port = {api}
@@ -150,9 +151,7 @@ pub(super) fn edits(site: &Site, layout: &Layout) -> anyhow::Result<Vec<Edit>> {
             let keys = options.as_table().into_iter().flat_map(Table::keys);
             keys.map(move |key| (section.as_str(), key.as_str()))
         });
-    let names: BTreeSet<_> = names
-        .filter(|name| !OF_ONE_CONDUCTOR.contains(name))
-        .collect();
+    let names: BTreeSet<_> = names.collect();
     let edits = names.into_iter().filter_map(|(section, key)| {
         let [before, value] = [&generated, &found].map(|file| file.get(section)?.get(key));
         (before != value).then(|| Edit {

@@ -1,13 +1,15 @@
 //! Creates the certificates, the first API user, and the `clouds.yaml` with that user's password.
 
-use crate::files::{self, Readers, report};
-use crate::layout::Layout;
+use crate::files::{self, Files, Readers, report};
+use crate::layout::{self, Layout};
 use crate::site::{Conductor, Site};
 use anyhow::{Context as _, ensure};
+use baton_cluster::keys::new_key;
 use baton_cluster::peer::certs::{self, CertsRequest};
 use baton_config::Config;
 use baton_model::ids::WallMs;
 use rand::distr::{Alphanumeric, SampleString as _};
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -18,6 +20,7 @@ const PASSWORD_CHARS: usize = 24;
 const BCRYPT_COST: u32 = 8;
 
 /// A certificate and its private key, in PEM format.
+#[derive(Serialize, Deserialize)]
 pub(super) struct Issued {
     pub(super) certificate: String,
     pub(super) key: String,
@@ -46,10 +49,70 @@ pub(super) fn check_authority(layout: &Layout) -> anyhow::Result<()> {
     let key = authority(layout).join("ca.key");
     ensure!(
         key.exists(),
-        "a new certificate needs {}. Put it back, or run `baton setup --invite` on the first conductor \
+        "a new certificate needs {}. Put it back, or run `baton setup --invite` on a conductor that has it \
          and `baton setup --join` here",
         key.display()
     );
+    Ok(())
+}
+
+/// Returns the certificate authority, if this host has its key.
+pub(super) fn export_authority(layout: &Layout) -> anyhow::Result<Option<Issued>> {
+    let read = |name| files::read_optional(&authority(layout).join(name));
+    let both = read("ca.pem")?.zip(read("ca.key")?);
+    Ok(both.map(|(certificate, key)| Issued { certificate, key }))
+}
+
+/// Stores the certificate authority, unless this host has one.
+pub(super) fn import_authority(ca: &Issued, layout: &Layout) -> anyhow::Result<()> {
+    let dir = authority(layout);
+    if check_authority(layout).is_err() {
+        layout::create_directory(&dir, 0o700, None, None)?;
+        files::write(
+            &dir.join("ca.pem"),
+            &ca.certificate,
+            Readers::Nobody,
+            layout,
+        )?;
+        files::write(&dir.join("ca.key"), &ca.key, Readers::Nobody, layout)?;
+        report("wrote", &dir);
+    }
+    Ok(())
+}
+
+/// Makes the first of these keys the one for new backups. Former keys stay, for former backups.
+pub(super) fn import_backup_keys(keys: &str, layout: &Layout) -> anyhow::Result<()> {
+    let path = layout.backup_key();
+    let former = files::read_optional(&path)?.unwrap_or_default();
+    let others = former.lines().filter(|line| !keys.contains(line));
+    let text: String = keys
+        .lines()
+        .chain(others)
+        .flat_map(|key| [key, "\n"])
+        .collect();
+    if text != former {
+        files::write(&path, &text, Readers::Nobody, layout)?;
+        report("wrote", &path);
+    }
+    Ok(())
+}
+
+/// Creates the key for backups, unless it exists.
+pub(super) fn provide_backup_key(layout: &Layout) -> anyhow::Result<()> {
+    match layout.backup_key().exists() {
+        true => Ok(()),
+        false => import_backup_keys(&new_key(), layout),
+    }
+}
+
+/// Gives this conductor a new certificate and key.
+fn renew(site: &Site, files: &mut Files<'_>, layout: &Layout, now: WallMs) -> anyhow::Result<()> {
+    let issued = issue(site.own(), layout, now)?;
+    // After an interruption, the old certificate must not stay beside the new key.
+    files::remove(&layout.certificate())?;
+    files::remove(&layout.key())?;
+    files.update(&layout.key(), &issued.key, Readers::Conductor)?;
+    files.update(&layout.certificate(), &issued.certificate, Readers::All)?;
     Ok(())
 }
 
@@ -74,6 +137,8 @@ pub(super) fn issue(conductor: &Conductor, layout: &Layout, now: WallMs) -> anyh
 pub(super) fn provide(
     site: &Site,
     config: &Config,
+    files: &mut Files<'_>,
+    renews: bool,
     layout: &Layout,
     now: WallMs,
 ) -> anyhow::Result<()> {
@@ -88,43 +153,45 @@ pub(super) fn provide(
             report("wrote", &dir);
         }
         check_authority(layout)?;
-        write(
+        files.update(
             &layout.ca(),
             &files::read(&dir.join("ca.pem"))?,
             Readers::All,
-            layout,
         )?;
     }
-    if layout.certificate().exists() && layout.key().exists() {
+    if renews && let Some(ca) = export_authority(layout)? {
+        let trusted = config
+            .cluster
+            .ca_file
+            .as_deref()
+            .map(files::read)
+            .transpose()?;
+        ensure!(
+            trusted.is_none_or(|trusted| trusted.contains(ca.certificate.trim())),
+            "the conductors would refuse a new certificate, because `ca_file` does not have the authority in {}",
+            dir.display()
+        );
+    }
+    if !renews && layout.certificate().exists() && layout.key().exists() {
         report("kept", &layout.certificate());
     } else {
-        let issued = issue(site.own(), layout, now)?;
-        // After an interruption, the old certificate must not stay beside the new key.
-        files::remove(&layout.certificate())?;
-        write(&layout.key(), &issued.key, Readers::Conductor, layout)?;
-        write(
-            &layout.certificate(),
-            &issued.certificate,
-            Readers::All,
-            layout,
-        )?;
+        renew(site, files, layout, now)?;
     }
     if layout.users().exists() {
         report("kept", &layout.users());
     } else if config.default.http_basic_auth_user_file == layout.users() {
-        let hash = bcrypt::hash(password(site, layout)?, BCRYPT_COST)?;
-        write(
+        let hash = bcrypt::hash(password(site, files, layout)?, BCRYPT_COST)?;
+        files.update(
             &layout.users(),
             &format!("admin:{hash}\n"),
             Readers::Conductor,
-            layout,
         )?;
     }
     Ok(())
 }
 
 /// Returns the password in `clouds.yaml`. Without that file, writes one with a new password.
-fn password(site: &Site, layout: &Layout) -> anyhow::Result<String> {
+fn password(site: &Site, files: &mut Files<'_>, layout: &Layout) -> anyhow::Result<String> {
     let file = layout.clouds();
     if let Some(text) = files::read_optional(&file)? {
         let value = text
@@ -152,12 +219,6 @@ fn password(site: &Site, layout: &Layout) -> anyhow::Result<String> {
         url = site.api_url(),
         ca = layout.ca().display(),
     );
-    write(&file, &text, Readers::Nobody, layout)?;
+    files.update(&file, &text, Readers::Nobody)?;
     Ok(password)
-}
-
-fn write(path: &Path, text: &str, readers: Readers, layout: &Layout) -> anyhow::Result<()> {
-    files::write(path, text, readers, layout)?;
-    report("wrote", path);
-    Ok(())
 }

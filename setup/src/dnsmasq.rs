@@ -327,6 +327,22 @@ fn script(site: &Site) -> String {
 }
 
 impl NetworkBoot {
+    /// Checks that the files are there.
+    pub(super) fn check(&self, layout: &Layout) -> anyhow::Result<()> {
+        let names = self.loaders.iter().map(|(name, _)| *name).chain([SCRIPT]);
+        for path in names
+            .map(|name| layout.tftp().join(name))
+            .chain([layout.dnsmasq()])
+        {
+            ensure!(
+                path.exists(),
+                "network boot needs {}; run `baton setup`",
+                path.display()
+            );
+        }
+        Ok(())
+    }
+
     /// Writes the files, and has dnsmasq check its configuration.
     pub(super) fn write(&self, files: &mut Files<'_>, layout: &Layout) -> anyhow::Result<()> {
         let tftp = layout.tftp();

@@ -1,19 +1,21 @@
 //! An invitation is one file with everything that a further conductor needs: a first line that
 //! names the format, a line of JSON, the kernel and the ramdisk. So all conductors boot the same
-//! agent, and each has a copy of its own.
+//! agent, and each has a copy of its own. A backup begins with the same content.
 
+use crate::configuration::{self, OF_ONE_CONDUCTOR};
+use crate::credentials::{self, Issued};
 use crate::files::{self, Draft, Files, Readers, report};
-use crate::layout::Layout;
+use crate::layout::{self, Layout};
 use crate::ramdisk::{self, Incoming};
 use crate::site::{Conductor, Site};
-use crate::{configuration, credentials};
 use anyhow::{Context as _, ensure};
 use baton_model::ids::WallMs;
 use baton_terminal::output;
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::{BufRead as _, BufReader, Read as _};
-use std::path::{Path, PathBuf};
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Read};
+use std::path::{Component, Path, PathBuf};
 
 const FORMAT: &str = "baton invitation 1\n";
 
@@ -24,8 +26,8 @@ const HEADER_BYTES_MAX: u64 = 4 << 20;
 const CA_PATH: &str = "@CA@";
 
 #[derive(Serialize, Deserialize)]
-struct Header {
-    site: Site,
+pub(super) struct Header {
+    pub(super) site: Site,
     ca: String,
     certificate: String,
     key: String,
@@ -33,19 +35,30 @@ struct Header {
     clouds: Option<String>,
     /// Size and SHA-256 of the kernel and of the ramdisk.
     agent: [(u64, String); 2],
+    /// Since 0.4.0, like the following.
+    authority: Option<Issued>,
+    backup_keys: Option<String>,
+    /// In a backup: further files that options name, by their paths in the configuration's
+    /// directory.
+    #[serde(default)]
+    pub(super) files: BTreeMap<PathBuf, String>,
 }
 
 /// An invitation that has been read up to the kernel.
 pub(super) struct Invitation {
     name: String,
-    header: Header,
-    rest: BufReader<File>,
+    pub(super) header: Header,
+    pub(super) rest: BufReader<Box<dyn Read>>,
 }
 
 impl Invitation {
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
+        Self::read(path, Box::new(ramdisk::open(path)?))
+    }
+
+    pub(super) fn read(path: &Path, content: Box<dyn Read>) -> anyhow::Result<Self> {
         let name = path.display().to_string();
-        let mut rest = BufReader::new(ramdisk::open(path)?);
+        let mut rest = BufReader::new(content);
         let mut line = |limit: u64| {
             let mut line = Vec::new();
             let read = rest.by_ref().take(limit).read_until(b'\n', &mut line);
@@ -58,9 +71,21 @@ impl Invitation {
         );
         // The parser's message could quote a key.
         let header = serde_json::from_slice::<Header>(&line(HEADER_BYTES_MAX)?).ok();
-        let header = header.filter(|header| header.site.is_valid());
+        let header = header.filter(|header| {
+            header.site.is_valid() && header.files.keys().all(|path| is_below(path))
+        });
         let header = header.with_context(|| format!("{name} is damaged; copy it again"))?;
         Ok(Self { name, header, rest })
+    }
+
+    /// Whether this host has the same certificate authority, or none.
+    pub(super) fn is_of_this_site(&self, layout: &Layout) -> anyhow::Result<bool> {
+        let ca = files::read_optional(&layout.ca())?;
+        Ok(ca.is_none_or(|ca| ca.contains(&self.header.ca)))
+    }
+
+    pub(super) const fn has_authority(&self) -> bool {
+        self.header.authority.is_some()
     }
 
     /// Returns the settings of the invited conductor. One that has joined `earlier` can use a newer
@@ -68,9 +93,8 @@ impl Invitation {
     pub(super) fn site(&self, earlier: Option<Site>, layout: &Layout) -> anyhow::Result<Site> {
         let mut site = self.header.site.clone();
         if let Some(earlier) = earlier {
-            let ca = files::read_optional(&layout.ca())?;
             ensure!(
-                earlier.own() == site.own() && ca.is_none_or(|ca| ca.contains(&self.header.ca)),
+                earlier.own() == site.own() && self.is_of_this_site(layout)?,
                 "this host is already the conductor {}, and {} is for another conductor or cluster. {}",
                 earlier.own().name,
                 self.name,
@@ -79,6 +103,8 @@ impl Invitation {
             (site.dhcp, site.gateway, site.dns) = (earlier.dhcp, earlier.gateway, earlier.dns);
             (site.relays, site.bmc_address) = (earlier.relays, earlier.bmc_address);
             site.boots_known_only = earlier.boots_known_only;
+            // A lower number would remove backups.
+            site.backups = earlier.backups.or(site.backups);
         }
         Ok(site)
     }
@@ -95,25 +121,32 @@ impl Invitation {
         both.into_iter().try_for_each(Incoming::install)
     }
 
+    /// Leaves out the certificate if `site` has another conductor than the one that it is for.
     pub(super) fn unpack_credentials(
         &self,
+        site: &Site,
         files: &mut Files<'_>,
         layout: &Layout,
     ) -> anyhow::Result<()> {
         let header = &self.header;
         let ca_path = layout.ca().display().to_string();
-        let clouds = header
-            .clouds
-            .as_ref()
-            .map(|text| text.replace(CA_PATH, &ca_path));
+        let clouds = header.clouds.as_ref().map(|text| {
+            text.replace(CA_PATH, &ca_path)
+                .replace(&header.site.api_url(), &site.api_url())
+        });
+        let is_own = site.own() == header.site.own();
         for (path, text, readers) in [
             (layout.users(), header.users.as_ref(), Readers::Conductor),
             (layout.clouds(), clouds.as_ref(), Readers::Nobody),
             (layout.ca(), Some(&header.ca), Readers::All),
-            (layout.key(), Some(&header.key), Readers::Conductor),
+            (
+                layout.key(),
+                is_own.then_some(&header.key),
+                Readers::Conductor,
+            ),
             (
                 layout.certificate(),
-                Some(&header.certificate),
+                is_own.then_some(&header.certificate),
                 Readers::All,
             ),
         ] {
@@ -121,8 +154,31 @@ impl Invitation {
                 files.update(&path, text, readers)?;
             }
         }
+        for (path, text) in &header.files {
+            let mut whole = layout.etc.clone();
+            for part in path {
+                layout::create_directory(&whole, 0o750, None, layout.account.map(|ids| ids.gid))?;
+                whole.push(part);
+            }
+            if !whole.exists() {
+                files::write(&whole, text, Readers::Conductor, layout)?;
+                report("wrote", &whole);
+            }
+        }
+        if let Some(authority) = &header.authority {
+            credentials::import_authority(authority, layout)?;
+        }
+        if let Some(keys) = &header.backup_keys {
+            credentials::import_backup_keys(keys, layout)?;
+        }
         Ok(())
     }
+}
+
+/// Whether a path stays in the directory that it is joined to.
+pub(super) fn is_below(path: &Path) -> bool {
+    path.components()
+        .all(|part| matches!(part, Component::Normal(_)))
 }
 
 /// Writes an invitation into the current directory for each of the arguments of `--invite`.
@@ -134,9 +190,10 @@ pub(super) fn write_all(
 ) -> anyhow::Result<()> {
     let invited = invited.iter().map(|text| text.parse());
     let invited = invited.collect::<anyhow::Result<Vec<Conductor>>>()?;
-    let mut text = "\nAn invitation contains a key and the API's password. Copy each one to its host with scp,\n\
+    let mut text =
+        "\nAn invitation contains all keys of the site. Copy each one to its host with scp,\n\
                     delete it here, and run there as root:\n"
-        .to_owned();
+            .to_owned();
     for (position, conductor) in site.conductors.iter().enumerate() {
         if invited.contains(conductor) {
             let name = &conductor.name;
@@ -146,9 +203,6 @@ pub(super) fn write_all(
             text += &format!("  {name}$ baton setup --join {name}.invitation\n");
         }
     }
-    let (first, etc) = (&site.own().name, layout.etc.display());
-    text +=
-        &format!("\nOnly {first} can invite conductors, so keep a copy of {etc} in a safe place.");
     output::print(&text);
     Ok(())
 }
@@ -160,33 +214,76 @@ fn write(
     layout: &Layout,
     now: WallMs,
 ) -> anyhow::Result<()> {
-    let site = Site {
+    let mut site = Site {
         position,
         bmc_address: None,
         edits: configuration::edits(inviter, layout)?,
         ..inviter.clone()
     };
+    site.edits
+        .retain(|edit| !OF_ONE_CONDUCTOR.contains(&edit.name()));
     let issued = credentials::issue(site.own(), layout, now)?;
-    let clouds = files::read_optional(&layout.clouds())?.map(|text| {
-        let text = text.replace(&inviter.api_url(), &site.api_url());
-        text.replace(&layout.ca().display().to_string(), CA_PATH)
-    });
-    let describe = |path: &Path| anyhow::Ok((path.metadata()?.len(), ramdisk::sha256_of(path)?));
-    let [kernel, initramfs] = layout.agent();
-    let header = Header {
-        site,
-        ca: files::read(&layout.ca())?,
-        certificate: issued.certificate,
-        key: issued.key,
-        users: files::read_optional(&layout.users())?,
-        clouds,
-        agent: [describe(&kernel)?, describe(&initramfs)?],
-    };
     let mut draft = Draft::new(path, Readers::Nobody, layout)?;
-    draft.append(format!("{FORMAT}{}\n", serde_json::to_string(&header)?).as_bytes())?;
-    for file in [kernel, initramfs] {
-        let name = file.display().to_string();
-        ramdisk::for_each_piece(ramdisk::open(&file)?, &name, |piece| draft.append(piece))?;
-    }
+    Header::new(site, issued, inviter, layout)?.write(layout, |piece| draft.append(piece))?;
     draft.commit()
+}
+
+impl Header {
+    /// Collects the files of this host, whose settings are `here`, for the conductor of `site`.
+    pub(super) fn new(
+        site: Site,
+        issued: Issued,
+        here: &Site,
+        layout: &Layout,
+    ) -> anyhow::Result<Self> {
+        let clouds = files::read_optional(&layout.clouds())?.map(|text| {
+            let text = text.replace(&here.api_url(), &site.api_url());
+            text.replace(&layout.ca().display().to_string(), CA_PATH)
+        });
+        let describe = |path: &Path| {
+            let sha256 = ramdisk::sha256_of(path)?;
+            anyhow::Ok((path.metadata()?.len(), sha256))
+        };
+        let [kernel, initramfs] = layout.agent();
+        Ok(Self {
+            site,
+            ca: files::read(&layout.ca())?,
+            certificate: issued.certificate,
+            key: issued.key,
+            users: files::read_optional(&layout.users())?,
+            clouds,
+            agent: [describe(&kernel)?, describe(&initramfs)?],
+            authority: credentials::export_authority(layout)?,
+            backup_keys: files::read_optional(&layout.backup_key())?,
+            files: BTreeMap::new(),
+        })
+    }
+
+    /// Writes all that [`Invitation`] reads.
+    pub(super) fn write(
+        &self,
+        layout: &Layout,
+        mut append: impl FnMut(&[u8]) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let head = format!("{FORMAT}{}\n", serde_json::to_string(self)?);
+        ensure!(
+            head.len() as u64 <= HEADER_BYTES_MAX,
+            "the files in {} have more than {} MiB",
+            layout.etc.display(),
+            HEADER_BYTES_MAX >> 20
+        );
+        append(head.as_bytes())?;
+        for (file, (_, sha256)) in layout.agent().iter().zip(&self.agent) {
+            let (name, mut digest) = (file.display().to_string(), Sha256::new());
+            ramdisk::for_each_piece(ramdisk::open(file)?, &name, |piece| {
+                digest.update(piece);
+                append(piece)
+            })?;
+            ensure!(
+                files::digits(digest) == *sha256,
+                "{name} was replaced meanwhile; try again"
+            );
+        }
+        Ok(())
+    }
 }

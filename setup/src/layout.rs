@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::IDENTITY_FILE;
+use baton_config::{Config, ConfigErrors, Environment};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
@@ -9,6 +10,9 @@ use std::process::Command;
 
 /// The user that the package creates, and that `baton.service` runs as.
 pub(super) const USER: &str = "baton";
+
+/// The directory of the configuration, without `--dir`.
+pub(super) const ETC: &str = "/etc/baton";
 
 /// The ids of [`USER`].
 #[derive(Clone, Copy)]
@@ -23,7 +27,8 @@ pub(super) struct Layout {
     pub(super) data: PathBuf,
     /// What machines boot. It is not in `data`, because dnsmasq must not read there, and because
     /// root must not write into a directory that another user controls.
-    boot: PathBuf,
+    pub(super) boot: PathBuf,
+    pub(super) backups: PathBuf,
     /// `None` with `--dir`: the caller then owns everything and runs the conductor.
     pub(super) account: Option<Account>,
 }
@@ -37,9 +42,10 @@ impl Layout {
                 "run this as root, or try it in a directory of your own with --dir DIR"
             );
             return Ok(Self {
-                etc: "/etc/baton".into(),
+                etc: ETC.into(),
                 data: "/var/lib/baton".into(),
                 boot: "/var/lib/baton-boot".into(),
+                backups: "/var/backups/baton".into(),
                 account: Some(Account {
                     uid: id("-u")?,
                     gid: id("-g")?,
@@ -55,6 +61,7 @@ impl Layout {
         Ok(Self {
             etc: dir.clone(),
             data: dir.join("data"),
+            backups: dir.join("backups"),
             boot: dir,
             account: None,
         })
@@ -83,6 +90,10 @@ impl Layout {
         self.etc.join("baton.toml")
     }
 
+    pub(super) fn load(&self) -> Result<Config, ConfigErrors> {
+        Config::load(Some(&self.config()), &Environment::of_process())
+    }
+
     pub(super) fn clouds(&self) -> PathBuf {
         self.etc.join("clouds.yaml")
     }
@@ -101,6 +112,10 @@ impl Layout {
 
     pub(super) fn key(&self) -> PathBuf {
         self.etc.join("conductor.key")
+    }
+
+    pub(super) fn backup_key(&self) -> PathBuf {
+        self.etc.join("backup.key")
     }
 
     pub(super) fn dnsmasq(&self) -> PathBuf {

@@ -3,6 +3,7 @@
 //! Every step first looks at what is there. So a second run keeps keys, passwords and the
 //! operator's edits, and completes a run that was interrupted.
 
+mod backup;
 mod configuration;
 mod credentials;
 mod dnsmasq;
@@ -11,12 +12,17 @@ mod invitation;
 mod layout;
 mod network;
 mod ramdisk;
+mod sealed;
 mod services;
 mod site;
+mod uninstall;
+
+pub use configuration::OF_ONE_CONDUCTOR;
+pub use ramdisk::sha256_of;
 
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
-use baton_config::{Config, Environment};
+use baton_config::Config;
 use baton_model::env::Clock;
 use baton_provision::boot::Loaders;
 use baton_terminal::output;
@@ -25,6 +31,7 @@ use invitation::Invitation;
 use layout::Layout;
 use site::{Conductor, Dhcp, Site};
 use std::net::Ipv4Addr;
+use std::num::NonZeroU16;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -36,6 +43,22 @@ const INVITATION_OPTIONS: [&str; 6] = [
     "kernel",
     "ramdisk",
     "virtual_media",
+];
+
+/// The other options that change a conductor.
+const CHANGES: [&str; 12] = [
+    "dhcp",
+    "gateway",
+    "dns",
+    "relay",
+    "network_boot",
+    "bmc_address",
+    "invite",
+    "join",
+    "update_agent",
+    "renew",
+    "keep_backups",
+    "restore",
 ];
 
 /// The arguments of `baton setup`.
@@ -86,6 +109,35 @@ pub struct SetupArgs {
     /// Join the cluster that has written this invitation.
     #[arg(long, value_name = "FILE", conflicts_with_all = INVITATION_OPTIONS)]
     join: Option<PathBuf>,
+    /// Get the deploy agent again, from the last `--kernel` and `--ramdisk` or the default place.
+    #[arg(long, conflicts_with = "join")]
+    update_agent: bool,
+    /// Give this conductor a new certificate. It needs no restart.
+    #[arg(long, conflicts_with = "join")]
+    renew: bool,
+    /// Make a backup each day, and keep this many. 0 ends that. Default for a new cluster: 7.
+    #[arg(long, value_name = "COUNT")]
+    keep_backups: Option<u16>,
+    /// Only write an encrypted backup of the site into `/var/backups/baton`: records, settings,
+    /// keys and deploy agent.
+    #[arg(long, conflicts_with_all = CHANGES, conflicts_with_all = INVITATION_OPTIONS)]
+    backup: bool,
+    /// With `--backup`: take the records of this conductor, although its cluster has no majority.
+    #[arg(long, requires = "backup", conflicts_with_all = CHANGES)]
+    stale: bool,
+    /// Make this host the only conductor of the site in this backup. By default it gets the name
+    /// and the address of the conductor that has made the backup, if it has that address.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["invite", "join", "port", "kernel", "ramdisk", "update_agent"])]
+    restore: Option<PathBuf>,
+    /// With `--restore`: a copy of the site's `backup.key`. Default: that of this host.
+    #[arg(long, value_name = "FILE", requires = "restore")]
+    key: Option<PathBuf>,
+    /// Disable the services of a stopped conductor, and delete its records, keys and images.
+    #[arg(long, conflicts_with_all = ["dir", "backup"], conflicts_with_all = CHANGES, conflicts_with_all = INVITATION_OPTIONS)]
+    uninstall: bool,
+    /// Confirm `--uninstall`.
+    #[arg(long, requires = "uninstall")]
+    yes: bool,
     /// Put all files into this directory, and start no service. This needs no root.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -95,13 +147,62 @@ pub struct SetupArgs {
 }
 
 impl SetupArgs {
-    fn new_site(&self) -> anyhow::Result<Site> {
-        let address = self.address.map_or_else(network::only_address, Ok)?;
+    /// Returns who this host is. It takes the place of `former` if it has its address.
+    fn conductor(&self, former: Option<&Conductor>) -> anyhow::Result<Conductor> {
+        let former = former.filter(|former| match self.address {
+            Some(address) => address == former.address,
+            None => network::check_own(former.address).is_ok(),
+        });
+        let address = self.address.or(former.map(|former| former.address));
+        let address = address.map_or_else(network::only_address, Ok)?;
         let name = self
             .name
             .clone()
-            .unwrap_or_else(|| Config::default().host());
-        Ok(Site::new(Conductor::new(&name, address)?, self.port))
+            .or(former.map(|former| former.name.clone()));
+        Conductor::new(&name.unwrap_or_else(|| Config::default().host()), address)
+    }
+
+    fn agent(&self) -> Option<[String; 2]> {
+        self.kernel
+            .clone()
+            .zip(self.ramdisk.clone())
+            .map(Into::into)
+    }
+
+    /// Returns the settings for this run, and changes nothing.
+    fn site(&self, source: Option<&Invitation>, layout: &Layout) -> anyhow::Result<Site> {
+        let earlier = Site::load(layout)?;
+        if !self.invite.is_empty() {
+            ensure!(
+                earlier.is_some() && layout::is_member(&layout.load()?.cluster.data_dir),
+                "a conductor can invite others after `baton setup` has created the cluster or joined it"
+            );
+        }
+        if !self.invite.is_empty() || self.renew && !source.is_some_and(Invitation::has_authority) {
+            credentials::check_authority(layout)?;
+        }
+        let mut site = match (source, earlier) {
+            (Some(backup), earlier) if self.restore.is_some() => {
+                let own = match &earlier {
+                    Some(earlier) => earlier.own().clone(),
+                    None => self.conductor(Some(backup.header.site.own()))?,
+                };
+                backup::site(backup, own, earlier.as_ref(), layout)?
+            }
+            (Some(invitation), earlier) => invitation.site(earlier, layout)?,
+            (None, Some(earlier)) => earlier,
+            (None, None) => Site::new(self.conductor(None)?, self.port),
+        };
+        ensure!(
+            source.is_some() || !site.is_restoring,
+            "a restore was interrupted; repeat `baton setup --restore`"
+        );
+        if !self.invite.is_empty() {
+            services::add_members(&mut site, layout);
+        }
+        self.change(&mut site, layout)?;
+        network::check_own(site.own().address)?;
+        Ok(site)
     }
 
     /// Applies the options to the settings of an earlier run or of an invitation.
@@ -151,6 +252,10 @@ impl SetupArgs {
             network::check_own(Conductor::new(&site.own().name, address)?.address)?;
             site.bmc_address = Some(address).filter(|address| *address != site.own().address);
         }
+        site.backups = self.keep_backups.map_or(site.backups, NonZeroU16::new);
+        if let Some(sources) = self.agent() {
+            site.agent_sources = Some(sources.map(|source| ramdisk::absolute(&source)));
+        }
         site.virtual_media |= self.virtual_media;
         for text in &self.invite {
             site.add(text.parse()?)?;
@@ -167,31 +272,25 @@ pub async fn run(
     check: fn(&Config) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let layout = Layout::new(args.dir.as_deref())?;
-    let _lock = layout.create()?;
-    let earlier = Site::load(&layout)?;
-    let load = || Config::load(Some(&layout.config()), &Environment::of_process());
-    if !args.invite.is_empty() {
-        ensure!(
-            earlier.as_ref().is_some_and(Site::is_first)
-                && layout::is_member(&load()?.cluster.data_dir),
-            "only the conductor on which `baton setup` has created the cluster can invite others"
-        );
-        credentials::check_authority(&layout)?;
+    if args.backup {
+        return backup::make(&layout, args.stale, clock.wall());
     }
-    let mut invitation = args.join.as_deref().map(Invitation::open).transpose()?;
-    let mut site = match (&invitation, earlier) {
-        (Some(invitation), earlier) => invitation.site(earlier, &layout)?,
-        (None, Some(earlier)) => earlier,
-        (None, None) => args.new_site()?,
+    if args.uninstall {
+        return uninstall::run(&layout, args.yes).await;
+    }
+    let mut invitation = match &args.restore {
+        Some(file) => Some(backup::open(file, args.key.as_deref(), &layout)?),
+        None => args.join.as_deref().map(Invitation::open).transpose()?,
     };
-    args.change(&mut site, &layout)?;
-    network::check_own(site.own().address)?;
+    let _lock = layout.create()?;
+    let mut site = args.site(invitation.as_ref(), &layout)?;
     let boot = dnsmasq::plan(&site, &layout)?;
     match &mut invitation {
         Some(invitation) => invitation.unpack_ramdisk(&layout)?,
         None => {
-            let given = args.kernel.clone().zip(args.ramdisk.clone());
-            ramdisk::provide(&layout, given.map(Into::into), site.agent_branch.as_deref()).await?;
+            let again = site.agent_sources.clone().filter(|_| args.update_agent);
+            let (given, branch) = (args.agent().or(again), site.agent_branch.as_deref());
+            ramdisk::provide(&layout, given, branch, args.update_agent).await?;
         }
     }
 
@@ -200,10 +299,22 @@ pub async fn run(
     let mut files = Files::open(&layout)?;
     let text = configuration::render(&site, &layout)?;
     let is_changed = files.update(&layout.config(), &text, Readers::Conductor)?;
-    let config = load()?;
-    match &invitation {
-        Some(invitation) => invitation.unpack_credentials(&mut files, &layout)?,
-        None => credentials::provide(&site, &config, &layout, clock.wall())?,
+    if let Some(invitation) = &invitation {
+        invitation.unpack_credentials(&site, &mut files, &layout)?;
+    }
+    let config = layout.load()?;
+    if args.join.is_none() {
+        credentials::provide(
+            &site,
+            &config,
+            &mut files,
+            args.renew,
+            &layout,
+            clock.wall(),
+        )?;
+    }
+    if site.backups.is_some() {
+        backup::prepare(&layout)?;
     }
     if let Some(boot) = &boot {
         boot.write(&mut files, &layout)?;
@@ -214,10 +325,15 @@ pub async fn run(
         std::fs::remove_file(&left)
             .with_context(|| format!("could not remove {}", left.display()))?;
     }
-    if !layout::is_member(&config.cluster.data_dir) && site.conductors.len() == 1 {
-        services::create_cluster(&config, &layout)?;
+    if let Some(backup) = invitation.as_mut().filter(|_| site.is_restoring) {
+        services::restore_cluster(&mut backup.rest, &layout)?;
+        site.is_restoring = false;
+        site.save(&layout)?;
+    } else if !layout::is_member(&config.cluster.data_dir) {
+        services::enter_cluster(&site, &config, &layout)?;
     }
 
+    let is_scheduled = services::schedule_backups(site.backups.is_some(), &layout).await;
     if !args.invite.is_empty() {
         services::start(&layout, boot.is_some(), false).await?;
         return invitation::write_all(&args.invite, &site, &layout, clock.wall());
@@ -232,7 +348,31 @@ pub async fn run(
         },
         |boot| boot.summary,
     );
-    output::print(&summary(&site, &config, &layout, &boot, &commands));
+    let backups = match site.backups {
+        Some(count) if is_scheduled => format!(
+            "daily; the last {count} are in {}",
+            layout.backups.display()
+        ),
+        Some(_) => format!("run `baton setup --backup{}` each day", layout.dir_option()),
+        None => "none; schedule them with --keep-backups 7".to_owned(),
+    };
+    let text = summary(&site, &config, &layout, [&boot, &backups], &commands)?;
+    output::print(&(text + &next_steps(&args, &site, &layout)));
+    Ok(())
+}
+
+/// Checks the files and services for network boot and backups, if `baton setup` has written this
+/// configuration and the caller can read its settings.
+pub fn check_host(config: &Config) -> anyhow::Result<()> {
+    let dir = config.cluster.ca_file.as_deref().and_then(Path::parent);
+    if let Some(dir) = dir
+        && let Ok(layout) = Layout::new(Some(dir).filter(|dir| *dir != Path::new(layout::ETC)))
+        && let Ok(Some(site)) = Site::load(&layout)
+    {
+        let boot = dnsmasq::plan(&site, &layout)?;
+        boot.iter().try_for_each(|boot| boot.check(&layout))?;
+        services::check_units(&site, boot.is_some(), &layout)?;
+    }
     Ok(())
 }
 
@@ -257,19 +397,37 @@ fn secure_boot() -> String {
     }
 }
 
-/// Describes the conductor, and lists the commands that come next.
-fn summary(site: &Site, config: &Config, layout: &Layout, boot: &str, start: &[String]) -> String {
+/// Describes the conductor, and lists the commands that start it.
+fn summary(
+    site: &Site,
+    config: &Config,
+    layout: &Layout,
+    [boot, backups]: [&str; 2],
+    start: &[String],
+) -> anyhow::Result<String> {
     let (file, clouds) = (layout.config(), layout.clouds());
+    let dashboard = match config.admin.on_api_port {
+        true => format!("{}/dashboard", site.api_url()),
+        false => format!("http://{}, on this host only", config.admin.listen),
+    };
     let mut text = format!(
         "\nconductor     {}\n\
          API           {}, user admin, password in {}\n\
-         dashboard     http://{}, on this host only\n\
-         network boot  {boot}\n",
+         dashboard     {dashboard}\n\
+         network boot  {boot}\n\
+         deploy agent  ramdisk with SHA-256 {:.12}; --update-agent gets it again\n\
+         backups       {backups}\n",
         site.own().name,
         site.api_url(),
         clouds.display(),
-        config.admin.listen,
+        sha256_of(&layout.agent()[1])?,
     );
+    if site.backups.is_some() {
+        text += &format!(
+            "              copy them to another place, and keep a copy of {} apart from them\n",
+            layout.backup_key().display()
+        );
+    }
     if config.conductor.bootloader.is_none() {
         text += &format!("Secure Boot   {}\n", secure_boot());
     }
@@ -286,17 +444,26 @@ fn summary(site: &Site, config: &Config, layout: &Layout, boot: &str, start: &[S
             start.join("\n  ")
         );
     }
+    Ok(text)
+}
+
+fn next_steps(args: &SetupArgs, site: &Site, layout: &Layout) -> String {
     let (config, dir) = (layout.config_option(), layout.dir_option());
-    if !site.is_first() {
-        return text
-            + &format!("\nDelete the invitation. Check with: baton cluster status{config}");
+    if args.join.is_some() {
+        return format!("\nDelete the invitation. Check with: baton cluster status{config}");
     }
-    text += &format!(
-        "\nNext:\n  baton enroll machines.csv{config}\n  \
-         baton deploy '*' --image URL --ssh-key KEY.pub{config}\n\
-         \nFor the `baremetal` client:\n  export OS_CLIENT_CONFIG_FILE={} OS_CLOUD=baton\n",
-        layout::for_shell(&clouds)
-    );
+    let mut text = match args.restore {
+        Some(_) => format!(
+            "\nAll changes since the backup are lost. Before Nova or other programs send requests, check the\n\
+             machines as docs/how-to/backup.md describes:\n  baton corrections{config}\n"
+        ),
+        None => format!(
+            "\nNext:\n  baton enroll machines.csv{config}\n  \
+             baton deploy '*' --image URL --ssh-key KEY.pub{config}\n\
+             \nFor the `baremetal` client:\n  export OS_CLIENT_CONFIG_FILE={} OS_CLOUD=baton\n",
+            layout::for_shell(&layout.clouds())
+        ),
+    };
     if site.conductors.len() < site::CONDUCTORS_WITH_FAILOVER {
         text += &format!(
             "\nTo survive the loss of a conductor, invite two more:\n  \

@@ -112,7 +112,8 @@ pub(super) fn open(path: &Path) -> anyhow::Result<File> {
     File::open(path).with_context(|| format!("could not open {}", path.display()))
 }
 
-pub(super) fn sha256_of(path: &Path) -> anyhow::Result<String> {
+/// Returns the SHA-256 of a file, in hexadecimal.
+pub fn sha256_of(path: &Path) -> anyhow::Result<String> {
     let mut digest = Sha256::new();
     for_each_piece(open(path)?, &path.display().to_string(), |piece| {
         digest.update(piece);
@@ -121,18 +122,27 @@ pub(super) fn sha256_of(path: &Path) -> anyhow::Result<String> {
     Ok(digits(digest))
 }
 
-/// Gets kernel and ramdisk from the `given` files or URLs. Without those, keeps what is there, or
-/// downloads the ones that are published for `branch`.
+/// Returns a value of `--kernel` or `--ramdisk` in a form that works from any directory.
+pub(super) fn absolute(source: &str) -> String {
+    let path = std::path::absolute(source)
+        .ok()
+        .filter(|_| !source.contains("://"));
+    path.map_or_else(|| source.to_owned(), |path| path.display().to_string())
+}
+
+/// Gets kernel and ramdisk from the `given` files or URLs. Without those, keeps what is there
+/// unless it `is_update`, or downloads the ones that are published for `branch`.
 pub(super) async fn provide(
     layout: &Layout,
     given: Option<[String; 2]>,
     branch: Option<&str>,
+    is_update: bool,
 ) -> anyhow::Result<()> {
     if let Some(given) = given {
         return install(layout, given).await;
     }
     let targets = layout.agent();
-    if targets.iter().all(|target| target.exists()) {
+    if !is_update && targets.iter().all(|target| target.exists()) {
         targets.iter().for_each(|target| report("kept", target));
         return Ok(());
     }

@@ -1,17 +1,26 @@
-//! Creates the cluster, and starts the conductor and its dnsmasq.
+//! Creates the cluster, and starts the conductor, its dnsmasq and its backups.
 
 use crate::dnsmasq;
 use crate::layout::{Layout, USER, for_shell};
+use crate::site::{Conductor, Site};
 use anyhow::{Context as _, ensure};
+use baton_cluster::identity::LEFT_FILE;
 use baton_config::Config;
 use baton_terminal::output;
+use serde_json::Value;
+use std::io::Read;
+use std::net::{SocketAddr, SocketAddrV4, TcpStream};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 const CONDUCTOR: &str = "baton.service";
 const DNSMASQ: &str = "baton-dnsmasq.service";
+const BACKUPS: &str = "baton-backup.timer";
+
+/// Allows for one lost packet.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A start takes a second. A conductor that joins must also get the records, which takes a few
 /// seconds for 100,000 nodes.
@@ -26,26 +35,127 @@ fn check(output: &Output) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Runs `baton cluster init` as the conductor's user, who thus owns the records.
-pub(super) fn create_cluster(config: &Config, layout: &Layout) -> anyhow::Result<()> {
-    // The operator has added conductors by hand, and this one gets its data back from them.
+pub(super) fn is_listening(address: SocketAddr) -> bool {
+    TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok()
+}
+
+fn has_systemd(layout: &Layout) -> bool {
+    layout.account.is_some() && Path::new("/run/systemd/system").exists()
+}
+
+/// Returns the command `baton cluster VERB` for this conductor.
+pub(super) fn cluster(verb: &str, layout: &Layout) -> anyhow::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command
+        .args(["cluster", verb, "--config"])
+        .arg(layout.config());
+    Ok(command)
+}
+
+/// Like [`cluster`], but as the conductor's user, who thus owns the records.
+fn cluster_as_user(verb: &str, layout: &Layout) -> anyhow::Result<Command> {
+    let mut command = cluster(verb, layout)?;
+    if let Some(account) = layout.account {
+        command.uid(account.uid).gid(account.gid).current_dir("/");
+    }
+    Ok(command)
+}
+
+/// Returns what the command prints.
+pub(super) fn run(command: &mut Command) -> anyhow::Result<Vec<u8>> {
+    let ended = command.output();
+    let ended =
+        ended.with_context(|| format!("could not run {}", command.get_program().display()))?;
+    check(&ended).map(|()| ended.stdout)
+}
+
+/// Adds the members that other conductors have invited, so that no further one gets their part of
+/// the DHCP range. A conductor that is not running can invite too, and then adds none.
+pub(super) fn add_members(site: &mut Site, layout: &Layout) {
+    let printed = cluster("status", layout).and_then(|mut status| run(status.arg("--json")));
+    let status: Value = serde_json::from_slice(&printed.unwrap_or_default()).unwrap_or_default();
+    let members = status["members"].as_array().into_iter().flatten();
+    let members = members.filter_map(|member| {
+        let address: SocketAddrV4 = member["address"].as_str()?.parse().ok()?;
+        Conductor::new(member["host"].as_str()?, *address.ip()).ok()
+    });
+    for member in members {
+        let is_it =
+            |known: &Conductor| known.name == member.name || known.address == member.address;
+        if !site.conductors.iter().any(is_it) {
+            site.conductors.push(member);
+        }
+    }
+}
+
+/// Gives a conductor without records a cluster, unless its configuration leads it to one.
+pub(super) fn enter_cluster(site: &Site, config: &Config, layout: &Layout) -> anyhow::Result<()> {
+    let (others, data) = (site.others(), &config.cluster.data_dir);
     if !config.cluster.join.is_empty() || !config.cluster.peers.is_empty() {
         return Ok(());
     }
-    let program = std::env::current_exe()?;
-    let mut init = Command::new(&program);
-    init.args(["cluster", "init", "--config"])
-        .arg(layout.config());
-    if let Some(account) = layout.account {
-        init.uid(account.uid).gid(account.gid).current_dir("/");
+    if others.is_empty() {
+        run(&mut cluster_as_user("init", layout)?).context("the cluster was not created")?;
+        output::print(&format!("created a cluster in {}", data.display()));
+    } else if !data.join(LEFT_FILE).exists() {
+        // The file was edited before the invitations, so it has not got `join`.
+        let via = others.iter().flat_map(|address| ["--via", address]);
+        if let Err(error) = run(cluster_as_user("join", layout)?.args(via)) {
+            output::warn(&format!(
+                "this conductor has not joined the others: {error:#}"
+            ));
+        }
     }
-    let ended = init.output();
-    let ended = ended.with_context(|| format!("could not run {}", program.display()))?;
-    check(&ended).context("the cluster was not created")?;
-    output::print(&format!(
-        "created a cluster in {}",
-        config.cluster.data_dir.display()
-    ));
+    Ok(())
+}
+
+/// Creates a cluster from the `records` of a backup.
+pub(super) fn restore_cluster(records: &mut impl Read, layout: &Layout) -> anyhow::Result<()> {
+    let mut restore = cluster_as_user("restore", layout)?;
+    restore.arg("-").stdin(Stdio::piped()).stdout(Stdio::null());
+    let mut child = restore.stderr(Stdio::piped()).spawn()?;
+    let sent = std::io::copy(records, &mut child.stdin.take().context("no pipe")?);
+    check(&child.wait_with_output()?)
+        .context("the records were not restored; correct this, and repeat the command")?;
+    sent?;
+    output::print("restored the records");
+    Ok(())
+}
+
+/// Checks that machines can boot now, and that all services start with the host.
+pub(super) fn check_units(site: &Site, has_dnsmasq: bool, layout: &Layout) -> anyhow::Result<()> {
+    for (is_needed, unit, state) in [
+        (has_dnsmasq, DNSMASQ, "active"),
+        (has_dnsmasq, DNSMASQ, "enabled"),
+        (true, CONDUCTOR, "enabled"),
+        (site.backups.is_some(), BACKUPS, "active"),
+    ] {
+        if is_needed && has_systemd(layout) {
+            let found = run(Command::new("systemctl").args([&format!("is-{state}"), unit]));
+            ensure!(found.is_ok(), "{unit} is not {state}; run `baton setup`");
+        }
+    }
+    Ok(())
+}
+
+/// Starts or stops the daily backups, and returns whether they run.
+pub(super) async fn schedule_backups(is_wanted: bool, layout: &Layout) -> bool {
+    if !has_systemd(layout) || !layout.backups.exists() {
+        return false;
+    }
+    let verb = if is_wanted { "enable" } else { "disable" };
+    // Scripts that install baton without the package may not know this unit.
+    let done = systemctl(&[verb, "--now"], BACKUPS).await;
+    done.inspect_err(|error| output::warn(&format!("{error:#}")))
+        .is_ok()
+        && is_wanted
+}
+
+pub(super) async fn disable_all(layout: &Layout) -> anyhow::Result<()> {
+    schedule_backups(false, layout).await;
+    if has_systemd(layout) {
+        systemctl(&["disable", "--now", DNSMASQ], CONDUCTOR).await?;
+    }
     Ok(())
 }
 
@@ -76,7 +186,7 @@ pub(super) async fn start(
             "if the conductor was running, restart it, so that it uses the new configuration",
         );
     }
-    if layout.account.is_none() || !Path::new("/run/systemd/system").exists() {
+    if !has_systemd(layout) {
         let user = layout.account.map(|_| format!("runuser -u {USER} -- "));
         let conductor = format!(
             "{}baton run{} &",

@@ -5,6 +5,7 @@ use crate::layout::{self, Layout};
 use anyhow::{Context as _, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
+use std::num::NonZeroU16;
 use std::ops::Not;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -14,6 +15,9 @@ pub(super) const CONDUCTORS_WITH_FAILOVER: usize = 3;
 
 /// The branch of the deploy agent that a new site takes. It gets only corrections.
 const STABLE_BRANCH: &str = "stable-2026.1";
+
+/// A week of daily backups. With the deploy agent in each, they take 3 to 4 GiB.
+const BACKUPS_KEPT: u16 = 7;
 
 /// A conductor that has been set up or invited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,12 +126,18 @@ impl FromStr for Relay {
     }
 }
 
-/// An option that the operator has set or removed in the configuration of the first conductor.
+/// An option that the operator has set or removed in the configuration of a conductor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Edit {
     pub(super) section: String,
     pub(super) key: String,
     pub(super) value: Option<toml::Value>,
+}
+
+impl Edit {
+    pub(super) fn name(&self) -> (&str, &str) {
+        (&self.section, &self.key)
+    }
 }
 
 /// The ports on which each conductor listens.
@@ -151,7 +161,7 @@ pub(super) struct Site {
     pub(super) gateway: Option<Ipv4Addr>,
     pub(super) dns: Vec<Ipv4Addr>,
     pub(super) virtual_media: bool,
-    /// What came with the invitation. Empty on the first conductor.
+    /// What came with the invitation or the backup.
     pub(super) edits: Vec<Edit>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) relays: Vec<Relay>,
@@ -167,6 +177,15 @@ pub(super) struct Site {
     /// The branch of the published deploy agent. `None` is `master`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) agent_branch: Option<String>,
+    /// The last `--kernel` and `--ramdisk`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) agent_sources: Option<[String; 2]>,
+    /// How many daily backups are kept. `None` if none are scheduled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) backups: Option<NonZeroU16>,
+    /// Set until the records of a backup are in place, so that no run creates an empty cluster.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) is_restoring: bool,
 }
 
 impl Site {
@@ -186,6 +205,9 @@ impl Site {
             boots_known_only: true,
             has_site_defaults: true,
             agent_branch: Some(STABLE_BRANCH.to_owned()),
+            agent_sources: None,
+            backups: NonZeroU16::new(BACKUPS_KEPT),
+            is_restoring: false,
         }
     }
 
@@ -222,8 +244,12 @@ impl Site {
         &self.conductors[self.position]
     }
 
-    pub(super) fn is_first(&self) -> bool {
-        self.position == 0
+    /// The addresses of the other conductors' cluster ports.
+    pub(super) fn others(&self) -> Vec<String> {
+        let others = self.conductors.iter().filter(|other| *other != self.own());
+        others
+            .map(|other| format!("{}:{}", other.address, self.ports().cluster))
+            .collect()
     }
 
     /// Adds a conductor, or corrects the address of one that was invited before.

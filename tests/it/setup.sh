@@ -8,10 +8,12 @@ mount -t tmpfs -o mode=755 run /run
 mkdir -p /run/{bin,etc,work,systemd/system}
 touch /run/bin/baton
 mount --bind "$1" /run/bin/baton
-cp kernel ramdisk "$units"/*.service /run
+cp kernel ramdisk "$units"/*.{service,timer} /run
 cd /run
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work etc /etc
-mount -t tmpfs -o mode=755 lib /var/lib
+mount -t tmpfs -o mode=755 var /var
+mkdir /var/lib
+ln -s /run /var/run
 rm -rf /etc/baton
 export PATH=/run/bin:$PATH:/usr/sbin
 getent passwd baton >/dev/null || useradd --system --user-group --no-log-init baton
@@ -24,6 +26,7 @@ ip address add 10.77.0.1/24 dev rack
 cat >/run/bin/systemctl <<'SYSTEMCTL'
 #!/usr/bin/env bash
 unit=/run/${*: -1}
+[[ $unit != *.timer ]] || exec test -e "$unit"
 user=$(sed -n 's/^User=//p' "$unit")
 read -ra command < <(sed -n 's|^ExecStart=||p' "$unit" | sed 's|^/usr/bin/||')
 case "${*:1:$#-1}" in

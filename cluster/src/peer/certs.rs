@@ -2,7 +2,7 @@
 //! name.
 //!
 //! Anyone with `ca.key`, the authority's private key, can create a conductor certificate for that
-//! cluster. Only this module needs `ca.key`, so do not copy it to the conductors' hosts.
+//! cluster. Only this module needs `ca.key`, so a conductor's process must not read it.
 
 use baton_model::ids::WallMs;
 use rcgen::{

@@ -69,6 +69,12 @@ section! {
     /// `LoadCredential=keys:…`, use the path `/run/credentials/baton.service/keys`. Unset: nothing
     /// is encrypted.
     encryption_key_file: Option<PathBuf> = Nothing, ours;
+    /// Directory that gets a backup each day. `baton status` reports it if its newest file is two
+    /// days old. baton's user must be able to list it. Unset: backups are not watched.
+    backup_directory: Option<PathBuf> = Nothing, ours;
+    /// Options that differ between conductors on purpose, each as `section.key`, so that `baton
+    /// status` does not report them. Set it on all conductors.
+    local_options: Vec<String> = [], ours;
     /// CA certificate of the cluster, PEM. With `ca_file`, `cert_file` and `key_file`, conductors
     /// authenticate each other with TLS. Without them, `listen` must be a loopback address.
     /// `baton cluster certs` creates all three files.

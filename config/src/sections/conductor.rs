@@ -210,6 +210,14 @@ section! {
 }
 
 impl ConductorSection {
+    /// Returns the URLs of the deploy agent's kernels and ramdisks for all architectures.
+    pub fn agent_urls(&self) -> impl Iterator<Item = &String> {
+        let defaults = self.deploy_kernel.iter().chain(&self.deploy_ramdisk);
+        defaults
+            .chain(self.deploy_kernel_by_arch.values())
+            .chain(self.deploy_ramdisk_by_arch.values())
+    }
+
     /// Returns the default kernel and ramdisk for nodes with this `cpu_arch`. As in Ironic, the
     /// options by architecture count only if both have an entry.
     #[must_use]

@@ -42,8 +42,9 @@ section! {
     rbac_service_role_elevated_access: Option<bool> = Nothing;
     /// Name of the project of the OpenStack services, in the domain `default`.
     rbac_service_project_name: String = "service";
-    /// Changes four defaults, as `baton setup` does for a new cluster: `deploy.fast_track` is on,
-    /// and the interfaces for consoles, rescue and firmware updates are enabled.
+    /// Changes six defaults, as `baton setup` does for a new cluster: `deploy.fast_track` and
+    /// `admin.on_api_port` are on, the interfaces for consoles, rescue and firmware updates are
+    /// enabled, and `log.audit_file` is `audit.log` in the data directory.
     site_defaults: bool = false, ours;
     /// Hardware types that nodes can have as `driver`.
     enabled_hardware_types: Vec<String> = ["ipmi", "redfish"], min(1);
