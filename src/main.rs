@@ -11,6 +11,7 @@ mod compat;
 #[cfg(test)]
 mod contract;
 mod help;
+mod host_facts;
 mod logging;
 mod prepare;
 #[cfg(test)]

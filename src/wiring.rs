@@ -1,10 +1,10 @@
 //! Wiring: connects the crates through the traits in `model::port`, and starts them in dependency
 //! order.
 
-use crate::clocks;
 use crate::prepare::{Misconfigured, Prepared};
 use crate::runtimes::{Runtimes, node_threads};
 use crate::state_report::Sources;
+use crate::{clocks, host_facts};
 use anyhow::Context as _;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
@@ -25,6 +25,7 @@ use baton_provision::conductor::Deployments;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 
 /// A running conductor process.
 pub(crate) struct Process {
@@ -33,6 +34,7 @@ pub(crate) struct Process {
     conductor: Conductor,
     redfish: RedfishClient,
     notifications: Arc<Notifications>,
+    reloaded: watch::Sender<Arc<Config>>,
 }
 
 impl Process {
@@ -125,6 +127,8 @@ impl Process {
             })
         });
         conductor.set_sensor_sink(notifications.clone());
+        let (reloaded, current) = watch::channel(Arc::new(config.clone()));
+        io.spawn(host_facts::report(cluster.clone(), current));
         io.spawn(export_traces(config.clone(), conductor.ended()));
         let ports = ApiPorts {
             env,
@@ -155,12 +159,14 @@ impl Process {
             conductor,
             redfish,
             notifications,
+            reloaded,
         })
     }
 
     /// Applies reloaded options. `tests/it/live.rs` repeats the three `from(config)` conversions
     /// below, to check that together they cover every reloadable option.
     pub(crate) fn reload(&self, config: &Config) {
+        self.reloaded.send_replace(Arc::new(config.clone()));
         self.conductor.reload(Settings::from(config));
         self.listeners.set_options(ApiOptions::from(config));
         self.redfish.set_periods(&RedfishConfig::from(config));

@@ -38,7 +38,7 @@ mod traces;
 mod v1;
 
 pub use admin::compute_metrics::register_notifier_metrics;
-pub use admin::host_metrics::register_host_metrics;
+pub use admin::host_metrics::{certificate_expiry, register_host_metrics};
 pub use admin::power_metrics::register_power_metrics;
 pub use admin::{AdminApi, AdminToken, ApiPorts};
 pub use audit::check as check_audit_log;

@@ -194,7 +194,7 @@ pub enum FleetCommand {
         #[command(flatten)]
         form: FormatArgs,
     },
-    /// Show, pause, resume and cancel the rollouts of baselines.
+    /// Show, pause, resume and cancel rollouts: baselines and detached deployments.
     #[command(args_conflicts_with_subcommands = true)]
     Rollout {
         /// The conductor and the output format.
@@ -361,7 +361,13 @@ impl FleetCommand {
                     record,
                 } => {
                     let config = load(admin.config.as_deref())?;
+                    let has_file = baton_config::Config::file(admin.config.as_deref()).is_some();
                     if nodes.is_empty() {
+                        if !has_file {
+                            warn(
+                                "cannot read /etc/baton/baton.toml, so this checks the default configuration; use sudo or --config",
+                            );
+                        }
                         return doctor::run(&config, check_start, print).await;
                     }
                     let operator = admin.operator()?;
@@ -372,14 +378,14 @@ impl FleetCommand {
                         print(&doctor::record(&operator, node, &folder, warn).await?);
                         return Ok(());
                     }
-                    // Without `--config`, the loaded configuration might not be the conductor's, so
-                    // the checks do not use it.
-                    let known = admin.config.is_some().then_some(&config);
+                    // Otherwise the loaded configuration might not be the conductor's.
+                    let deploys_here = admin.admin.is_none() && config.deploy.listen.is_some();
+                    let known = (admin.config.is_some() || deploys_here).then_some(&config);
                     return doctor::examine_nodes(&operator, known, &nodes, print).await;
                 }
                 Self::SupportBundle { admin, file } => {
                     let config = load(admin.config.as_deref())?;
-                    let operator = admin.operator()?;
+                    let operator = admin.conductor()?;
                     support::write(&operator, &config, check_start, &file).await?
                 }
                 Self::Lock(LockCommand::List(ReportArgs { admin, form })) => {
@@ -476,7 +482,7 @@ impl FleetCommand {
                     }
                     let both = Move {
                         ironic: AdminClient::of_ironic(&ironic)?,
-                        baton: admin.operator()?.waiting_for_locks(),
+                        baton: admin.conductor()?.waiting_for_locks(),
                         secrets: secrets.unwrap_or_default(),
                         provided,
                         serves_files,

@@ -13,8 +13,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Registers the host metrics.
-pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
+/// Returns a function that tells when the first of the certificates in use expires, in Unix
+/// seconds.
+pub fn certificate_expiry(config: &Config) -> impl Fn() -> Option<u64> + use<> {
     let (cluster, api, admin) = (&config.cluster, &config.api, &config.admin);
     let (deploy, no_key) = (&config.deploy, &None);
     let pairs = [
@@ -29,9 +30,8 @@ pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
         Some((file.clone()?, key.clone(), in_use))
     });
     let pairs = Vec::from_iter(pairs);
-    let data = cluster.data_dir.clone();
-    on_scrape(registry, move |out| {
-        // Renewed certificates are loaded at runtime, so the files are read at each scrape. One
+    move || {
+        // Renewed certificates are loaded at runtime, so the files are read at each call. One
         // that does not fit its key is not loaded, and the former one stays in use.
         let in_use = pairs.iter().map(|(file, key, in_use)| {
             let fits = key.as_ref().is_none_or(|key| has_key(file, key));
@@ -40,7 +40,15 @@ pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
             }
             in_use.load(Ordering::Relaxed)
         });
-        let first = in_use.min();
+        in_use.min()
+    }
+}
+
+/// Registers the host metrics.
+pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
+    let (expiry, data) = (certificate_expiry(config), config.cluster.data_dir.clone());
+    on_scrape(registry, move |out| {
+        let first = expiry();
         let disk = rustix::fs::statvfs(&data).ok();
         let free = disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
         let help = "Earliest expiry time of this conductor's certificates";

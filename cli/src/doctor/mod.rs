@@ -127,6 +127,11 @@ async fn examine(config: &Config, check_start: CheckStart) -> Vec<CheckResult> {
     let mut found = certificates_of(config);
     found.extend(files(config, check_start));
     found.extend(unreadable_secrets(config));
+    if config.deploy.listen.is_some() {
+        for url in config.conductor.agent_urls() {
+            found.push(agent_file(config, url).await);
+        }
+    }
     found.push(disk(&config.cluster.data_dir));
     let is_running = match AdminClient::new(config, None) {
         Ok(operator) => operator.get("/admin/v1/cluster").await.is_ok(),
@@ -260,6 +265,29 @@ fn files(config: &Config, check_start: CheckStart) -> Vec<CheckResult> {
     found
 }
 
+/// Checks that a conductor could serve this kernel or ramdisk.
+async fn agent_file(config: &Config, url: &str) -> CheckResult {
+    let path = url.strip_prefix("file://");
+    if path.is_none() && config.deploy.download_proxy.is_some() {
+        return Ok("deploy agent: behind a proxy; not checked".to_owned());
+    }
+    let found = fetch_with(&config.default.webserver_verify_ca, "deploy agent", url).await?;
+    let Some(real) = path.and_then(|path| std::fs::canonicalize(path).ok()) else {
+        return Ok(found);
+    };
+    let mut allowed = config.conductor.file_url_allowed_paths.iter();
+    if !allowed.any(|dir| std::fs::canonicalize(dir).is_ok_and(|dir| real.starts_with(dir))) {
+        return Err(format!("{found}, but not below `file_url_allowed_paths`"));
+    }
+    if !real
+        .metadata()
+        .is_ok_and(|file| file.is_file() && file.len() > 0)
+    {
+        return Err(format!("{found}; it is empty, or no file"));
+    }
+    Ok(found)
+}
+
 /// When run as root, reports the files that baton's system user cannot read. That user is taken to
 /// be the owner of the data directory.
 fn unreadable_secrets(config: &Config) -> Vec<CheckResult> {
@@ -277,7 +305,9 @@ fn unreadable_secrets(config: &Config) -> Vec<CheckResult> {
     else {
         return Vec::new();
     };
-    let files: BTreeSet<_> = files.collect();
+    let agent = config.conductor.agent_urls();
+    let agent = agent.filter_map(|url| url.strip_prefix("file://").map(PathBuf::from));
+    let files: BTreeSet<_> = files.chain(agent).collect();
     let hidden = files.into_iter().filter(|file| {
         std::fs::metadata(file)
             .is_ok_and(|file| file.is_file() && !may_read(&file, owner.uid(), owner.gid()))

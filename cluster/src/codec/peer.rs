@@ -8,7 +8,7 @@ use crate::raft::types::{Member, RaftId, TypeConfig};
 use baton_model::command::Session;
 use baton_model::ids::{StartCount, WallMs};
 use baton_model::level::LEVEL;
-use baton_model::port::cluster::Impairment;
+use baton_model::port::cluster::{HostFacts, Impairment};
 use baton_model::port::peer::Forwarded;
 use baton_model::port::provision::FileRequest;
 use openraft::raft::{
@@ -460,6 +460,7 @@ pub struct HealthReport {
     pub(crate) gets_echoes: bool,
     pub(crate) impairment: Option<Impairment>,
     pub(crate) request_error: Option<Box<str>>,
+    pub(crate) host: Option<Box<HostFacts>>,
 }
 
 /// A request from one conductor to another.

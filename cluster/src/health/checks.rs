@@ -8,7 +8,7 @@ use crate::handle::{Cluster, Inner};
 use crate::raft::types::RaftId;
 use baton_model::env::Clock as _;
 use baton_model::level::Feature;
-use baton_model::port::cluster::{CLOCK_TOLERANCE_MS, Impairment};
+use baton_model::port::cluster::{CLOCK_TOLERANCE_MS, HostFacts, Impairment};
 use openraft::ServerState;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -203,6 +203,11 @@ fn observe(inner: &Inner) -> Observation {
 }
 
 impl Cluster {
+    /// Sets what this member reports about its host.
+    pub fn set_host_facts(&self, facts: HostFacts) {
+        self.inner().service.health.state().host = Some(Box::new(facts));
+    }
+
     /// Starts the task that checks the health of the members until this member stops.
     pub(crate) fn start_health_checks(&self) {
         let inner = self.inner();

@@ -14,7 +14,7 @@ use crate::raft::types::RaftId;
 use crate::watch;
 use baton_model::duration::millis;
 use baton_model::ids::LogIndex;
-use baton_model::port::cluster::{Impairment, MemberHealth};
+use baton_model::port::cluster::{HostFacts, Impairment, MemberHealth};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -81,6 +81,7 @@ struct State {
     impairment: Option<Impairment>,
     /// Of this member's proposals, reads and renewals. One kind can fail while the others work.
     failures: [Option<Failures>; 3],
+    host: Option<Box<HostFacts>>,
 }
 
 /// What this member knows about its own health and that of the others.
@@ -145,6 +146,7 @@ impl Health {
             gets_echoes: state.gets_echoes,
             impairment: state.impairment,
             request_error: state.failures.iter().flatten().find_map(Failures::reported),
+            host: state.host.clone(),
         }
     }
 
@@ -176,6 +178,7 @@ impl HealthReport {
             clock_offset_ms: self.clock.offset_ms(),
             impairment: self.impairment,
             request_error: self.request_error,
+            host: self.host.map(|facts| *facts),
         }
     }
 }

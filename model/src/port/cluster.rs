@@ -10,6 +10,7 @@ use crate::ids::{ConductorId, Incarnation, LogIndex};
 use crate::notification::Notification;
 use crate::state::Change;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// The error of a proposal or a read barrier.
@@ -101,6 +102,23 @@ pub enum Impairment {
     LosesLargePackets,
 }
 
+/// The state of what a conductor keeps outside the records. It is part of each health report, which
+/// must fit into a small packet, so it has digests in place of values.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct HostFacts {
+    /// A digest of its conductor group. Only conductors of one group are compared.
+    pub group: u32,
+    /// For each section, a digest of the shared options that differ from their defaults.
+    pub options: BTreeMap<Box<str>, u32>,
+    /// A digest of the kernels and ramdisks of its deploy agent. `None` if it cannot read one.
+    pub agent: Option<u32>,
+    /// Whole days until its first certificate expires; negative after that.
+    pub certificate_days: Option<i64>,
+    /// The age of the newest file in `backup_directory`, in whole days. `u64::MAX` if the directory
+    /// cannot be read.
+    pub backup_days: Option<u64>,
+}
+
 /// What a member has last reported about itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct MemberHealth {
@@ -116,6 +134,8 @@ pub struct MemberHealth {
     pub impairment: Option<Impairment>,
     /// Why its proposals, reads or renewals have failed for some seconds.
     pub request_error: Option<Box<str>>,
+    /// `None` in the first moments after its start.
+    pub host: Option<HostFacts>,
 }
 
 /// One member of the cluster.

@@ -1,12 +1,21 @@
 //! The problems of the cluster and its conductors.
 
 use super::Problem;
-use baton_model::port::cluster::{CLOCK_TOLERANCE_MS, ClusterReport, Impairment, MemberReport};
+use baton_model::port::cluster::{
+    CLOCK_TOLERANCE_MS, ClusterReport, HostFacts, Impairment, MemberReport,
+};
 use baton_model::state::{ClusterState, ConductorStatus};
+use std::collections::BTreeSet;
 
 /// A disk is reported from this sync time. A change needs several syncs in a row, and an election
 /// with the default timers fails if a sync takes this long.
 const SLOW_SYNC_MS: u64 = 250;
+
+/// As in the alert `BatonCertificateExpires`.
+const CERTIFICATE_DAYS_MIN: i64 = 30;
+
+/// At this age, a daily backup has failed at least once.
+const OLD_BACKUP_DAYS: u64 = 2;
 
 /// A description and the advice for it.
 type Finding = (String, &'static str);
@@ -63,7 +72,8 @@ pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Prob
     }
     for member in &report.members {
         let connection = connection(member, state);
-        for finding in connection.into_iter().chain(health(member, report)) {
+        let found = connection.into_iter().chain(health(member, report));
+        for finding in found.chain(host(member, report)) {
             add(finding, Some(&member.host));
         }
     }
@@ -127,6 +137,62 @@ fn health(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
     found
 }
 
+fn facts(member: &MemberReport) -> Option<&HostFacts> {
+    member.health.as_ref()?.host.as_ref()
+}
+
+/// Reports a member's certificates and backups, and where it differs from the majority of its
+/// conductor group. Without a majority, all of them differ.
+fn host(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
+    let Some(own) = facts(member) else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    if let Some(days @ ..CERTIFICATE_DAYS_MIN) = own.certificate_days {
+        let what = match days {
+            ..0 => "certificate has expired".to_owned(),
+            0 => "certificate expires within a day".to_owned(),
+            _ => format!("certificate expires within {} days", days + 1),
+        };
+        let help = "Run `baton setup --renew` there, or replace your own certificate files. No restart is needed.";
+        found.push((what, help));
+    }
+    if let Some(days @ OLD_BACKUP_DAYS..) = own.backup_days {
+        let what = match days {
+            u64::MAX => "`backup_directory` cannot be read".to_owned(),
+            _ => format!("no backup for {days} days"),
+        };
+        let help =
+            "`journalctl -u baton-backup` there shows why. `baton setup --backup` makes one now.";
+        found.push((what, help));
+    }
+    let group = report.members.iter().filter_map(facts);
+    let group: Vec<_> = group.filter(|other| other.group == own.group).collect();
+    let differs = |value: &dyn Fn(&HostFacts) -> Option<u32>| {
+        let same = group.iter().filter(|other| value(other) == value(own));
+        same.count() * 2 <= group.len()
+    };
+    if own.agent.is_none() {
+        let help =
+            "`baton doctor` there names the file. `baton setup --update-agent` gets it again.";
+        found.push(("deploy agent cannot be read".to_owned(), help));
+    } else if differs(&|facts| facts.agent.or(own.agent)) {
+        let help = "Give all conductors the same kernel and ramdisk, for example with `baton setup --update-agent` on each.";
+        found.push(("deploy agent differs between conductors".to_owned(), help));
+    }
+    let sections = group.iter().flat_map(|facts| facts.options.keys());
+    for section in sections.collect::<BTreeSet<_>>() {
+        if differs(&|facts| facts.options.get(section).copied()) {
+            let help = "Compare `baton config show` on the conductors, and restart those whose file has changed. List intended differences in `[cluster] local_options`.";
+            found.push((
+                format!("options in [{section}] differ between conductors"),
+                help,
+            ));
+        }
+    }
+    found
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -156,6 +222,28 @@ mod tests {
         let all = problems(&report, &ClusterState::default()).into_iter();
         all.map(|one| format!("{}: {}", one.names.join(" "), one.what))
             .collect()
+    }
+
+    #[test]
+    fn certificates_and_backups_are_reported_from_their_limits() {
+        let of = |certificate, backup| {
+            let facts = HostFacts {
+                agent: Some(1),
+                certificate_days: Some(certificate),
+                backup_days: Some(backup),
+                ..HostFacts::default()
+            };
+            found(|health, _| health.host = Some(facts)).join(", ")
+        };
+        assert_eq!(of(30, 1), "");
+        assert_eq!(
+            of(29, 2),
+            "c2: certificate expires within 30 days, c2: no backup for 2 days"
+        );
+        assert_eq!(
+            of(-1, u64::MAX),
+            "c2: certificate has expired, c2: `backup_directory` cannot be read"
+        );
     }
 
     #[test]

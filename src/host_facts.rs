@@ -1,0 +1,167 @@
+//! Watches what a conductor keeps outside the records: options, deploy agent, certificates and
+//! backups. The other conductors learn it from its health reports, and `baton status` judges it.
+
+use baton_cluster::Cluster;
+use baton_config::{Config, Raw};
+use baton_model::port::cluster::HostFacts;
+use baton_setup::{OF_ONE_CONDUCTOR, sha256_of};
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::sync::watch;
+
+/// An operator who has corrected something soon sees the result. A round reads only a few KiB.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+const DAY_S: u64 = 86_400;
+
+/// Options that are not compared, besides [`OF_ONE_CONDUCTOR`]: they name or size one host, or the
+/// content of their files is compared.
+const NOT_COMPARED: [&str; 17] = [
+    "api.port",
+    "api.public_endpoint",
+    "cluster.backup_directory",
+    "cluster.local_options",
+    "cluster.quota_mib",
+    "conductor.deploy_kernel",
+    "conductor.deploy_kernel_by_arch",
+    "conductor.deploy_ramdisk",
+    "conductor.deploy_ramdisk_by_arch",
+    "conductor.file_url_allowed_paths",
+    "console.port_range",
+    "console.socat_address",
+    "deploy.external_callback_url",
+    "deploy.external_http_url",
+    "log.level",
+    "log.otlp_endpoint",
+    "redfish.event_url",
+];
+
+/// The SHA-256 of files by path, with the inode and the change time that they had.
+type Checksums = BTreeMap<String, ((u64, i64, i64), String)>;
+
+/// Keeps the facts of this member up to date, until the sender of `config` is dropped.
+pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>>) {
+    let expiry = certificate_days(&config.borrow());
+    let mut kept = (expiry, Checksums::new());
+    while config.has_changed().is_ok() {
+        let config = Arc::clone(&config.borrow());
+        let now_s = crate::clocks::env().clock.wall().0 / 1000;
+        let round = tokio::task::spawn_blocking(move || {
+            let (expiry, checksums) = &mut kept;
+            let backups = config.cluster.backup_directory.as_deref();
+            let facts = HostFacts {
+                group: digest(&config.get("conductor", "conductor_group").to_string()),
+                options: options(&config),
+                agent: agent(&config, checksums),
+                certificate_days: expiry(now_s),
+                backup_days: backups.map(|dir| backup_days(dir, now_s).unwrap_or(u64::MAX)),
+            };
+            (facts, kept)
+        });
+        let Ok((facts, returned)) = round.await else {
+            return;
+        };
+        kept = returned;
+        cluster.set_host_facts(facts);
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+fn certificate_days(config: &Config) -> impl Fn(u64) -> Option<i64> + use<> {
+    let expiry = baton_api::certificate_expiry(config);
+    move |now_s| {
+        let left_s = expiry()?.cast_signed() - now_s.cast_signed();
+        Some(left_s.div_euclid(DAY_S.cast_signed()))
+    }
+}
+
+fn digest(text: &str) -> u32 {
+    let bytes = Sha256::digest(text);
+    u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
+}
+
+/// Leaves out defaults, so that a version with further options has the same digests.
+fn options(config: &Config) -> BTreeMap<Box<str>, u32> {
+    let (defaults, mut sections) = (Config::default(), BTreeMap::new());
+    for spec in config.specs() {
+        let [value, default] = [config, &defaults].map(|one| one.get(spec.section, spec.key));
+        let name = spec.name();
+        // Of paths and secrets, it only counts whether they are set.
+        let is_opaque = spec.secret || spec.kind == "path";
+        if value == default
+            || is_opaque && default != Raw::Unset
+            || OF_ONE_CONDUCTOR.contains(&(spec.section, spec.key))
+            || NOT_COMPARED.contains(&name.as_str())
+            || config.cluster.local_options.contains(&name)
+        {
+            continue;
+        }
+        let value = if is_opaque { Raw::Unset } else { value };
+        *sections.entry(spec.section.into()).or_default() ^= digest(&format!("{name}={value}"));
+    }
+    sections
+}
+
+/// A local file counts by its content, any other by its URL.
+fn agent(config: &Config, checksums: &mut Checksums) -> Option<u32> {
+    let mut all = String::new();
+    let urls = config.conductor.agent_urls();
+    for url in urls.filter(|_| config.deploy.listen.is_some()) {
+        let Some(path) = url.strip_prefix("file://").map(Path::new) else {
+            all += url;
+            continue;
+        };
+        let file = path.metadata().ok().filter(|file| file.is_file())?;
+        let version = (file.ino(), file.ctime(), file.ctime_nsec());
+        let known = checksums.entry(url.clone()).or_default();
+        if known.0 != version {
+            *known = (version, sha256_of(path).ok()?);
+        }
+        all += &known.1;
+    }
+    Some(digest(&all))
+}
+
+/// Before the first backup, this is the age of the directory.
+fn backup_days(dir: &Path, now_s: u64) -> Option<u64> {
+    let paths = dir.read_dir().ok()?.flatten().map(|entry| entry.path());
+    let complete = paths.filter(|path| path.extension().is_none_or(|ending| ending != "part"));
+    let times = complete.filter_map(|path| path.metadata().ok()?.modified().ok());
+    let dir = dir.metadata().ok()?;
+    let newest = times.max().or(dir.created().or(dir.modified()).ok())?;
+    Some(now_s.saturating_sub(newest.duration_since(UNIX_EPOCH).ok()?.as_secs()) / DAY_S)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_config::Environment;
+
+    #[test]
+    fn only_shared_options_are_compared() {
+        let of = |text| options(&Config::parse("", text, &Environment::from_pairs([])).unwrap());
+        for same in [
+            "[DEFAULT]\nhost = 'c2'\n[api]\nport = 1\n[agent]\ndeploy_logs_local_path = '/x'",
+            "[deploy]\nfast_track = false",
+            "[deploy]\nfast_track = true\n[cluster]\nlocal_options = ['deploy.fast_track']",
+        ] {
+            assert_eq!(of(same), of(""), "{same}");
+        }
+        assert_ne!(of("[deploy]\nfast_track = true"), of(""));
+        assert_ne!(of("[log]\naudit_file = '/a'"), of(""));
+        assert_eq!(
+            of("[log]\naudit_file = '/a'"),
+            of("[log]\naudit_file = '/b'")
+        );
+        for name in NOT_COMPARED {
+            assert!(
+                Config::default().specs().any(|spec| spec.name() == name),
+                "{name}"
+            );
+        }
+    }
+}
