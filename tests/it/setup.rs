@@ -3,6 +3,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod recovery;
+
 use crate::namespace::Namespace;
 use crate::rack::Endpoint;
 use crate::rolling::{LAST_RELEASE, released};
@@ -223,6 +225,11 @@ fn a_new_site_needs_a_login_and_serves_the_real_client() {
         .env("OS_CLOUD", "baton");
     let created = succeeds(&mut create);
     assert!(created.starts_with("ipxe\nagent\n"), "{created}");
+    eventually("the audit log", || {
+        lab.read("c1/data/audit.log")
+            .contains(r#""user":"admin""#)
+            .then_some(())
+    });
     let hold = format!(
         "-s --noproxy * --json {{}} -w %{{http_code}} http://127.0.0.1:{}/admin/v1/corrections/hold",
         lab.port + 1
@@ -446,8 +453,6 @@ fn two_invited_conductors_join_and_outlast_the_first() {
         .mode();
     assert_eq!(mode & 0o777, 0o600);
     let whole = lab.read("c2.invitation");
-    let authority = lab.read("c1/authority/ca.key");
-    assert!(!whole.contains(authority.lines().nth(2).unwrap()));
 
     for (length, cause) in [
         (5, "is not a file that"),
@@ -477,10 +482,14 @@ fn two_invited_conductors_join_and_outlast_the_first() {
         succeeds(&mut lab.baton(&format!("setup --dir c2 {again}")));
         assert_eq!(lab.files("c2"), before);
     }
-    fails(
-        &mut lab.baton("setup --dir c2 --invite c4=127.0.0.4"),
-        "has created the cluster",
-    );
+    for secret in ["authority/ca.key", "backup.key"] {
+        let file = format!("c2/{secret}");
+        assert_eq!(lab.read(&file), lab.read(&format!("c1/{secret}")));
+        assert_eq!(
+            lab.path(&file).metadata().unwrap().permissions().mode() & 0o777,
+            0o600
+        );
+    }
     lab.wait_for_three_voters();
 
     let password = lab.password("c1");
@@ -505,7 +514,7 @@ fn two_invited_conductors_join_and_outlast_the_first() {
     }
 
     // Without its data, the first one must join too, and not create a second cluster.
-    fs::rename(lab.path("c1/baton.toml.new"), lab.path("c1/baton.toml")).unwrap();
+    assert!(lab.read("c1/baton.toml").contains("join = []"));
     assert!(!succeeds(&mut lab.first("c1")).contains("created"));
     let _first = lab.run("c1", 1);
     assert!(lab.api("c1", 1, &password, "nodes/n1", "").ends_with("200"));
@@ -556,6 +565,17 @@ fn a_site_that_the_last_release_has_set_up_keeps_working() {
     // These need the admin token and the certificate authority.
     succeeds(&mut lab.baton("cluster backup saved --config c1/baton.toml"));
     succeeds(&mut lab.baton("setup --dir c1 --invite c4=127.0.0.4"));
+
+    // The others get the keys with a new invitation.
+    fails(
+        &mut lab.baton("setup --dir c3 --renew"),
+        "on a conductor that has it",
+    );
+    succeeds(&mut lab.baton("setup --dir c1 --keep-backups 7 --invite c3=127.0.0.3"));
+    for options in ["--join c3.invitation", "--renew", "--backup"] {
+        succeeds(&mut lab.baton(&format!("setup --dir c3 {options}")));
+    }
+    assert_eq!(lab.read("c3/backup.key"), lab.read("c1/backup.key"));
 
     // After it has left, a conductor exits with the code at which the unit stops restarting it.
     succeeds(&mut lab.baton("cluster leave --config c2/baton.toml"));
