@@ -357,10 +357,15 @@ impl AdminClient {
         let hardware = self.sensors(node).await.map(|readings| {
             vec![
                 ("sensors", sensors::lines(&readings)),
-                ("events", sensors::events(&readings.log)),
+                ("event log", sensors::events(&readings.log)),
             ]
         });
-        Ok(render::node(&parse(&found)?, &hardware.unwrap_or_default()))
+        let node: wire::Node = parse(&found)?;
+        // Without a majority this read can wait, and the rest is needed at once.
+        let path = format!("/v1/nodes/{}", node.uuid);
+        let record = tokio::time::timeout(std::time::Duration::from_secs(2), self.get(&path)).await;
+        let record = record.ok().and_then(Result::ok).unwrap_or_default();
+        Ok(render::node(&node, &record, &hardware.unwrap_or_default()))
     }
 
     /// Formats the history of a node, the oldest row first.

@@ -87,8 +87,13 @@ fn operation(lock: &wire::Lock) -> String {
     }
 }
 
-/// Formats the state, running operation and recent events of a node.
-pub(super) fn node(node: &wire::Node, hardware: &[(&str, Vec<String>)]) -> String {
+/// Formats the state, running operation and recent events of a node. `record` is the node in the
+/// Bare Metal API, or null.
+pub(super) fn node(
+    node: &wire::Node,
+    record: &serde_json::Value,
+    hardware: &[(&str, Vec<String>)],
+) -> String {
     let unknown = wire::Live::default();
     let live = node.live.as_ref().unwrap_or(&unknown);
     let [name, uuid] = cells![node.name, node.uuid];
@@ -127,9 +132,19 @@ pub(super) fn node(node: &wire::Node, hardware: &[(&str, Vec<String>)]) -> Strin
     if let Some(health) = node.health.as_deref() {
         line("health", health.to_owned());
     }
+    let reason = |key: &str| match &record[key] {
+        serde_json::Value::Null => String::new(),
+        text => format!(", reason: {}", display_text(text)),
+    };
     if node.maintenance {
         let fault = display_text(&node.fault);
-        line("maintenance", format!("yes, fault: {fault}"));
+        line(
+            "maintenance",
+            format!("yes, fault: {fault}{}", reason("maintenance_reason")),
+        );
+    }
+    if record["retired"] == true {
+        line("retired", format!("yes{}", reason("retired_reason")));
     }
     line("conductor", display_text(&node.conductor));
     if let Some(lock) = &node.lock {
@@ -169,7 +184,7 @@ pub(super) fn node(node: &wire::Node, hardware: &[(&str, Vec<String>)]) -> Strin
         line(
             "login",
             format!(
-                "refused for user `{user}`; correct driver_info, or end the maintenance to try again"
+                "refused for user `{user}`; run `baton password set`, or `baton maintenance off` to try again"
             ),
         );
     }
@@ -252,7 +267,7 @@ mod tests {
         });
         known["lock"] = json!(with_defaults::<wire::Lock>(&known["lock"]));
         known["live"] = json!(with_defaults::<wire::Live>(&known["live"]));
-        let text = node(&with_defaults(&known), &[]);
+        let text = node(&with_defaults(&known), &serde_json::Value::Null, &[]);
         for part in [
             "deploy) for 3 min 12 s",
             "waiting for the machine",

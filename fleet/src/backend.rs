@@ -51,6 +51,8 @@ pub enum Request {
     DeletePort(String),
     /// Replaces the traits.
     SetTraits(Vec<Value>),
+    /// Replaces `target_raid_config`.
+    SetRaid(Value),
     /// Sets the rack.
     SetRack(Box<str>),
     /// Checks or changes the password of the BMC.
@@ -103,6 +105,7 @@ impl Request {
             | Self::PatchPort(..)
             | Self::DeletePort(_)
             | Self::SetTraits(_)
+            | Self::SetRaid(_)
             | Self::SetRack(_)
             | Self::Password(_)
             | Self::Sync

@@ -50,6 +50,7 @@ fn a_machine_is_rescued_released_retired_and_removed() {
         "the data is not overwritten",
     );
     baton(&site, "maintenance on sim-00000 --reason fan", true);
+    says(&site, "node sim-00000", true, "reason: fan");
     says(&site, "remove sim-00000 --yes", false, "it has an instance");
     says(
         &site,
@@ -85,6 +86,12 @@ fn a_machine_is_rescued_released_retired_and_removed() {
     assert_eq!(column("sim-00002", "state"), "available");
 
     baton(&site, "retire sim-00000 sim-00001 --reason old --yes", true);
+    says(
+        &site,
+        "node sim-00001",
+        true,
+        "retired     yes, reason: old",
+    );
     assert_eq!(column("sim-00001", "state"), "active");
     says(
         &site,
@@ -100,7 +107,11 @@ fn a_machine_is_rescued_released_retired_and_removed() {
     );
     baton(&site, "retire sim-00001 --undo", true);
     says(&site, "release sim-00001 --yes", true, "available");
-    let summary = baton(&site, "remove sim-00000 sim-00002 --yes --json", true);
+    let summary = baton(
+        &site,
+        "remove sim-00000 sim-00002 --yes --json 2>progress",
+        true,
+    );
     assert_eq!(summary.parse::<Value>().expect("JSON")["done"], 2);
     assert_eq!(baton(&site, "node list", true).lines().count(), 3);
 
@@ -184,4 +195,39 @@ fn nodes_are_edited_and_exported() {
     let nodes = site.nodes();
     assert_eq!(of(&nodes[0]), json!(["ipmitool-socat", "no-firmware"]));
     assert_eq!(of(&nodes[3]), json!(["redfish-ssh", "redfish"]));
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn an_edit_sets_a_software_raid_or_deletes_a_port() {
+    let site = Rehearsal::enroll("--ipmi 0 --redfish 2 --step-ms 50");
+    let edit = |change: &str| format!("edit sim-00001 {change}");
+    let mirror =
+        json!({"logical_disks": [{"raid_level": "1", "size_gb": "MAX", "controller": "software"}]});
+    let raid = format!("--set 'target_raid_config:={mirror}'");
+    baton(&site, &edit("--set raid_interface=agent"), true);
+    let before = baton(&site, "nodes --columns name,macs", true);
+    for (change, cause) in [
+        (&*format!("{raid} --name other"), "an edit of their own"),
+        ("--set target_raid_config=1", "must be a JSON object"),
+        ("--unset ports/02:5a:00:00:00:01", "it has no port"),
+    ] {
+        says(&site, &edit(change), false, cause);
+    }
+    assert_eq!(baton(&site, "nodes --columns name,macs", true), before);
+
+    baton(&site, &edit("--unset ports/02:5A:00:00:01:01"), true);
+    let after = baton(&site, "nodes --columns name,macs", true);
+    assert_ne!(after, before);
+    assert_eq!(after, before.replace("02:5a:00:00:01:01 ", ""));
+
+    baton(&site, &edit(&raid), true);
+    site.succeeds(&format!("{} --raid", site.shown("baton deploy")));
+    let activity = site.machine(1, "/activity").to_string();
+    assert!(activity.contains("apply_configuration"), "{activity}");
+    baton(&site, &edit("--unset target_raid_config"), true);
+    assert_eq!(site.nodes()[1]["target_raid_config"], json!({}));
+
+    let shown = baton(&site, "node sim-00001", true);
+    assert!(shown.matches("\n  events ").count() <= 1, "{shown}");
 }

@@ -18,7 +18,7 @@ use crate::resource::edit::{apply_patch, delete, insert};
 use crate::v1::nodes::fields::NODES;
 use crate::v1::nodes::power::Source;
 use crate::v1::nodes::traits::TraitEdit;
-use crate::v1::nodes::{maintenance, power, provision, traits};
+use crate::v1::nodes::{maintenance, power, provision, raid, traits};
 use crate::v1::ports::PORTS;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -128,6 +128,12 @@ impl Equivalent {
                 Method::PUT,
                 "/nodes/{node}/traits",
                 json!({"traits": traits}),
+                StatusCode::NO_CONTENT,
+            ),
+            Request::SetRaid(config) => Self(
+                Method::PUT,
+                "/nodes/{node}/states/raid",
+                config.clone(),
                 StatusCode::NO_CONTENT,
             ),
             _ => return None,
@@ -300,6 +306,7 @@ impl Caller {
             }
             Request::Delete => drop(delete(cluster, call, &NODES).await?),
             Request::DeletePort(_) => drop(delete(cluster, call, &PORTS).await?),
+            Request::SetRaid(config) => raid::store(cluster, call, config).await?,
             Request::SetTraits(names) => {
                 traits::store(cluster, call, TraitEdit::Replace(traits::parse(&names)?)).await?
             }

@@ -7,6 +7,7 @@ use baton_admin_types::EditRequest;
 use baton_model::driver::BmcTarget;
 use baton_model::hardware::bmc_target;
 use baton_model::json::Json;
+use baton_model::nic;
 use baton_model::node::record::NodeRecord;
 use baton_model::url::Url;
 use serde_json::{Value, json};
@@ -28,6 +29,13 @@ impl Kind for Edit<'_> {
         if *is_sent {
             return Ok(Step::Done);
         }
+        if let Some(request) = self.0.patch.iter().find_map(|one| own_request(one, view)) {
+            // Of two requests, the second could be refused after the first has changed the node.
+            if self.0.patch.len() > 1 || self.0.bmc.is_some() {
+                return Err("target_raid_config and each port need an edit of their own".into());
+            }
+            return Ok(Step::Send(request?, true));
+        }
         let mut patch = self.0.patch.clone();
         if let Some(bmc) = &self.0.bmc {
             patch.extend(moved(view.node, &bmc.address, &bmc.password)?);
@@ -48,6 +56,24 @@ impl Kind for Edit<'_> {
             }
         }
         Ok(Step::Send(Request::Patch(patch.into()), true))
+    }
+}
+
+/// Returns the request for a change that the Bare Metal API does not take as a patch of the node.
+fn own_request(change: &Value, view: &View<'_>) -> Option<Result<Request, String>> {
+    match (change["op"].as_str()?, change["path"].as_str()?) {
+        ("add" | "replace", "/target_raid_config") => {
+            Some(Ok(Request::SetRaid(change["value"].clone())))
+        }
+        ("remove", "/target_raid_config") => Some(Ok(Request::SetRaid(json!({})))),
+        ("remove", path) => {
+            let mac = nic::normalized(path.strip_prefix("/ports/")?);
+            let ports = nic::ports(view.state, view.node.id);
+            let port = ports.iter().find(|(own, _)| *own == mac);
+            let request = port.map(|(_, port)| Request::DeletePort(port.id.to_string()));
+            Some(request.ok_or_else(|| format!("it has no port {mac}")))
+        }
+        _ => None,
     }
 }
 

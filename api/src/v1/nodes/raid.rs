@@ -1,6 +1,6 @@
 //! `PUT /v1/nodes/{node}/states/raid`: the target RAID configuration, stored for the next cleaning.
 
-use crate::cluster::Handle;
+use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
@@ -11,10 +11,16 @@ use baton_model::node::boot::unsupported;
 use baton_model::node::edit::NodeEdit;
 use serde_json::{Map, Value};
 
-/// Validates and stores the target RAID configuration.
+/// Serves the request.
 pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&[])?;
-    let Value::Object(config) = call.json()? else {
+    store(&cluster, &call, call.json()?).await?;
+    Ok(Reply::done(None))
+}
+
+/// Validates and stores the target RAID configuration.
+pub(crate) async fn store(cluster: &Cluster, call: &Call, config: Value) -> Result<(), ApiError> {
+    let Value::Object(config) = config else {
         return Err(ApiError::bad(
             "The RAID configuration must be a JSON object.",
         ));
@@ -22,7 +28,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
     check(&config)?;
     let config = Json::from_map(&config);
     cluster
-        .edit(&call, |node| {
+        .edit(call, |node| {
             if matches!(
                 node.interfaces.raid,
                 RaidInterface::Unset | RaidInterface::NoRaid
@@ -35,7 +41,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
             Ok(Vec::from_iter(edit))
         })
         .await?;
-    Ok(Reply::done(None))
+    Ok(())
 }
 
 /// Checks the required keys of each logical disk (Ironic `drivers/raid_config_schema.json`).

@@ -130,7 +130,7 @@ pub(super) fn replaced(
     }
     let macs = Vec::from_iter(ports.iter().map(|(mac, _)| mac.as_str())).join(" ");
     *warning = Some(format!(
-        "keeps the ports {macs}, which the row lacks; delete those of removed cards with `baremetal port delete`"
+        "keeps the ports {macs}, which the row lacks; delete those of removed cards with `baton edit NODE --unset ports/MAC`"
     ));
     None
 }
