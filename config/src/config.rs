@@ -161,7 +161,7 @@ impl Config {
         });
         let unable = self.conductor.automated_clean && self.deploy.listen.is_none();
         let unable = unable.then(|| {
-            "machines cannot be cleaned, so `baremetal node provide` will fail: set `deploy.listen`, or `conductor.automated_clean` to \
+            "machines cannot be cleaned, so `baton release` and `provide` will fail: set `deploy.listen`, or `conductor.automated_clean` to \
              false"
                 .to_owned()
         });

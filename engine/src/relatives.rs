@@ -46,7 +46,7 @@ impl Parent {
 /// parent is never powered on for the sake of a child.
 pub(super) fn parent_in_maintenance(parent: NodeId) -> Refused {
     let text = format!(
-        "The parent node {parent} is off and in maintenance. End its maintenance, or switch it on first."
+        "The parent node {parent} is off and in maintenance. End that with `baton maintenance off`, or switch it on first."
     );
     Refused::new(409, text)
 }

@@ -98,7 +98,7 @@ impl NodeActor {
     fn console_target(&self, interface: &ConsoleInterface) -> Result<ConsoleTarget, String> {
         let record = self.core.record();
         if record.login_refused.is_some() {
-            return Err("the BMC has refused the login; correct driver_info".to_owned());
+            return Err("the BMC has refused the login; see `baton password set`".to_owned());
         }
         let node = login::with_password(record, self.core.uses_previous_password());
         let target = ConsoleTarget::parse(&node, interface).map_err(|error| error.to_string())?;

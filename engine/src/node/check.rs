@@ -74,7 +74,7 @@ fn check_not_fenced(node: &NodeRecord, request: &NodeRequest) -> Result<(), Refu
         return Ok(());
     }
     let text = format!(
-        "Node {} is fenced. Start it with `fence_baton -o on`, or end its maintenance first.",
+        "Node {} is fenced. Start it with `fence_baton -o on`, or run `baton maintenance off` first.",
         node.id
     );
     Err(Refused::new(400, text))

@@ -128,7 +128,7 @@ pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Re
         return Err(refusal(
             node,
             "its BMC may still be writing firmware or changing RAID volumes. Check the tasks of the BMC, \
-             then end the maintenance of the node",
+             then end the maintenance with `baton maintenance off`",
         ));
     }
     if caller.is_some() && node.provision_state.is_waiting() && steps::defer_abort(node).is_some() {

@@ -145,7 +145,7 @@ impl Refused {
         Self::new(
             400,
             format!(
-                "The serial console of node {node} is not enabled; see `baremetal node console enable`."
+                "The serial console of node {node} is not enabled; see `baton console --enable`."
             ),
         )
     }

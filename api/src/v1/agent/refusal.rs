@@ -51,7 +51,7 @@ impl Reason {
                     "{peer} has {} and the BMC address {bmc}, which match no inspected node",
                     list_macs(macs)
                 ),
-                "If it is this node's machine, correct the address in driver_info or create its port",
+                "If it is this node's machine, correct the address with `baton edit --bmc`, or create its port with `baton enroll`",
             ),
             Self::UnknownBmc(macs, None) => (
                 format!("{peer} has {} and finds no BMC address", list_macs(macs)),
