@@ -107,6 +107,17 @@ pub struct Details {
     pub static_address: serde_json::Value,
     #[serde(default)]
     pub retired: bool,
+    /// The `problems`, with their causes and remedies.
+    #[serde(default)]
+    pub attention: Vec<NodeProblem>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct NodeProblem {
+    pub what: String,
+    pub since: Option<String>,
+    pub error: Option<String>,
+    pub help: String,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
@@ -128,6 +139,9 @@ pub struct Summary {
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct Outbox {
+    /// Whether this conductor sends power events to Nova. Since 0.4.0.
+    #[serde(default)]
+    pub sending: bool,
     pub depth: usize,
     pub oldest_age_ms: Option<u64>,
 }

@@ -26,13 +26,24 @@ fn attention(dev: &Dev, name: &str, cause: &str) -> Value {
 /// Asserts that the API and the commands show `cause`; `field` is its place in `live`.
 fn assert_shown(dev: &Dev, name: &str, field: &str, cause: &str) {
     attention(dev, name, cause);
-    let node = get(dev.admin(1), &format!("/admin/v1/nodes/{name}")).unwrap();
-    assert!(node["live"][field].to_string().contains(cause), "{node}");
+    // While a boot is repeated, the node waits for its BMC for a moment.
+    eventually(&format!("`{cause}` in {field}"), || {
+        let node = get(dev.admin(1), &format!("/admin/v1/nodes/{name}"))?;
+        node["live"][field]
+            .to_string()
+            .contains(cause)
+            .then_some(())
+    });
     let doctor = printed(dev, &["doctor", name]);
     let is_wrong = |line: &str| line.starts_with("WRONG") && line.contains(cause);
     assert!(doctor.lines().any(is_wrong), "{doctor}");
     let shown = printed(dev, &["node", name]);
     assert!(shown.contains(cause), "{shown}");
+    let report = |path: &str| get(dev.admin(1), &format!("/admin/v1/{path}")).unwrap();
+    assert_eq!(report(&format!("fleet?select={name}"))["care"][0], 3);
+    assert!(report("racks")["racks"][0]["attention"].as_u64() > Some(0));
+    let problems = &report(&format!("fleet/details?nodes={name}"))["nodes"][0]["attention"];
+    assert!(problems.to_string().contains(cause), "{problems}");
 }
 
 /// Counts the warnings about a boot of this node that contain `cause`.

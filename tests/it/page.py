@@ -109,8 +109,9 @@ with sync_playwright() as playwright:
     known = json.loads(ask("/admin/v1/nodes/sim-00005"))
     known["live"] |= {"boot_problem": MARKUP, "bmc_error": "user `root` is locked", "waiting_for": "the agent"}
     page.route("**/admin/v1/nodes/sim-00005", lambda route: route.fulfill(json=known))
-    notices = [f"Boot: {MARKUP}", "Cause: user root is locked", "Waiting for: the agent"]
-    expect(page.locator(".notice")).to_have_text(notices, timeout=20000)
+    notices = [f"Boot: {MARKUP}", "Last error of the BMC: user root is locked", "Waiting for: the agent"]
+    expect(page.locator(".notice:not(.alarm)")).to_have_text(notices, timeout=20000)
+    expect(page.locator(".notice").first).to_contain_text(re.compile("Hardware health Critical.*baton node sim-00005"))
 
     # The number of machines without events leads to their names and to the reasons.
     other = browser.new_page()
@@ -129,6 +130,11 @@ with sync_playwright() as playwright:
         lambda route: route.fulfill(json=template | sources[int(route.request.url[-1]) - 5][0]),
     )
     other.goto(base)
+    # Its tile is there only if some machine has events.
+    expect(other.locator(".figures")).to_contain_text("Oldest power state", timeout=20000)
+    expect(other.get_by_text("With BMC events")).to_have_count(0)
+    staleness = json.loads(ask("/admin/v1/staleness")) | {"events": {"stream": 0, "subscription": 1}}
+    other.route("**/staleness?*", lambda route: route.fulfill(json=staleness))
     other.get_by_role("link", name=re.compile(r"^\d+ without$")).click()
     for at, source in enumerate(sources, 5):
         expect(other.locator("tr", has_text=f"sim-0000{at}")).to_contain_text(source[1], timeout=20000)
@@ -245,6 +251,7 @@ with sync_playwright() as playwright:
     # The choice outlasts another grouping.
     page.locator("label", has_text="by ").locator("select").select_option("state")
     expect(page.locator("#view")).to_contain_text("3 machines selected")
+    page.get_by_text("More", exact=True).click()
     page.get_by_role("button", name="Set rack").click()
     page.locator("#ask-input").fill("r9")
     page.locator("#ask-yes").click()

@@ -39,16 +39,37 @@ fn the_page_works_in_a_browser() {
 #[test]
 #[ignore = "needs programs"]
 fn machines_are_added_and_deployed_in_a_browser_with_a_login() {
+    run_with_a_login("page_site.py", "10");
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn each_role_works_on_machines_in_a_browser() {
+    // With rare reads, a silent BMC does not become a fault.
+    run_with_a_login("page_users.py", "600");
+}
+
+/// Runs a script against a cluster whose second conductor needs a login and has no Nova.
+fn run_with_a_login(script: &str, sync_interval_s: &str) {
     let data = tempfile::tempdir().expect("a directory");
-    let mut dev = Dev::start_with(4, data.path(), &["--step-delay", "300"]);
+    let mut dev = Dev::start_with(
+        4,
+        data.path(),
+        &["--step-delay", "300", "--sync-interval", sync_interval_s],
+    );
     let users = data.path().join("users");
     // The password is `sesame`.
     let user = "me:$2b$04$p8Lv1mQ7IpaejVgD7OsuZ.Up4z.0OvsrQ41IV7Tz3CKkgbLoorwDi";
     std::fs::write(&users, user).expect("writable");
     let command = dev.terminate(2);
+    let config = data.path().join("conductor-2/baton.toml");
+    let text = std::fs::read_to_string(&config).expect("readable");
+    let (without_nova, _) = text.split_once("[nova]").expect("the last section");
+    std::fs::write(&config, without_nova).expect("writable");
     let login = [
         ("BATON__DEFAULT__AUTH_STRATEGY", Path::new("http_basic")),
         ("BATON__DEFAULT__HTTP_BASIC_AUTH_USER_FILE", &users),
+        ("BATON__ADMIN__ON_API_PORT", Path::new("true")),
     ];
     dev.restart_with(&command, &login);
     eventually("the conductor with a login", || {
@@ -58,9 +79,14 @@ fn machines_are_added_and_deployed_in_a_browser_with_a_login() {
     });
     let tools = on_path(Path::new("keystone-manage")).expect("run scripts/setup");
     let browser = Command::new(tools.with_file_name("python3"))
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/page_site.py"))
+        .arg(
+            Path::new(env!("CARGO_MANIFEST_DIR"))
+                .join("tests/it")
+                .join(script),
+        )
         .args([2, 1].map(|one| format!("http://127.0.0.1:{}", dev.admin(one))))
         .arg(format!("file://{}/images/disk.raw", data.path().display()))
+        .args([dev.control(), dev.api(2)].map(|port| format!("http://127.0.0.1:{port}")))
         .status();
     assert!(browser.expect("Python starts").success());
     dev.stop();

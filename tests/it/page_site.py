@@ -16,7 +16,7 @@ from typing import Any
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Route, expect, sync_playwright
 
-base, open_base, image = sys.argv[1:]
+base, open_base, image = sys.argv[1:4]
 MARKUP = "<img src=x onerror=alert(1)>"
 KEY = "ssh-ed25519 " + base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + bytes(range(32))).decode()
 USER_DATA = "#cloud-config\npackages: [chrony]\n"
@@ -66,16 +66,17 @@ with sync_playwright() as playwright:
 
     # An empty site leads to the form, which needs a login.
     page.goto(base)
-    view.get_by_role("link", name="Add machines").click()
-    page.get_by_label("BMC user").fill("admin")
-    page.get_by_label("BMC password").fill("password")
-    content = "\r\n".join(lines).encode("utf-16")
-    page.get_by_label("File").set_input_files({"name": "rack.csv", "mimeType": "text/csv", "buffer": content})
+    page.get_by_role("button", name="Sign in").click()
     for password in ("mistyped", "sesame"):
         page.fill("#user", "me")
         expect(page.get_by_text("the password was refused")).to_be_visible(visible=password == "sesame")
         page.fill("#password", password)
         page.get_by_role("button", name="Sign in").click()
+    view.get_by_role("link", name="Add machines").click()
+    page.get_by_label("BMC user").fill("admin")
+    page.get_by_label("BMC password").fill("password")
+    content = "\r\n".join(lines).encode("utf-16")
+    page.get_by_label("File").set_input_files({"name": "rack.csv", "mimeType": "text/csv", "buffer": content})
 
     # The preview names the bad row and the certificates, and changes nothing.
     page.get_by_role("button", name="Preview").click()
@@ -116,7 +117,7 @@ with sync_playwright() as playwright:
     page.get_by_label("SSH keys").fill(KEY)
     check_accessibility()
 
-    # Who is no administrator is asked again, and deploys from the tab. Only Keystone has such users.
+    # Whoever is refused a rollout is asked again, and deploys from the tab.
     page.route("**/bulk/deploy", lambda route: route.fulfill(status=403, json={"error": "refused"}), times=1)
     sent = erase_and_deploy()
     assert (sent["user_data"], sent["wait_minutes"]) == (USER_DATA, 20)

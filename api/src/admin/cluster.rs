@@ -197,6 +197,7 @@ pub(super) async fn summary(State(admin): AdminState) -> JsonReply<wire::Summary
         without_conductor: Some(without_conductor),
         unowned: without_conductor,
         outbox: wire::Outbox {
+            sending: admin.ports.notifier.is_sending(),
             depth: state.outbox_len(),
             oldest_age_ms: oldest_age_ms(&state, now),
         },

@@ -3,9 +3,11 @@
 
 use super::AdminState;
 use super::error::AdminError;
-use super::trouble::NodeProblem;
+use super::reported::Reported;
+use super::trouble::{Finding, findings};
 use super::typed::{JsonReply, JsonResult};
 use crate::http::ident::parse_uuid;
+use crate::http::out::time;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
 use baton_model::driver::BmcTarget;
@@ -67,7 +69,12 @@ fn image_name(source: &str) -> Option<String> {
 
 /// Prefers the properties to the inventory, because operators can correct them. The exception
 /// is `local_gb`, which describes only the root disk.
-fn details(state: &ClusterState, node: &NodeRecord, stored: Option<&Object>) -> wire::Details {
+fn details(
+    state: &ClusterState,
+    node: &NodeRecord,
+    stored: Option<&Object>,
+    found: &[Finding<'_>],
+) -> wire::Details {
     let stored = stored.and_then(|stored| serde_json::from_str(stored.body.as_str()).ok());
     let StoredInventory { inventory } = stored.unwrap_or_default();
     let properties = Value::Object(node.properties.to_map());
@@ -106,6 +113,12 @@ fn details(state: &ClusterState, node: &NodeRecord, stored: Option<&Object>) -> 
         None => static_address = Value::Null,
     }
     let ports = nic::ports(state, node.id).into_iter();
+    let explained = found.iter().map(|one| wire::NodeProblem {
+        what: one.kind.description(),
+        since: one.since.and_then(time),
+        error: one.error.map(str::to_owned),
+        help: one.kind.help().replace("NAME", &node.label()),
+    });
     wire::Details {
         uuid: Some(node.id.to_string()),
         serial: text(&vendor["serial_number"]),
@@ -125,7 +138,8 @@ fn details(state: &ClusterState, node: &NodeRecord, stored: Option<&Object>) -> 
             .or_else(|| number(&inventory.memory["physical_mb"])),
         disk_bytes,
         image: source.and_then(image_name),
-        problems: NodeProblem::of(node).map(|one| one.description()).collect(),
+        problems: found.iter().map(|one| one.kind.description()).collect(),
+        attention: explained.collect(),
         error: node.error_cause().map(str::to_owned),
     }
 }
@@ -140,14 +154,16 @@ pub(super) async fn list(
     if idents.clone().count() > NODES_MAX {
         return Err(AdminError::bad(format!("Name at most {NODES_MAX} nodes.")));
     }
-    let state = admin.ports.state.copy();
+    let reported = Reported::recent(&admin).await;
+    let (state, now) = (admin.ports.state.copy(), admin.ports.env.clock.wall());
     let nodes = idents.filter_map(|ident| match parse_uuid(ident) {
         Some(uuid) => state.node(NodeId(uuid)),
         None => state.node_by_name(ident),
     });
     let details = nodes.map(|node| {
         let inventory = state.objects().get(Kind::Inventory, node.id.0);
-        details(&state, node, inventory.map(AsRef::as_ref))
+        let found = findings(&state, node, &reported, now);
+        details(&state, node, inventory.map(AsRef::as_ref), &found)
     });
     Ok(JsonReply::of(&wire::FleetDetails {
         nodes: details.collect(),
@@ -191,7 +207,7 @@ mod tests {
         ] {
             node.last_error = Some(error.into());
             assert_eq!(
-                details(&ClusterState::default(), &node, None)
+                details(&ClusterState::default(), &node, None, &[])
                     .error
                     .as_deref(),
                 Some(cause)
@@ -204,7 +220,7 @@ mod tests {
         let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
         let properties = r#"{"cpus": "16", "memory_mb": 0, "local_gb": 2, "vendor": "Acme"}"#;
         node.properties = Json::parse(properties).unwrap();
-        let found = details(&ClusterState::default(), &node, None);
+        let found = details(&ClusterState::default(), &node, None, &[]);
         assert_eq!(found.model.as_deref(), Some("Acme"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), None));
         assert_eq!(found.disk_bytes, [2 << 30]);
@@ -215,7 +231,7 @@ mod tests {
         }});
         let mut stored = Object::new(Kind::Inventory, node.id.0, WallMs(0));
         stored.body = Json::parse(&inventory.to_string()).unwrap();
-        let found = details(&ClusterState::default(), &node, Some(&stored));
+        let found = details(&ClusterState::default(), &node, Some(&stored), &[]);
         assert_eq!(found.model.as_deref(), Some("Acme X100"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), Some(4096)));
         assert_eq!(found.disk_bytes, [480, 960]);

@@ -2,8 +2,9 @@
 //! 100,000 nodes. A client of a larger fleet sets a limit.
 
 use super::error::AdminError;
+use super::reported::Reported;
 use super::select::Selector;
-use super::trouble::NodeProblem;
+use super::trouble::{Finding, findings};
 use super::typed::{JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
@@ -39,8 +40,8 @@ impl StringTable {
 }
 
 /// Returns the node's attention level: 0 none, 1 locked, 2 in maintenance, 3 needs attention.
-pub(super) fn attention_level(node: &NodeRecord) -> u8 {
-    if NodeProblem::of(node).next().is_some() {
+pub(super) fn attention_level(node: &NodeRecord, findings: &[Finding<'_>]) -> u8 {
+    if !findings.is_empty() {
         3
     } else if node.maintenance {
         2
@@ -109,13 +110,18 @@ pub(super) async fn list(
     State(admin): AdminState,
     Query(query): Query<SelectQuery>,
 ) -> JsonResult<wire::Fleet> {
-    blocking(|| Ok(JsonReply::of(&columns(&admin, &query)?)))
+    let reported = Reported::recent(&admin).await;
+    blocking(|| Ok(JsonReply::of(&columns(&admin, &reported, &query)?)))
 }
 
-fn columns(admin: &Admin, query: &SelectQuery) -> Result<wire::Fleet, AdminError> {
+fn columns(
+    admin: &Admin,
+    reported: &Reported,
+    query: &SelectQuery,
+) -> Result<wire::Fleet, AdminError> {
     let (mut fleet, mut matching) = (wire::Fleet::default(), 0);
     let [mut states, mut conductors, mut groups, mut racks] = <[StringTable; 4]>::default();
-    let state = admin.ports.state.copy();
+    let (state, now) = (admin.ports.state.copy(), admin.ports.env.clock.wall());
     let (total, warning) = each_selected(admin, &state, &query.select, |state, node| {
         matching += 1;
         if query.limit.is_some_and(|limit| matching > limit) {
@@ -146,7 +152,8 @@ fn columns(admin: &Admin, query: &SelectQuery) -> Result<wire::Fleet, AdminError
             Some(PowerState::Off) => 1,
             _ => 0,
         });
-        fleet.care.push(attention_level(node));
+        let found = findings(state, node, reported, now);
+        fleet.care.push(attention_level(node, &found));
     })?;
     fleet.total = total;
     fleet.matching = Some(matching);

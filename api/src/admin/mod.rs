@@ -34,6 +34,7 @@ mod pins;
 pub(crate) mod power_metrics;
 mod racks;
 mod rebalance;
+mod reported;
 mod rollouts;
 mod routes;
 mod scrape;
@@ -49,6 +50,7 @@ mod watch;
 
 pub use auth::AdminToken;
 pub(crate) use auth::OnApiPort;
+pub use bulk::bulk_actions;
 
 use self::cache::Cache;
 use self::select::Selector;
@@ -164,7 +166,8 @@ struct Admin {
     registry: Arc<Mutex<Registry>>,
     power: Cache<staleness::Reports>,
     counts: Cache<cluster::Counts>,
-    problems: Cache<attention::Recorded>,
+    problems: Cache<attention::Scanned>,
+    reported: Mutex<reported::LastReported>,
     racks: Cache<baton_admin_types::Racks>,
     watchers: Arc<Semaphore>,
     operations: Arc<operations::Running>,
@@ -256,6 +259,7 @@ impl AdminApi {
             power: Cache::default(),
             counts: Cache::default(),
             problems: Cache::default(),
+            reported: Mutex::default(),
             racks: Cache::default(),
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
             operations: Arc::default(),

@@ -13,7 +13,7 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 25] = files! {
+static FILES: [(&str, &str, &str); 28] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "add.js": "text/javascript; charset=utf-8",
@@ -31,6 +31,8 @@ static FILES: [(&str, &str, &str); 25] = files! {
     "events.js": "text/javascript; charset=utf-8",
     "firmware.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",
+    "history.js": "text/javascript; charset=utf-8",
+    "lifecycle.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",
     "nodes.js": "text/javascript; charset=utf-8",
     "operations.js": "text/javascript; charset=utf-8",
@@ -39,6 +41,7 @@ static FILES: [(&str, &str, &str); 25] = files! {
     "sensors.js": "text/javascript; charset=utf-8",
     "status.js": "text/javascript; charset=utf-8",
     "terminal.js": "text/javascript; charset=utf-8",
+    "user.js": "text/javascript; charset=utf-8",
 };
 
 /// Content security policy: the browser is allowed to run only the dashboard's files, and their

@@ -2,7 +2,8 @@
 
 use super::error::AdminError;
 use super::fleet::selected;
-use super::trouble::NodeProblem;
+use super::reported::Reported;
+use super::trouble::findings;
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::attribution;
@@ -12,7 +13,7 @@ use crate::http::identity::Identity;
 use axum::extract::State;
 use baton_admin_types as wire;
 use baton_model::command::{Command, EditNode, Refusal, Reply as Applied};
-use baton_model::ids::NodeId;
+use baton_model::ids::{NodeId, WallMs};
 use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
@@ -27,11 +28,13 @@ const EDITS_AT_ONCE: usize = 64;
 
 /// `GET /admin/v1/racks`
 pub(super) async fn list(State(admin): AdminState) -> JsonReply<wire::Racks> {
+    let (reported, now) = (Reported::recent(&admin).await, admin.ports.env.clock.wall());
+    let count = |state: &ClusterState| count(state, &reported, now);
     let racks = admin.racks.scan(&admin.ports.state, count).await;
     blocking(|| JsonReply::of(&*racks))
 }
 
-fn count(state: &ClusterState) -> wire::Racks {
+fn count(state: &ClusterState, reported: &Reported, now: WallMs) -> wire::Racks {
     let mut racks: BTreeMap<Box<str>, wire::Rack> = BTreeMap::new();
     for node in state.nodes() {
         let rack = racks.entry(node.rack()).or_default();
@@ -39,7 +42,7 @@ fn count(state: &ClusterState) -> wire::Racks {
         rack.on += u64::from(node.power_state == Some(PowerState::On));
         rack.off += u64::from(node.power_state == Some(PowerState::Off));
         rack.queued += u64::from(node.queued.is_some());
-        rack.attention += u64::from(NodeProblem::of(node).next().is_some());
+        rack.attention += u64::from(!findings(state, node, reported, now).is_empty());
     }
     let racks = racks
         .into_iter()

@@ -1,12 +1,16 @@
-//! Classifies the problems of a node that need an operator. Used by `GET /admin/v1/attention`,
-//! `GET /admin/v1/fleet` and the health metric.
+//! The problems of a node that need an operator. All reports take them from [`findings`], so that
+//! they agree.
 
+use super::reported::Reported;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord, Onsets};
+use baton_model::ownership::without_route;
+use baton_model::port::power::LiveProblem;
+use baton_model::state::ClusterState;
 
 /// Returns the health of a machine if it is worse than `Ok`. Nodes in maintenance are excluded,
 /// because an operator already attends to them, and power sync does not refresh their health.
@@ -34,7 +38,12 @@ pub(super) const fn held_for(held: &Held) -> HoldReason {
 
 /// A problem of a node that needs an operator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum NodeProblem {
+pub(super) enum NodeProblem<'a> {
+    NoConductor,
+    /// With the conductor that cannot reach the BMC.
+    NoRoute(&'a str),
+    PreviousPassword,
+    OverdueLock,
     /// The node's power state waits for an operator's decision. The fields are the reason and the
     /// current power state.
     Held(HoldReason, Option<PowerState>),
@@ -44,22 +53,90 @@ pub(super) enum NodeProblem {
     NotVerified,
     Health(Health),
     Log,
+    /// The deploy agent does not call in this provision state.
+    Boot(&'static str),
+    Update,
+    Silent,
+    /// The power state is older than this many seconds.
+    Stale(u64),
 }
 
-impl NodeProblem {
-    /// Returns the node's problems: a power state that waits for an operator's decision, at most
-    /// one management problem (such as a refused login or a failed provision state), and hardware
-    /// problems.
-    pub(super) fn of(node: &NodeRecord) -> impl Iterator<Item = Self> + use<> {
-        node.awaiting_decision()
-            .map(|held| Self::Held(held_for(held), node.power_state))
-            .into_iter()
-            .chain(Self::management_problem(node))
-            .chain(bad_health(node).map(Self::Health))
-            .chain(has_log_alarm(node).then_some(Self::Log))
-    }
+/// A problem that one node has.
+pub(super) struct Finding<'a> {
+    pub(super) kind: NodeProblem<'a>,
+    pub(super) since: Option<WallMs>,
+    pub(super) error: Option<&'a str>,
+}
 
-    pub(super) fn management_problem(node: &NodeRecord) -> Option<Self> {
+/// Returns all problems of a node.
+pub(super) fn findings<'a>(
+    state: &'a ClusterState,
+    node: &'a NodeRecord,
+    reported: &'a Reported,
+    now: WallMs,
+) -> Vec<Finding<'a>> {
+    let mut found = Vec::new();
+    let mut add = |kind, since, error| found.push(Finding { kind, since, error });
+    if let Some(held) = node.awaiting_decision() {
+        let reason = held_for(held);
+        // After a restore, `held.since` is the time of the backup.
+        let since = (reason != HoldReason::Restore).then_some(held.since);
+        add(NodeProblem::Held(reason, node.power_state), since, None);
+    }
+    let management = NodeProblem::management_problem(node);
+    if let Some(kind) = management {
+        let since = match kind {
+            NodeProblem::Login => Onsets::of(node).login,
+            NodeProblem::Fault(_) => Onsets::of(node).fault,
+            _ => node.provision_updated_at,
+        };
+        add(kind, since, node.error_cause());
+    }
+    if let Some(health) = bad_health(node) {
+        add(NodeProblem::Health(health), Onsets::of(node).health, None);
+    }
+    if has_log_alarm(node) {
+        let since = node.log_alarm.as_ref().map(|alarm| alarm.at);
+        add(NodeProblem::Log, since, None);
+    }
+    if let Some((since, problem)) = reported.problems.get(&node.id) {
+        let (kind, text) = match problem {
+            LiveProblem::Boot(text) => (NodeProblem::Boot(node.provision_state.as_str()), text),
+            LiveProblem::Update(task) => (NodeProblem::Update, task),
+            LiveProblem::Bmc(text) => (NodeProblem::Silent, text),
+        };
+        let is_known = management.is_some() || node.maintenance;
+        if kind != NodeProblem::Silent || !is_known {
+            add(kind, Some(*since), Some(&**text));
+        }
+    }
+    if reported.stale.contains(&node.id) {
+        add(
+            NodeProblem::Stale(reported.stale_after.as_secs()),
+            None,
+            None,
+        );
+    }
+    if state.owner(node).is_none() {
+        add(NodeProblem::NoConductor, None, None);
+    }
+    for (host, since) in without_route(state.conductors(), node) {
+        add(NodeProblem::NoRoute(host), Some(since), None);
+    }
+    if let Some(since) = node.relies_on_previous_password() {
+        add(NodeProblem::PreviousPassword, Some(since), None);
+    }
+    if let Some(intent) = &node.intent
+        && now.0.saturating_sub(intent.since.0) > u64::from(intent.limit_s) * 1000
+    {
+        add(NodeProblem::OverdueLock, Some(intent.since), None);
+    }
+    found
+}
+
+impl NodeProblem<'_> {
+    /// A refused login, a fault and a failed state share the node's last error, so only one counts.
+    fn management_problem(node: &NodeRecord) -> Option<Self> {
         let state = node.provision_state;
         if node.login_refused.is_some() {
             Some(Self::Login)
@@ -71,21 +148,6 @@ impl NodeProblem {
             let not_verified = state == ProvisionState::Enroll && node.last_error.is_some();
             let fault = node.fault.map(|fault| Self::Fault(fault.as_str()));
             fault.or(not_verified.then_some(Self::NotVerified))
-        }
-    }
-
-    /// Returns when the problem began.
-    pub(super) fn since(self, node: &NodeRecord) -> Option<WallMs> {
-        match self {
-            // After a restore, `held.since` is the time of the backup, not the start of the
-            // problem.
-            Self::Held(HoldReason::Restore, _) => None,
-            Self::Held(..) => node.held.as_ref().map(|held| held.since),
-            Self::Login => Onsets::of(node).login,
-            Self::Fault(_) => Onsets::of(node).fault,
-            Self::Health(_) => Onsets::of(node).health,
-            Self::Log => node.log_alarm.as_ref().map(|alarm| alarm.at),
-            Self::Failed(_) | Self::NotVerified => node.provision_updated_at,
         }
     }
 
@@ -103,6 +165,16 @@ impl NodeProblem {
                     }
                 }
             }
+            Self::NoConductor => "node without a conductor".to_owned(),
+            Self::NoRoute(host) => {
+                format!("BMC not reachable from conductor {host}, but from another one")
+            }
+            Self::PreviousPassword => "managed with the previous password of the BMC".to_owned(),
+            Self::OverdueLock => "lock beyond its time limit".to_owned(),
+            Self::Boot(state) => format!("stuck in {state}"),
+            Self::Update => "not switched while the BMC runs an update".to_owned(),
+            Self::Silent => "unresponsive BMC".to_owned(),
+            Self::Stale(seconds) => format!("power state not read for {seconds} s"),
             Self::Login => "login refused by the BMC".to_owned(),
             Self::Fault(fault) => fault.to_owned(),
             Self::Failed(state) => state.to_owned(),
@@ -112,14 +184,21 @@ impl NodeProblem {
         }
     }
 
+    /// Returns a selector that includes the nodes with this problem; empty if there is none.
     pub(super) fn select(self) -> String {
         match self {
             Self::Held(reason, power) => {
                 format!("held={} power={}", reason.as_str(), power_word(power))
             }
+            Self::NoConductor => "conductor=none".to_owned(),
+            Self::NoRoute(_) => "route=broken".to_owned(),
+            Self::PreviousPassword => "login=previous".to_owned(),
+            Self::OverdueLock => "locked=yes".to_owned(),
+            Self::Silent => "maintenance=no".to_owned(),
+            Self::Update | Self::Stale(_) => String::new(),
             Self::Login => "error=*refused*".to_owned(),
             Self::Fault(fault) => format!("fault={}", fault.replace(' ', "-")),
-            Self::Failed(state) => format!("state={}", state.replace(' ', "-")),
+            Self::Failed(state) | Self::Boot(state) => format!("state={}", state.replace(' ', "-")),
             Self::NotVerified => "state=enroll error!=".to_owned(),
             Self::Log => "event=critical".to_owned(),
             Self::Health(health) => {
@@ -140,6 +219,26 @@ impl NodeProblem {
 
     pub(super) fn help(self) -> &'static str {
         match self {
+            Self::NoConductor => "Start a conductor in their conductor group.",
+            Self::NoRoute(_) => {
+                "Check the routes and the firewall of this conductor. Others manage these nodes, unless they are pinned. They return some minutes after the repair."
+            }
+            Self::PreviousPassword => {
+                "The BMC refuses the stored password. Change it on the BMC, or store the right one with `baton password set`."
+            }
+            Self::OverdueLock => {
+                "`baton lock list` shows the operation; `baton lock break` ends it."
+            }
+            Self::Boot(_) => {
+                "`baton node NAME` shows the details. When the cause is corrected, the boot goes on or is repeated once."
+            }
+            Self::Update => {
+                "Wait for the end of the task. If it hangs, `baton ignore-update NAME` overrides it."
+            }
+            Self::Silent => {
+                "Check its network and its power. `baton doctor NAME` calls the BMC again."
+            }
+            Self::Stale(_) => "`baton node NAME` shows the last error of the BMC.",
             Self::Held(HoldReason::Brake, _) => {
                 "Many machines changed at once, so power sync has not corrected these. Find the cause. `baton corrections resume` switches them back; `baton corrections accept` keeps their state."
             }
@@ -165,7 +264,13 @@ impl NodeProblem {
                 "Correct the cause, then run `baton maintenance off NAME` and `baton release NAME`."
             }
             Self::Failed(state) if state == ProvisionState::DeployFailed.as_str() => {
-                "Correct the cause, then deploy again, or run `baton release NAME`."
+                "Correct the cause, then run `baton deploy NAME` again, or `baton release NAME`."
+            }
+            Self::Failed(state)
+                if state == ProvisionState::RescueFailed.as_str()
+                    || state == ProvisionState::UnrescueFailed.as_str() =>
+            {
+                "Correct the cause, then run `baton rescue NAME`, or `baton rescue NAME --end`."
             }
             Self::NotVerified => {
                 "Correct the cause, then run `baton enroll` with its row, or `baton release NAME`, which also cleans it."

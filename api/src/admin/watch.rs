@@ -8,13 +8,15 @@
 use super::AdminState;
 use super::error::AdminError;
 use super::fleet::attention_level;
+use super::reported::Reported;
+use super::trouble::findings;
 use super::typed::Events;
 use crate::cluster::changes::WatchUpdate;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::StatusCode;
 use baton_admin_types as wire;
-use baton_model::ids::NodeId;
+use baton_model::ids::{NodeId, WallMs};
 use baton_model::state::ClusterState;
 use bytes::Bytes;
 use futures_util::stream::unfold;
@@ -39,6 +41,7 @@ pub(super) async fn watch(State(admin): AdminState) -> Result<Events, AdminError
         return Err(AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text));
     };
     let updates = admin.ports.changes.subscribe_updates();
+    Reported::recent(&admin).await;
     let first = Some(Bytes::from_static(b"retry: 1000\n\n"));
     let stream = unfold(
         (admin, updates, permit, first),
@@ -46,13 +49,17 @@ pub(super) async fn watch(State(admin): AdminState) -> Result<Events, AdminError
             if let Some(first) = first {
                 return Some((Ok::<_, Infallible>(first), (admin, updates, permit, None)));
             }
-            let chunk = match timeout(ALIVE_EVERY, updates.recv()).await {
+            let update = timeout(ALIVE_EVERY, updates.recv()).await;
+            let (reported, now) = (Reported::cached(&admin), admin.ports.env.clock.wall());
+            let chunk = match update {
                 Err(_) => Bytes::from_static(b": alive\n\n"),
                 Ok(Err(RecvError::Closed) | Ok(WatchUpdate::End)) => return None,
                 Ok(Err(RecvError::Lagged(_)) | Ok(WatchUpdate::Reset)) => {
                     Bytes::from_static(b"event: reset\ndata: {}\n\n")
                 }
-                Ok(Ok(WatchUpdate::Node(id))) => event(&admin.ports.state.read(), id),
+                Ok(Ok(WatchUpdate::Node(id))) => {
+                    event(&admin.ports.state.read(), id, &reported, now)
+                }
             };
             Some((Ok(chunk), (admin, updates, permit, None)))
         },
@@ -60,7 +67,7 @@ pub(super) async fn watch(State(admin): AdminState) -> Result<Events, AdminError
     Ok(Events(Body::from_stream(stream)))
 }
 
-fn event(state: &ClusterState, id: NodeId) -> Bytes {
+fn event(state: &ClusterState, id: NodeId, reported: &Reported, now: WallMs) -> Bytes {
     let Some(node) = state.node(id) else {
         let data = wire::NodeGone { uuid: id.0 };
         return Bytes::from(format!("event: gone\ndata: {}\n\n", json!(data)));
@@ -76,7 +83,7 @@ fn event(state: &ClusterState, id: NodeId) -> Bytes {
         target_power_state: node.target_power_state.map(|state| state.as_str()),
         maintenance: node.maintenance,
         fault: node.fault.map(|fault| fault.as_str()),
-        care: attention_level(node),
+        care: attention_level(node, &findings(state, node, reported, now)),
         last_error: node.last_error.clone(),
         instance_uuid: node.instance_uuid,
         reservation: holder.map(|holder| state.host_of(holder)),

@@ -36,6 +36,9 @@ use std::time::Duration;
 /// Fake reports of two conductors: one has all nodes, and the other does not respond.
 struct Reports(StateView);
 
+/// While a node has this name, the reports never arrive.
+pub(crate) const HANGS_REPORTS: &str = "hangs-reports";
+
 impl PowerReports for Reports {
     fn set_operations(&self, _: baton_model::port::power::ListOperations) {}
 
@@ -74,6 +77,9 @@ impl PowerReports for Reports {
         &self,
         worst: usize,
     ) -> BoxFuture<'_, Vec<(ConductorId, power::PowerReportResult)>> {
+        if self.0.read().node_by_name(HANGS_REPORTS).is_some() {
+            return Box::pin(std::future::pending());
+        }
         let node = self.0.read().nodes().next().map(|node| node.id);
         let slowest = node
             .map(|node| SlowNode { node, rtt_us: 900 })

@@ -1,7 +1,6 @@
-//! What operators are shown in two cases: a BMC login uses the node's previous password, or a
-//! conductor cannot reach a BMC.
+//! What operators are shown of problems with BMCs that are no fault of the node.
 
-use crate::admin::{admin, get};
+use crate::admin::{HANGS_REPORTS, admin, get};
 use crate::world::World;
 use baton_api::AdminApi;
 use baton_model::command::{Command, NodeChange};
@@ -10,17 +9,21 @@ use baton_model::node::detour::Detour;
 use baton_model::node::logins::{LoginReport, Stage};
 use baton_model::node::provision::Verb;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 fn entry<'a>(attention: &'a Value, text: &str) -> Option<&'a Value> {
     let mut entries = attention.as_array().expect("a list").iter();
     entries.find(|entry| entry["what"].as_str().expect("a text").contains(text))
 }
 
-/// Whether the node selector in an entry of the `attention` list matches the node named `one`.
+/// Whether the selector in an entry of the `attention` list matches the node named `one`, and the
+/// details of that node have the same problem.
 async fn selects_one(api: &AdminApi, entry: &Value) -> bool {
     let selector = entry["select"].as_str().expect("a selector");
     let path = format!("/admin/v1/fleet?select={}", selector.replace('=', "%3D"));
-    get(api, &path).await.to_string().contains("\"one\"")
+    let details = get(api, "/admin/v1/fleet/details?nodes=one").await;
+    let problems = details["nodes"][0]["problems"].as_array().expect("a list");
+    problems.contains(&entry["what"]) && get(api, &path).await.to_string().contains("\"one\"")
 }
 
 #[tokio::test]
@@ -93,4 +96,23 @@ async fn the_conductor_that_cannot_reach_a_bmc_is_named_while_it_is_up() {
     world.cluster.apply(Command::ConductorDown(session));
     let attention = get(&api, "/admin/v1/attention").await;
     assert_eq!(entry(&attention, "from conductor"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_list_of_nodes_has_the_last_known_problems_while_a_conductor_hangs() {
+    let world = World::new();
+    world.enroll("one").await;
+    let api = admin(&world);
+    // The fake reports every power state as stale.
+    assert_eq!(
+        get(&api, "/admin/v1/racks").await["racks"][0]["attention"],
+        1
+    );
+    world.enroll(HANGS_REPORTS).await;
+    tokio::time::advance(Duration::from_secs(10)).await;
+    for (name, care) in [("one", 3), (HANGS_REPORTS, 0)] {
+        let path = format!("/admin/v1/fleet?select={name}");
+        let fleet = tokio::time::timeout(Duration::from_secs(1), get(&api, &path)).await;
+        assert_eq!(fleet.expect("in time")["care"], json!([care]));
+    }
 }

@@ -6,8 +6,9 @@
 
 mod conductors;
 
+use super::reported::Reported;
 use super::staleness::reports;
-use super::trouble::NodeProblem;
+use super::trouble::{Finding, NodeProblem, findings};
 use super::typed::JsonReply;
 use super::{Admin, AdminState};
 use crate::http::out::time;
@@ -17,8 +18,7 @@ use baton_fleet::bulk;
 use baton_model::ids::WallMs;
 use baton_model::node::rack;
 use baton_model::node::record::{Fault, NodeRecord};
-use baton_model::ownership::without_route;
-use baton_model::port::power::LiveProblem;
+use baton_model::port::node::LAST_ACTIVITY;
 use baton_model::state::ClusterState;
 use baton_model::text::one_line;
 use std::cmp::Reverse;
@@ -34,7 +34,7 @@ const RACK_MIN: u64 = 3;
 /// `rack!=`. This is the maximum number of excluded racks; a longer selector is impractical to
 /// type.
 const EXCLUDED_MAX: usize = 10;
-/// Number of characters of a node's last error that are compared to group nodes.
+/// Number of characters of a node's last error that are compared and shown.
 const GIST_CHARS_MAX: usize = 500;
 
 /// Nodes with the same problem.
@@ -43,93 +43,101 @@ struct Group {
     since: Option<WallMs>,
     names: Vec<Box<str>>,
     count: u64,
+    /// The whole error of the first node in `names`.
+    error: String,
+    errors_differ: bool,
 }
 
 impl Group {
-    fn add(&mut self, node: &NodeRecord, since: Option<WallMs>) {
-        self.count += 1;
-        self.since = self.since.into_iter().chain(since).min();
-        if self.names.len() < NAMES_MAX {
-            self.names.push(node.label());
-        }
-    }
-
     fn join(&mut self, other: Self) {
+        if self.count == 0 {
+            *self = other;
+            return;
+        }
         self.count += other.count;
         self.since = self.since.into_iter().chain(other.since).min();
+        self.errors_differ |= other.errors_differ || self.error != other.error;
         let room = NAMES_MAX.saturating_sub(self.names.len());
         self.names.extend(other.names.into_iter().take(room));
     }
 
     /// Returns `None` for an empty group.
-    fn problem(mut self, what: &str, select: &str, help: &'static str) -> Option<Problem> {
+    fn problem(mut self, kind: NodeProblem<'_>, location: &str, filter: &str) -> Option<Problem> {
+        let (first, error) = (self.names.first()?, one_line(&self.error, GIST_CHARS_MAX));
+        let cause = match (error.is_empty(), self.errors_differ) {
+            (true, _) => error,
+            (false, true) => format!(": for example {first}: {error}"),
+            (false, false) => format!(": {error}"),
+        };
         self.names.sort_unstable();
-        (self.count > 0).then(|| Problem {
-            what: what.to_owned(),
+        Some(Problem {
+            what: format!("{}{location}{cause}", kind.description()),
             count: self.count,
             since: self.since.and_then(time),
             names: self.names,
-            select: (!select.is_empty()).then(|| select.to_owned()),
-            help: help.into(),
-            decisions: Vec::new(),
+            select: Some(kind.select() + filter).filter(|select| !select.is_empty()),
+            help: kind.help().into(),
+            decisions: kind.decisions().iter().map(|&one| one.into()).collect(),
         })
     }
 }
 
-/// Returns the text by which nodes are grouped: the [`pattern`] of the node's last error.
-///
-/// Returns an empty string for a power failure and for a held node (one whose power state waits for
-/// an operator's decision). Such nodes are thus grouped regardless of their errors.
-fn error_pattern(kind: NodeProblem, node: &NodeRecord) -> String {
-    let error = node.error_cause().unwrap_or_default();
-    if kind == NodeProblem::Fault(Fault::Power.as_str()) || matches!(kind, NodeProblem::Held(..)) {
-        return String::new();
-    }
-    pattern(error)
+/// Nodes by their problem, the [`bulk::pattern`] of their error, and their rack.
+type Groups<'a> = BTreeMap<(NodeProblem<'a>, String, Option<String>), Group>;
+
+fn add<'a>(groups: &mut Groups<'a>, node: &NodeRecord, finding: &Finding<'a>) {
+    use NodeProblem::{Health, Log, Update};
+    let kind = finding.kind;
+    // An outage is one problem, whatever error it causes in each protocol.
+    let error = finding
+        .error
+        .filter(|_| kind != NodeProblem::Fault(Fault::Power.as_str()));
+    let error = error.and_then(|error| error.split(LAST_ACTIVITY).next());
+    let error = error.unwrap_or_default();
+    let can_be_rack = !is_general(kind) && !matches!(kind, Health(_) | Log | Update);
+    let rack = can_be_rack.then(|| String::from(node.rack()));
+    let pattern = one_line(&bulk::pattern(error, None), GIST_CHARS_MAX);
+    let key = (kind, pattern, rack.filter(|name| name != rack::UNKNOWN));
+    groups.entry(key).or_default().join(Group {
+        since: finding.since,
+        names: vec![node.label()],
+        count: 1,
+        error: error.to_owned(),
+        errors_differ: false,
+    });
 }
 
-/// Returns the [`bulk::pattern`] of an error as one short line.
-fn pattern(error: &str) -> String {
-    one_line(&bulk::pattern(error, None), GIST_CHARS_MAX)
-}
-
-fn known_rack(node: &NodeRecord) -> Option<String> {
-    Some(String::from(node.rack())).filter(|name| name != rack::UNKNOWN)
-}
-
-const fn colon(gist: &str) -> &'static str {
-    if gist.is_empty() { "" } else { ": " }
+/// Problems of conductors, logins and locks, which are listed before the others.
+const fn is_general(kind: NodeProblem<'_>) -> bool {
+    use NodeProblem::{NoConductor, NoRoute, OverdueLock, PreviousPassword};
+    matches!(
+        kind,
+        NoConductor | NoRoute(_) | PreviousPassword | OverdueLock
+    )
 }
 
 /// Groups nodes with the same error into `Problem`s: one for each rack with several affected nodes,
 /// and one for all remaining nodes.
-fn by_cause(found: BTreeMap<(NodeProblem, String, Option<String>), Group>) -> Vec<Problem> {
-    let entry = |group: Group, kind: NodeProblem, location: &str, gist: &str, filter: &str| {
-        let what = format!("{}{location}{}{gist}", kind.description(), colon(gist));
-        Some(Problem {
-            decisions: kind.decisions().iter().map(|&one| one.into()).collect(),
-            ..group.problem(&what, &(kind.select() + filter), kind.help())?
-        })
-    };
-    let mut causes: BTreeMap<(NodeProblem, String), (Vec<String>, Group)> = BTreeMap::new();
+fn by_cause(found: Groups<'_>) -> Vec<Problem> {
+    let mut causes: BTreeMap<_, (Vec<String>, Group)> = BTreeMap::new();
     let mut problems = Vec::new();
-    for ((kind, gist, rack), group) in found {
-        let (racks, rest) = causes.entry((kind, gist.clone())).or_default();
+    for ((kind, pattern, rack), group) in found {
+        let (racks, rest) = causes.entry((kind, pattern)).or_default();
         match rack.filter(|_| group.count >= RACK_MIN) {
             Some(rack) => {
                 let (location, filter) = (format!(" in {rack}"), format!(" rack={rack}"));
-                problems.extend(entry(group, kind, &location, &gist, &filter));
+                problems.extend(group.problem(kind, &location, &filter));
                 racks.push(rack);
             }
             None => rest.join(group),
         }
     }
-    for ((kind, gist), (racks, rest)) in causes {
+    for ((kind, _), (racks, rest)) in causes {
         let filter = match racks.len() {
             1..=EXCLUDED_MAX => format!(" rack!={}", racks.join(",")),
             _ => String::new(),
         };
-        problems.extend(entry(rest, kind, "", &gist, &filter));
+        problems.extend(rest.problem(kind, "", &filter));
     }
     problems
 }
@@ -157,29 +165,25 @@ fn stopped_rollouts(state: &ClusterState) -> Option<Problem> {
         what: "rollout stopped by failures".to_owned(),
         count: stopped().count() as u64,
         since: time(since),
-        help: "`baton rollout` lists them. Correct the cause, then resume or cancel each.".into(),
+        help: "`baton rollout` lists them. Correct the cause, then run `baton rollout resume` or `cancel`.".into(),
         ..Problem::default()
     })
 }
 
-/// Reports nodes whose power state has not been read for too long.
-async fn stale(admin: &Admin) -> Option<Problem> {
+/// Reports nodes whose power state has not been read for too long. The conductors count all of
+/// them, and name only some.
+async fn stale(admin: &Admin, reported: &Reported) -> Option<Problem> {
     let reports = reports(admin).await;
     let known = reports.iter().filter_map(|(_, one)| one.as_ref().ok());
-    let count = known.clone().map(|report| report.freshness.stale).sum();
-    let limit = admin.ports.power.stale_after();
-    let worst = known.flat_map(|report| &report.freshness.worst);
-    let late = worst.filter(|row| u128::from(row.age_ms) > limit.as_millis());
+    let count = known.map(|report| report.freshness.stale).sum();
+    let kind = NodeProblem::Stale(reported.stale_after.as_secs());
     let state = admin.ports.state.read();
-    let names = late
-        .filter_map(|row| state.node(row.node).map(|node| node.label()))
-        .take(NAMES_MAX)
-        .collect();
+    let nodes = reported.stale.iter().filter_map(|node| state.node(*node));
     (count > 0).then(|| Problem {
-        what: format!("power state not read for {} s", limit.as_secs()),
+        what: kind.description(),
         count,
-        names,
-        help: "`baton node NAME` shows the last error of the BMC.".into(),
+        names: nodes.map(|node| node.label()).take(NAMES_MAX).collect(),
+        help: kind.help().into(),
         ..Problem::default()
     })
 }
@@ -207,48 +211,9 @@ async fn silent(admin: &Admin) -> Option<Problem> {
     })
 }
 
-/// Reports the problems that only the conductors of the nodes know. `has_outage` says whether
-/// [`silent`] has reported the unresponsive BMCs already.
-async fn live(admin: &Admin, has_outage: bool) -> Vec<Problem> {
-    let reports = reports(admin).await;
-    let known = reports.iter().filter_map(|(_, one)| one.as_ref().ok());
-    let state = admin.ports.state.read();
-    let mut groups = BTreeMap::<_, Group>::new();
-    for (node, since, problem) in known.flat_map(|report| &report.problems) {
-        let Some(node) = state.node(*node) else {
-            continue;
-        };
-        let is_listed = has_outage || NodeProblem::management_problem(node).is_some();
-        let key = match problem {
-            LiveProblem::Boot(text) => {
-                let state = node.provision_state.as_str();
-                let select = format!("state={}", state.replace(' ', "-"));
-                let help = "`baton node NAME` shows the details. When the cause is corrected, the boot goes on or is repeated once.";
-                (format!("{state}: {}", pattern(text)), select, help)
-            }
-            LiveProblem::Update(_) => {
-                let what = "not switched while the BMC runs an update";
-                let help = "`baton node NAME` shows the task. Wait for its end. If it hangs, `baton ignore-update NAME` overrides it.";
-                (what.to_owned(), String::new(), help)
-            }
-            LiveProblem::Bmc(_) if is_listed || node.maintenance => continue,
-            LiveProblem::Bmc(text) => {
-                let help = "`baton doctor NAME` calls the BMC again.";
-                (pattern(text), "maintenance=no".to_owned(), help)
-            }
-        };
-        groups.entry(key).or_default().add(node, Some(*since));
-    }
-    let problems = groups.into_iter();
-    problems
-        .filter_map(|((what, select, help), group)| group.problem(&what, &select, help))
-        .collect()
-}
-
-/// The problems that the records show.
+/// The result of a scan of all nodes.
 #[derive(Default)]
-pub(super) struct Recorded {
-    /// Problems of conductors, logins and locks, which are listed before the others.
+pub(super) struct Scanned {
     general: Vec<Problem>,
     by_cause: Vec<Problem>,
     dead_letters: u64,
@@ -260,53 +225,22 @@ fn rank(problems: &mut Vec<Problem>) {
     problems.truncate(PROBLEMS_MAX);
 }
 
-fn recorded(state: &ClusterState, now: WallMs) -> Recorded {
-    let mut found: BTreeMap<_, Group> = BTreeMap::new();
-    let (mut unowned, mut overdue) = (Group::default(), Group::default());
-    let (mut unreachable, mut previous) = (BTreeMap::<String, Group>::new(), Group::default());
+/// `has_outage` says whether [`silent`] reports the unresponsive BMCs.
+fn scan(state: &ClusterState, reported: &Reported, now: WallMs, has_outage: bool) -> Scanned {
+    let (mut general, mut others) = (Groups::new(), Groups::new());
     for node in state.nodes() {
-        if state.owner(node).is_none() {
-            unowned.add(node, None);
-        }
-        for (host, since) in without_route(state.conductors(), node) {
-            let group = unreachable.entry(host.to_owned()).or_default();
-            group.add(node, Some(since));
-        }
-        if let Some(since) = node.relies_on_previous_password() {
-            previous.add(node, Some(since));
-        }
-        if let Some(intent) = &node.intent {
-            let age_ms = now.0.saturating_sub(intent.since.0);
-            if age_ms > u64::from(intent.limit_s) * 1000 {
-                overdue.add(node, Some(intent.since));
+        for finding in findings(state, node, reported, now) {
+            match finding.kind {
+                NodeProblem::Stale(_) => {}
+                NodeProblem::Silent if has_outage => {}
+                kind if is_general(kind) => add(&mut general, node, &finding),
+                _ => add(&mut others, node, &finding),
             }
         }
-        for kind in NodeProblem::of(node) {
-            let key = match kind {
-                // Hardware problems are grouped by kind only, because they have nothing to do with
-                // the node's last error or its rack.
-                NodeProblem::Health(_) | NodeProblem::Log => (kind, String::new(), None),
-                _ => (kind, error_pattern(kind, node), known_rack(node)),
-            };
-            found.entry(key).or_default().add(node, kind.since(node));
-        }
     }
-    let mut general = Vec::new();
-    let help = "Start a conductor in their conductor group.";
-    general.extend(unowned.problem("node without a conductor", "conductor=none", help));
-    for (host, group) in unreachable {
-        let what = format!("BMC not reachable from conductor {host}, but from another one");
-        let help = "Check the routes and the firewall of this conductor. Others manage these nodes, unless they are pinned. They return some minutes after the repair.";
-        general.extend(group.problem(&what, "route=broken", help));
-    }
-    let what = "managed with the previous password of the BMC";
-    let help = "The BMC refuses the password in driver_info. Change it on the BMC, or correct driver_info.";
-    general.extend(previous.problem(what, "login=previous", help));
-    let help = "`baton lock list` shows the operation; `baton lock break` ends it.";
-    general.extend(overdue.problem("lock beyond its time limit", "locked=yes", help));
-    let mut by_cause = by_cause(found);
+    let (general, mut by_cause) = (by_cause(general), by_cause(others));
     rank(&mut by_cause);
-    Recorded {
+    Scanned {
         general,
         by_cause,
         dead_letters: state.dead_letters().count() as u64,
@@ -316,30 +250,26 @@ fn recorded(state: &ClusterState, now: WallMs) -> Recorded {
 /// Handles `GET /admin/v1/attention`.
 pub(super) async fn list(State(admin): AdminState) -> JsonReply<Vec<Problem>> {
     let (state, now) = (&admin.ports.state, admin.ports.env.clock.wall());
-    let recorded = admin
+    let (reported, outage) = (Reported::fetch(&admin).await, silent(&admin).await);
+    let scanned = admin
         .problems
-        .scan(state, |state| recorded(state, now))
+        .scan(state, |state| scan(state, &reported, now, outage.is_some()))
         .await;
     let mut problems = conductors::problems(&admin.ports.cluster.report(), &state.read());
     problems.extend(hold(&admin, now));
     problems.extend(stopped_rollouts(&state.read()));
-    problems.extend_from_slice(&recorded.general);
-    let outage = silent(&admin).await;
-    let live = live(&admin, outage.is_some()).await;
+    problems.extend_from_slice(&scanned.general);
     problems.extend(outage);
-    problems.extend(stale(&admin).await);
-    if recorded.dead_letters > 0 {
+    problems.extend(stale(&admin, &reported).await);
+    if scanned.dead_letters > 0 {
         problems.push(Problem {
             what: "power event refused by Nova".to_owned(),
-            count: recorded.dead_letters,
+            count: scanned.dead_letters,
             help: "`/admin/v1/compute/dead` shows the reasons.".into(),
             ..Problem::default()
         });
     }
-    let mut nodes = recorded.by_cause.clone();
-    nodes.extend(live);
-    rank(&mut nodes);
-    problems.extend(nodes);
+    problems.extend_from_slice(&scanned.by_cause);
     problems.truncate(PROBLEMS_MAX);
     JsonReply::of(&problems)
 }
@@ -354,24 +284,35 @@ mod tests {
 
     #[test]
     fn nodes_with_the_same_cause_are_one_problem() {
-        let mut found = BTreeMap::new();
-        for number in 1..=9_u8 {
+        let nodes = (1..=10_u8).map(|number| {
             let id = NodeId(Uuid::from_u128(number.into()));
             let mut node = NodeRecord::new(id, "ipmi".into(), WallMs(0));
+            node.name = Some(format!("n{number}").into());
             node.interfaces.power = "ipmitool".into();
             let network = if number < 8 { 3 } else { number };
             let info = format!(
                 r#"{{"ipmi_address":"10.1.{network}.{number}","ipmi_username":"a","ipmi_password":"b"}}"#
             );
             node.driver_info = Json::parse(&info).expect("valid");
-            node.provision_state = ProvisionState::CleanFailed;
+            node.provision_state = match number { 10 => ProvisionState::DeployFailed, _ => ProvisionState::CleanFailed };
             node.last_error = Some(
                 format!("BMC 10.1.{network}.{number}:623 did not respond within 4995 ms").into(),
             );
-            let kind = NodeProblem::of(&node).next().expect("it has a fault");
-            let key = (kind, error_pattern(kind, &node), known_rack(&node));
-            let group: &mut Group = found.entry(key).or_default();
-            group.add(&node, Some(WallMs(number.into())));
+            node.provision_updated_at = Some(WallMs(number.into()));
+            node
+        });
+        let (nodes, state, reported): (Vec<_>, _, _) = (
+            nodes.collect(),
+            ClusterState::default(),
+            Reported::default(),
+        );
+        let mut found = Groups::new();
+        for node in &nodes {
+            add(
+                &mut found,
+                node,
+                &findings(&state, node, &reported, WallMs(0))[0],
+            );
         }
         let problems = by_cause(found);
         let summaries: Vec<(u64, &str)> = problems
@@ -383,14 +324,21 @@ mod tests {
             [
                 (
                     7,
-                    "clean failed in 10.1.3.0/24: BMC … did not respond within … ms"
+                    "clean failed in 10.1.3.0/24: for example n1: BMC 10.1.3.1:623 did not respond within 4995 ms"
                 ),
-                (2, "clean failed: BMC … did not respond within … ms")
+                (
+                    2,
+                    "clean failed: for example n8: BMC 10.1.8.8:623 did not respond within 4995 ms"
+                ),
+                (
+                    1,
+                    "deploy failed: BMC 10.1.10.10:623 did not respond within 4995 ms"
+                )
             ]
         );
         let selectors: Vec<_> = problems.iter().flat_map(|one| &one.select).collect();
         let wanted = ["=", "!="].map(|is| format!("state=clean-failed rack{is}10.1.3.0/24"));
-        assert_eq!(selectors, [&wanted[0], &wanted[1]]);
+        assert_eq!(selectors[..2], [&wanted[0], &wanted[1]]);
         assert_eq!(
             problems[0].since.as_deref(),
             Some("1970-01-01T00:00:00+00:00")

@@ -13,10 +13,12 @@ const HEAD = [['Row'], ['Name', 'mono'], ['BMC', 'mono'], ['Protocol'], ['Rack']
 const ACTIONS = { create: 'new', update: 'to update', unchanged: 'unchanged', error: 'with errors' };
 const PROTOCOLS = { redfish: 'Redfish', ipmi: 'IPMI' };
 
+const onlyAdmins = () => el('p', { class: 'none unless-admin' }, 'Sign in as an administrator to add machines.');
+
 /** What a site without machines shows. */
 export const welcome = () => el('section', { class: 'welcome' }, el('h2', {}, 'No machines yet'),
   el('p', {}, 'Begin with a spreadsheet that has the address, the user and the password of each BMC.'),
-  el('a', { class: 'button primary', href: '#/add' }, 'Add machines'));
+  el('a', { class: 'button primary for-admin', href: '#/add' }, 'Add machines'), onlyAdmins());
 
 const base64 = (file) => new Promise((resolve, reject) => {
   const reader = new FileReader();
@@ -87,7 +89,7 @@ export const add = ({ root }) => {
     }
     if (mine === version) show(content);
   };
-  const form = el('form', { class: 'form', onsubmit: check, oninput: () => show() },
+  const form = el('form', { class: 'form for-admin', onsubmit: check, oninput: () => show() },
     el('p', {}, 'A spreadsheet (CSV or XLSX) with a header, such as ', el('code', {}, 'name, bmc, username, password, rack'),
       ', or an inventory of Bifrost, TripleO, EKS Anywhere or NetBox. Only the address and the credentials of each BMC are required. The preview changes nothing.'),
     field('File', file),
@@ -95,6 +97,6 @@ export const add = ({ root }) => {
       field('BMC user', defaults.username), field('BMC password', defaults.password), field('Rack', defaults.rack)),
     el('div', { class: 'submit' }, el('button', {}, 'Preview'), el('label', { class: 'check' }, retry, 'Retry logins that a BMC has refused')));
 
-  root.replaceChildren(heading('Add machines'), section('Add machines from a file', null, form), panels, result);
+  root.replaceChildren(heading('Add machines'), section('Add machines from a file', null, onlyAdmins(), form), panels, result);
   return {};
 };

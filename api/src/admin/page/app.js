@@ -10,6 +10,7 @@ import { fleet } from './fleet.js';
 import { machine } from './machine.js';
 import { operations } from './operations.js';
 import { racks } from './racks.js';
+import { showUser } from './user.js';
 
 const EVERY_MS = 2000;
 const VIEWS = { '': attention, fleet, racks, operations, baselines, cluster, add, events: bmcEvents, node: machine };
@@ -62,12 +63,18 @@ const refresh = async () => {
   running = true;
   const shown = view;
   try {
-    const members = await ask('/admin/v1/members');
+    const [members] = await Promise.all([ask('/admin/v1/members'), showUser()]);
     others = members.members.filter((one) => one.id !== members.me && one.status && one.status !== 'down');
     verdict(members);
     await shown.refresh?.(members);
     offline();
   } catch (error) {
+    if (error.status === 401) {
+      $('dot').className = 'dot';
+      $('verdict').textContent = 'Not signed in';
+      offline();
+      return;
+    }
     $('dot').className = 'dot bad';
     offline(`${error.message}. The data may be stale. Retrying. Other conductors:`, elsewhere());
   } finally {
@@ -89,5 +96,6 @@ document.addEventListener('keydown', (event) => {
 });
 addEventListener('hashchange', () => { open(); $('view').focus({ preventScroll: true }); scrollTo(0, 0); });
 document.addEventListener('visibilitychange', refresh);
+for (const form of document.querySelectorAll('.signin')) form.addEventListener('submit', refresh);
 setInterval(refresh, EVERY_MS);
 open();

@@ -18,12 +18,11 @@ const figures = (summary, stale) => {
   return el('section', { class: 'figures', 'aria-label': 'Fleet summary' },
     figure('Nodes', count(summary.nodes), `${count(on)} on · ${count(off)} off · ${count(summary.nodes - on - off)} unknown`),
     figure('Oldest power state', span(stale.age_ms.max), `median ${span(stale.age_ms.p50)} · p99 ${span(stale.age_ms.p99)}`, stale.alarm ? 'bad-text' : ''),
-    figure('With BMC events', count(stream + subscription), [`${count(stream)} by stream · ${count(subscription)} by subscription · `,
+    stream + subscription > 0 && figure('With BMC events', count(stream + subscription), [`${count(stream)} by stream · ${count(subscription)} by subscription · `,
       el('a', { href: '#/events' }, `${count(Math.max(0, stale.nodes - stream - subscription))} without`)]),
-    figure('Faults', count(faults), Object.entries(summary.fault).map(([name, n]) => `${count(n)} ${name}`).join(' · ') || 'none', faults ? 'bad-text' : ''),
-    figure('In maintenance', count(summary.maintenance), `${count(Math.max(0, summary.maintenance - faults))} set manually`),
+    figure('In maintenance', count(summary.maintenance), `${count(faults)} after a fault`),
     figure('Busy', count(summary.locked), `${count(summary.changing_power)} changing power`),
-    figure('Events for Nova', count(waiting), waiting ? `oldest ${span(summary.outbox.oldest_age_ms)}` : 'all delivered'));
+    (summary.outbox.sending || waiting > 0) && figure('Events for Nova', count(waiting), waiting ? `oldest ${span(summary.outbox.oldest_age_ms)}` : 'all delivered'));
 };
 
 const states = (summary) => {
@@ -43,18 +42,20 @@ const problem = (one) => {
   const exact = isWhole ? `${one.names.join(',')}, ${one.select}` : one.select;
   const select = one.select && fleetLink(exact);
   const others = one.count - Math.min(one.names.length, NAMES);
+  const [title, error] = one.select ? one.what.split(/: (.*)/) : [one.what];
   return el('li', {},
-    el('h3', {}, el('b', { class: 'number' }, count(one.count)), prose(one.what), one.since && el('small', {}, ` for ${since(one.since)}`)),
+    el('h3', {}, el('b', { class: 'number' }, count(one.count)), prose(title), one.since && el('small', {}, ` for ${since(one.since)}`)),
+    error && el('p', { class: 'error' }, prose(error)),
     el('p', {}, prose(one.help)),
     el('p', { class: 'names' },
       one.names.slice(0, NAMES).map((name) => [one.select ? node(name) : el('span', { class: 'mono' }, name), ' ']),
       one.names.length > 0 && others > 0 && `and ${count(others)} more `,
       select && el('a', { href: select }, isWhole ? 'Show in the fleet' : 'Show all with this state in the fleet')),
-    one.decisions.length > 0 && el('div', { class: 'actions' }, decisions(one.decisions, exact)));
+    one.decisions.length > 0 && el('div', { class: 'actions for-admin' }, decisions(one.decisions, exact)));
 };
 
 export const attention = ({ root }) => {
-  const parts = [el('div', {}), el('div', {}), el('div', {}), el('div', {})];
+  const parts = [el('div', {}), el('div', { class: 'urgent' }), el('div', {}), el('div', {})];
   const drawTop = drawer();
   const drawCorrections = drawer();
   const drawProblems = drawer();

@@ -2,9 +2,11 @@
 // @ts-check
 
 /** @import { BulkPreview, BulkRequest, BulkSummary } from 'admin-api' */
+/** @import { Role } from './user.js' */
 
 import { get } from './api.js';
-import { confirm, count, el, machines, trouble } from './draw.js';
+import { capitalized, confirm, count, el, machines, trouble } from './draw.js';
+import { LIFECYCLE } from './lifecycle.js';
 import { follow } from './progress.js';
 
 const NAMES = 20;
@@ -21,24 +23,22 @@ const NAMES = 20;
 
 /**
  * @typedef {{ title: string, note?: string, yes?: string, did?: string, first?: string }} Texts
- * @typedef {Texts & { name: string, needsReason?: boolean, isEmergency?: boolean, form?: Form }} Action
+ * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, isEmergency?: boolean, form?: Form }} Action
  */
 
 /** @type {Action[]} */
 export const ACTIONS = [
-  { name: 'on', title: 'Power on', note: 'Starts are paced for each rack.' },
-  { name: 'off', title: 'Power off' },
-  { name: 'reboot', title: 'Reboot', note: 'Starts are paced for each rack.' },
-  { name: 'set-maintenance', title: 'Set maintenance', needsReason: true },
-  { name: 'end-maintenance', title: 'End maintenance' },
-  { name: 'sync', title: 'Read power state', did: 'requested' },
-  { name: 'release', title: 'Release', note: 'Their instances end.' },
-  { name: 'erase', title: 'Erase and release', note: 'Their instances end. All disks are overwritten, which can take hours.' },
-  { name: 'retire', title: 'Retire', note: 'They get no further instance.', needsReason: true },
-  { name: 'remove', title: 'Remove', note: 'Nodes without an instance are deleted. Their machines are neither switched nor erased.' },
+  { name: 'on', title: 'Power on', role: 'power', note: 'Starts are paced for each rack.' },
+  { name: 'off', title: 'Power off', role: 'power' },
+  { name: 'reboot', title: 'Reboot', role: 'power', note: 'Starts are paced for each rack.' },
+  { name: 'set-maintenance', title: 'Set maintenance', role: 'power', needsReason: true },
+  { name: 'end-maintenance', title: 'End maintenance', role: 'power' },
+  { name: 'sync', title: 'Read power state', role: 'admin', did: 'requested' },
+  ...LIFECYCLE,
   {
     name: 'emergency-off',
     title: 'Emergency power-off',
+    role: 'power',
     isEmergency: true,
     note: 'Deployments, cleanings and other operations on them will fail.',
   },
@@ -66,7 +66,7 @@ const question = (plan, note) => {
     special.length > 0 && el('b', {}, `Of these: ${special.join(', ')}.`),
     plan.skipped > 0 && `Skipped because they are in maintenance: ${count(plan.skipped)}.`,
     note,
-    ...(plan.effects ?? []).map(({ cause, nodes }) => `${listed(nodes)} ${cause.replace(/^./, (first) => first.toUpperCase())}.`),
+    ...(plan.effects ?? []).map(({ cause, nodes }) => `${nodes.length < plan.matching ? listed(nodes) : ''} ${capitalized(cause)}.`),
   ]
     .filter(Boolean)
     .map((line) => el('p', {}, line));

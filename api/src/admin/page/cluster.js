@@ -39,7 +39,7 @@ const lock = (one) => [
   node(one.name ?? one.node), [one.purpose, el('span', { class: 'sub' }, one.action)], one.step ?? '–', one.holder, span(one.age_ms),
   one.overdue ? el('span', { class: 'bad-text' }, 'exceeded') : deadline(one) ?? 'for each step',
   one.request_id ? `${one.request_id.slice(0, 12)}…` : '–',
-  el('button', { class: 'danger', type: 'button', onclick: () => breakLock(one) }, 'Break')];
+  el('button', { class: 'danger for-admin', type: 'button', onclick: () => breakLock(one) }, 'Break')];
 
 export const cluster = ({ root }) => {
   const parts = [el('div', {}), el('div', {})];

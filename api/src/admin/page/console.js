@@ -2,6 +2,7 @@
 
 import { ask, confirm, el, section, table, trouble } from './draw.js';
 import { terminal } from './terminal.js';
+import { hasRole } from './user.js';
 
 const PAUSE_MS = 1000;
 /** Between two reads, so that a machine that prints all the time costs 30 requests a second at most. */
@@ -119,7 +120,7 @@ export const serialConsole = (node) => {
       // While a conductor is taken over, the screen stays and keeps the keyboard.
       if (!record) return;
       graphical = record.console_interface === 'redfish-graphical';
-      root.hidden = !graphical && !['ipmitool-socat', 'redfish-ssh'].includes(record.console_interface);
+      root.hidden = !hasRole('member') || (!graphical && !['ipmitool-socat', 'redfish-ssh'].includes(record.console_interface));
       enabled = !root.hidden && record.console_enabled;
       [open.hidden, status.hidden] = [!enabled || graphical, !enabled];
       link.hidden ||= !enabled || !graphical;

@@ -43,7 +43,7 @@ export const corrections = (report) => {
     report.unreachable > 0 && `${count(report.unreachable)} more once their BMCs respond`,
     report.queued > 0 && `${count(report.queued)} queued`,
   ];
-  return section('Power corrections', notes.filter(Boolean).join(' · '), el('div', { class: 'actions' },
+  return section('Power corrections', notes.filter(Boolean).join(' · '), el('div', { class: 'actions for-admin' },
     !report.hold && button('Hold corrections', hold),
     (report.hold || report.total > 0) && button('Resume all', () => decide('resume')),
     report.total > 0 && button('Accept all', () => decide('accept'))));

@@ -6,12 +6,14 @@
 
 import { listed } from './bulk.js';
 import { confirm, count, el, field, machines, table } from './draw.js';
+import { hasRole } from './user.js';
 
 /** `MACHINES_MAX` in model/src/rollout.rs. */
 const ROLLOUT_MAX = 20000;
 /** `WAIT_MINUTES` in cli/src/deploy.rs. */
 const WAIT_MINUTES = 20;
 const IN_TAB = 'This deployment needs the tab to stay open, and does not begin with one machine of each model.';
+const ONLY_ADMINS = 'The cluster runs deployments by itself only for administrators.';
 const YES = 'Erase and deploy';
 const TEXT = { autocomplete: 'off', spellcheck: 'false' };
 
@@ -53,6 +55,7 @@ const previewOf = ({ machines: plans, warnings, raid }, total) => [
  * @param {BulkPreview} plan
  */
 const whyNoRollout = (plan) => {
+  if (!hasRole('admin')) return ONLY_ADMINS;
   if (plan.as_of == null) return 'The cluster runs deployments by itself only from feature level 4.';
   return plan.matching > ROLLOUT_MAX && `The cluster runs deployments by itself only for up to ${count(ROLLOUT_MAX)} machines.`;
 };
@@ -66,7 +69,7 @@ const startRollout = async (send, deploy, canary) => {
   );
   if (refusal === 403) {
     // The user has not agreed to erase many disks without a canary.
-    const text = `The cluster runs deployments by itself only for administrators. ${IN_TAB}`;
+    const text = `${ONLY_ADMINS} ${IN_TAB}`;
     if (await confirm('Deploy from this tab?', el('p', {}, text), YES)) await send({ deploy });
   }
   // The check can take minutes. A user who has begun something else gets only the link in the panel.
@@ -114,4 +117,4 @@ const form = (plan) => {
 };
 
 /** @type {Action} */
-export const DEPLOY = { name: 'deploy', title: 'Deploy', yes: YES, did: 'deployed', first: 'Checking the image…', form };
+export const DEPLOY = { name: 'deploy', title: 'Deploy', role: 'member', yes: YES, did: 'deployed', first: 'Checking the image…', form };

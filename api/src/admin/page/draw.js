@@ -62,6 +62,8 @@ export const tag = (text, kind) => el('span', { class: `tag ${kind ?? ''}` }, te
 /** A message of the conductor, in which backticks enclose commands. */
 export const prose = (text) => text.split(/`([^`]+)`/).map((part, at) => (at % 2 ? el('code', {}, part) : part));
 
+export const capitalized = (text) => text.replace(/^./, (first) => first.toUpperCase());
+
 export const field = (label, input) => el('label', { class: 'field' }, label, input);
 
 export const fleetLink = (select) => `#/fleet?${new URLSearchParams({ select })}`;
@@ -208,7 +210,11 @@ export const confirm = (title, text, yes, reason = false) => new Promise((resolv
   $('ask-label').hidden = !reason;
   dialog.returnValue = 'no';
   $('ask-no').onclick = () => dialog.close('no');
-  dialog.onclose = () => resolve(dialog.returnValue === 'yes' && (reason ? $('ask-input').value.trim() : true));
+  dialog.onclose = () => {
+    // Its fields can hold passwords.
+    $('ask-text').replaceChildren();
+    resolve(dialog.returnValue === 'yes' && (reason ? $('ask-input').value.trim() : true));
+  };
   dialog.showModal();
 });
 

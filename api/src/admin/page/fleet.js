@@ -25,6 +25,8 @@ const SHOWN_MAX = 100000;
 const GROUPS_MAX = 300;
 /** The whole fleet is asked for again after so long; changes come at once. */
 const READ_EVERY_MS = 15000;
+/** For up to `FOLLOWED_MAX` machines. A problem that only a conductor knows, such as a silent BMC, does not come as a change. */
+const SMALL_EVERY_MS = 3000;
 
 /** The heading of a group is the filter that selects it. */
 const filter = (key, value) => `${key}=${value.replaceAll(' ', '-') || (key === 'conductor' ? 'none' : '')}`;
@@ -175,7 +177,7 @@ export const fleet = ({ root, query }) => {
     read = began;
     try {
       all = await ask(`/admin/v1/fleet?${new URLSearchParams({ select, limit: SHOWN_MAX })}`);
-      pause = pauseAfter(began, READ_EVERY_MS);
+      pause = pauseAfter(began, all.total <= FOLLOWED_MAX ? SMALL_EVERY_MS : READ_EVERY_MS);
     } catch (error) {
       read = -Infinity;
       // What was typed is wrong, and the conductor is well.

@@ -4,26 +4,42 @@ import { run } from './bulk.js';
 import { serialConsole } from './console.js';
 import { DEPLOY } from './deploy.js';
 import { diskSize, disks, eventSource, loadDetails, memory } from './details.js';
-import { ask, confirm, deadline, drawer, el, fleetLink, prose, section, since, span, table, tag, trouble } from './draw.js';
+import { ask, capitalized, confirm, deadline, drawer, el, fleetLink, prose, section, since, span, table, tag, trouble } from './draw.js';
 import { firmwareAndRaid } from './firmware.js';
+import { historyList } from './history.js';
+import { LIFECYCLE } from './lifecycle.js';
+import { panels } from './progress.js';
 import { healthTag, sensors } from './sensors.js';
 import { CARE, marked, stage } from './status.js';
 
 const VERBS = {
-  enroll: ['manage'], manageable: ['provide', 'inspect'], available: ['manage'], 'clean failed': ['manage'],
+  enroll: ['manage'], manageable: ['inspect'], available: ['manage'], 'clean failed': ['manage'],
   'inspect failed': ['manage'], 'adopt failed': ['manage'], 'clean wait': ['abort'], 'inspect wait': ['abort'],
-  active: ['deleted'], 'wait call-back': ['deleted'], 'deploy failed': ['active', 'deleted'],
+  'deploy failed': ['active'],
   'clean hold': ['abort', 'unhold'], 'deploy hold': ['unhold'], 'service hold': ['abort', 'unhold'], 'service wait': ['abort'],
 };
 
-const LABELS = {
-  manage: 'Make manageable', provide: 'Make available', inspect: 'Inspect hardware', abort: 'Abort', unhold: 'Continue', active: 'Retry deployment', deleted: 'Undeploy',
-};
-const EFFECTS = {
-  provide: 'With automated cleaning, its disks are erased.', active: 'Its disks are erased.', deleted: 'It will be switched off. With automated cleaning, its disks are erased.',
-};
+const LABELS = { manage: 'Make manageable', inspect: 'Inspect hardware', abort: 'Abort', unhold: 'Continue', active: 'Retry deployment' };
+const EFFECTS = { active: 'This overwrites its root disk.' };
 /** The states in which the bulk action `deploy` begins. */
 const DEPLOYABLE = new Set(['enroll', 'manageable', 'available', 'active', 'deploy failed', 'inspect failed']);
+const IN_RESCUE = new Set(['rescue', 'rescue failed', 'unrescue failed']);
+const WITHOUT_INSTANCE = new Set(['enroll', 'manageable', 'available', 'clean failed', 'inspect failed', 'adopt failed']);
+
+/** The actions of `LIFECYCLE` that make sense for a node now. */
+const lifecycle = ({ provision_state: state, maintenance, retired, instance_uuid: instance }) => {
+  const fits = {
+    edit: true,
+    rescue: !maintenance && state !== 'rescue' && (state === 'active' || IN_RESCUE.has(state)),
+    unrescue: !maintenance && IN_RESCUE.has(state),
+    release: !maintenance && state !== 'available' && !(retired && WITHOUT_INSTANCE.has(state)),
+    erase: !maintenance,
+    retire: !retired,
+    unretire: retired,
+    remove: !instance && WITHOUT_INSTANCE.has(state),
+  };
+  return LIFECYCLE.filter((action) => fits[action.name]);
+};
 
 const fact = (name, ...value) => [el('dt', {}, name), el('dd', {}, value)];
 
@@ -57,7 +73,26 @@ const hardware = (details, inventory) => {
 /** The same error has other durations at each attempt. */
 const withoutNumbers = (text) => text?.replaceAll(/\d/g, '');
 
+const NOTE = { kind: 'idle', symbol: 'i' };
+
 const notice = (status, name, text) => text && el('p', { class: `notice ${status.kind}` }, marked(status, [el('b', {}, `${name}: `), prose(text)]));
+
+const problem = ({ what, since: began, error, help }) => el('div', { class: 'notice alarm' },
+  marked(CARE[3], [el('b', {}, capitalized(what)), began && ` for ${since(began)}`]),
+  error && el('p', { class: 'error' }, prose(error)), el('p', {}, prose(help)));
+
+/** Errors that are no problem by themselves, such as that of one request, are shown unless a problem has them. */
+const noticesOf = ({ attention, error }, live) => {
+  const shown = new Set(attention.map((one) => withoutNumbers(one.error)));
+  const once = (text) => !shown.has(withoutNumbers(text)) && shown.add(withoutNumbers(text)) && text;
+  return [
+    ...attention.map(problem),
+    notice(NOTE, 'Boot', once(live?.boot_problem)),
+    notice(NOTE, 'Last error of the BMC', once(live?.bmc_error)),
+    notice(NOTE, 'Last error', once(error)),
+    notice(CARE[1], 'Waiting for', live?.waiting_for),
+  ].filter(Boolean);
+};
 
 /** What differs by nature between any two nodes. */
 const OWN = /^(uuid|name|links|ports|portgroups|states|volume|created_at|updated_at|provision_updated_at|.*_(started|finished)_at|driver_internal_info)(\/|$)/;
@@ -72,9 +107,9 @@ const differences = (one, other) => {
 export const machine = ({ root, rest: name }) => {
   const path = `/v1/nodes/${encodeURIComponent(name)}`;
   const facts = el('dl', { class: 'facts' });
-  const buttons = el('div', { class: 'actions' });
+  const buttons = el('div', { class: 'actions for-power' });
   const timeline = el('ol', { class: 'timeline', tabindex: 0, reversed: true });
-  const history = el('div', {});
+  const history = historyList();
   const compared = el('div', {});
   const title = el('h1', {}, name);
   const drawButtons = drawer();
@@ -87,9 +122,11 @@ export const machine = ({ root, rest: name }) => {
   const serial = serialConsole(path);
   const parts = firmwareAndRaid();
   let other = '';
+  let [uuid, isClosed] = [null, false];
 
-  const act = (text, method, where, body, needsReason) => el('button', {
+  const act = (role, text, method, where, body, needsReason) => el('button', {
     type: 'button',
+    class: `for-${role}`,
     onclick: async () => {
       const agreed = await confirm(`${text}?`, `This applies to node ${name}. ${EFFECTS[body?.target] ?? ''}`, text, needsReason);
       if (!agreed) return;
@@ -113,29 +150,42 @@ export const machine = ({ root, rest: name }) => {
   const form = el('form', { class: 'actions', onsubmit: (event) => { event.preventDefault(); other = event.target.other.value.trim(); compare(); } },
     el('label', {}, 'with ', el('input', { name: 'other', autocomplete: 'off', placeholder: 'another node' })), el('button', {}, 'Compare'));
 
-  root.replaceChildren(
+  const bulk = (action) => el('button', { type: 'button', class: `for-${action.role}`, onclick: () => run(action, uuid, null) }, action.title);
+
+  const content = el('div', { class: 'contents' },
     el('section', {}, title, notices, buttons, el('div', { class: 'columns' }, facts,
-      el('div', {}, el('h2', {}, 'Timeline', el('small', {}, 'newest first')), timeline))),
+      el('div', {}, el('h2', {}, 'History', el('small', {}, 'newest first')), history.root))),
+    section('Recent activity', 'what its conductor has done and seen', timeline),
     section('Hardware and image', inspected, found),
     ...parts.roots,
     serial.root,
     readings.root,
-    section('History', null, history),
     section('Compare', 'only differences', form, compared));
+  const missing = el('section', { hidden: true }, el('h1', {}, name), el('p', { class: 'none' }, 'There is no such node.'));
+  root.replaceChildren(panels, missing, content);
 
   return {
-    close: serial.close,
+    close() {
+      isClosed = true;
+      serial.close();
+    },
     async refresh() {
+      const known = await ask(`/admin${path}`).catch((error) => { if (error.status !== 404) throw error; });
+      uuid = known?.uuid ?? uuid;
+      const [details] = (await loadDetails([uuid])).values();
+      const isRenamed = details && !known;
+      if (isRenamed && !isClosed) location.replace(`#/node/${encodeURIComponent(details.name)}`);
+      [missing.hidden, content.hidden] = [Boolean(details), !details];
+      if (!known || !details) return;
       // The Bare Metal API may want a token that this page does not have.
       let refused = null;
       const orNot = (asked) => asked.catch((error) => { refused = error.message; return null; });
-      const [known, measured, record, events, ports, versions] = await Promise.all([ask(`/admin${path}`), ask(`/admin${path}/sensors`),
+      const [measured, record, events, ports, versions] = await Promise.all([ask(`/admin${path}/sensors`),
         orNot(ask(path)), orNot(ask(`${path}/history?detail=true`)), orNot(ask(`${path}/ports`)), ask(`${path}/firmware`).catch(() => null)]);
       parts.show(record, known.live, versions?.firmware);
       readings.show(measured);
       serial.show(record);
       const node = record ?? known;
-      const [details] = (await loadDetails([known.uuid])).values();
       const bmc = node.driver_info?.redfish_address ?? node.driver_info?.ipmi_address;
       const macs = (ports?.ports ?? []).map((port) => port.address).join(', ');
       const { lock, live } = known;
@@ -145,15 +195,9 @@ export const machine = ({ root, rest: name }) => {
       });
       found.replaceChildren(...hardware(details, inventory));
       inspected.textContent = record?.inspection_finished_at ? `inspected ${since(record.inspection_finished_at)} ago` : record && 'not inspected yet';
-      // Each cause is shown once: the last error often repeats that of the BMC, and a fault has it as its reason too.
-      const cause = live?.bmc_error;
+      // A fault has the last error as its reason.
       const reason = node.maintenance_reason === node.last_error ? '' : node.maintenance_reason;
-      notices.replaceChildren(...[
-        notice(CARE[3], 'Boot', live?.boot_problem),
-        notice(CARE[3], 'Cause', cause),
-        withoutNumbers(details.error) !== withoutNumbers(cause) && notice(CARE[3], 'Last error', details.error),
-        notice(CARE[1], 'Waiting for', live?.waiting_for),
-      ].filter(Boolean));
+      notices.replaceChildren(...noticesOf(details, live));
       title.textContent = node.name ?? node.uuid;
       facts.replaceChildren(...[
         fact('State', marked(stage(state), state), node.target_provision_state && `, target ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
@@ -167,10 +211,9 @@ export const machine = ({ root, rest: name }) => {
         node.maintenance && fact('Maintenance', tag(node.fault ?? 'set manually', 'warn'), ` ${reason ?? ''}`),
         lock && fact('Operation', `${lock.purpose} (${lock.action}${lock.step ? `, step ${lock.step}` : ''}) for ${span(lock.age_ms)}`,
           lock.overdue ? ', past its deadline' : deadline(lock) && `, deadline ${deadline(lock)}`),
-        known.login_refused && fact('Login', `refused for user ${known.login_refused.username}; correct driver_info, or end the maintenance to try again`),
+        details.retired && fact('Retired', node.retired_reason ?? 'yes'),
+        node.description && fact('Description', node.description),
         fact('Rack', el('a', { href: fleetLink(`rack=${known.rack}`) }, known.rack)),
-        known.previous_password?.in_use && fact('Login', 'with the previous password; the BMC refuses the one in driver_info'),
-        known.unreachable_from?.length > 0 && fact('Route', `${known.unreachable_from.join(', ')} cannot reach the BMC`),
         fact('Conductor', known.conductor ?? 'none', known.live_unknown_because && `: ${known.live_unknown_because}`),
         node.instance_uuid && fact('Instance', el('span', { class: 'mono' }, node.instance_uuid)),
         node.uuid && fact('UUID', el('span', { class: 'mono' }, node.uuid)),
@@ -179,14 +222,15 @@ export const machine = ({ root, rest: name }) => {
         macs && fact('Ports', el('span', { class: 'mono' }, macs)),
         record?.owner && fact('Owner', el('span', { class: 'mono' }, node.owner)),
       ].flat().filter(Boolean));
-      const deploy = () => run(DEPLOY, known.uuid, () => { location.hash = fleetLink(known.name ?? known.uuid); });
-      drawButtons([state, node.power_state, node.maintenance, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
-        DEPLOYABLE.has(state) && !node.maintenance && el('button', { type: 'button', onclick: deploy }, 'Deploy'),
-        node.power_state !== 'power on' && act('Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
-        node.power_state !== 'power off' && act('Power off', 'PUT', `${path}/states/power`, { target: 'power off' }),
-        node.power_state !== 'power off' && act('Reboot', 'PUT', `${path}/states/power`, { target: 'rebooting' }),
-        node.maintenance ? act('End maintenance', 'DELETE', `${path}/maintenance`) : act('Set maintenance', 'PUT', `${path}/maintenance`, null, true),
-        ...(VERBS[state] ?? []).map((verb) => act(LABELS[verb], 'PUT', `${path}/states/provision`, { target: verb }))].filter(Boolean))));
+      const actions = lifecycle(node);
+      drawButtons([actions, state, node.power_state, node.maintenance, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
+        DEPLOYABLE.has(state) && !node.maintenance && bulk(DEPLOY),
+        node.power_state !== 'power on' && act('power', 'Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
+        node.power_state !== 'power off' && act('power', 'Power off', 'PUT', `${path}/states/power`, { target: 'power off' }),
+        node.power_state !== 'power off' && act('power', 'Reboot', 'PUT', `${path}/states/power`, { target: 'rebooting' }),
+        node.maintenance ? act('power', 'End maintenance', 'DELETE', `${path}/maintenance`) : act('power', 'Set maintenance', 'PUT', `${path}/maintenance`, null, true),
+        ...(VERBS[state] ?? []).map((verb) => act('member', LABELS[verb], 'PUT', `${path}/states/provision`, { target: verb })),
+        ...actions.map(bulk)].filter(Boolean))));
       const seen = live?.timeline ?? [];
       const all = seen.length && Date.parse(seen.at(-1).at) - Date.parse(seen[0].at);
       drawTimeline(seen, () => timeline.replaceChildren(...(seen.length ? seen.map(({ at, what }, number) => {
@@ -195,8 +239,7 @@ export const machine = ({ root, rest: name }) => {
         return el('li', {}, el('time', { datetime: at }, new Date(at).toLocaleTimeString()), ' ', prose(what),
           took >= 1000 && el('span', { class: 'sub' }, span(took), el('span', { class: 'bar', width: `${(100 * took) / all}%` })));
       }).reverse() : [el('li', {}, 'No events since this conductor took over the node.')])));
-      history.replaceChildren(table([['Time'], ['Type'], ['User'], ['Event', 'wrap']],
-        (events?.history ?? []).slice(-20).reverse().map((one) => [`${since(one.created_at)} ago`, one.event_type, one.user ?? '–', one.event ?? '']), events ? 'No history entries.' : refused));
+      history.show(events?.history ?? [], events ? 'No entries yet.' : refused);
     },
   };
 };

@@ -10,7 +10,7 @@ import { CARE, POWER, marked } from './status.js';
 const ROWS_MAX = 200;
 
 const attention = (care, details) => (care === 3 && details?.problems.length > 0
-  ? el('span', { class: 'problem', title: details.error }, marked(CARE[care], details.problems.join(', ')))
+  ? el('span', { class: 'problem', title: details.attention.find((one) => one.error)?.error }, marked(CARE[care], details.problems.join(', ')))
   : marked(CARE[care]));
 
 const address = (all, at) => all.address[at] ?? (all.silentSet.has(at) ? 'not reported' : '–');
@@ -18,7 +18,7 @@ const address = (all, at) => all.address[at] ?? (all.silentSet.has(at) ? 'not re
 /** `key` sorts the whole fleet, and is also the text unless there is a `cell`. A column without `key` needs the details. */
 const COLUMNS = [
   { title: 'Node', key: (all, at) => all.name[at], cell: (all, at) => node(all.name[at]) },
-  { title: 'Attention', key: (all, at) => -all.care[at], cell: (all, at, details) => attention(all.care[at], details) },
+  { title: 'Attention', kind: 'attention', key: (all, at) => -all.care[at], cell: (all, at, details) => attention(all.care[at], details) },
   { title: 'State', key: (all, at) => all.states[all.state[at]] },
   { title: 'Power', key: (all, at) => POWER[all.power[at]].word },
   { title: 'Address', key: address, isShown: (all) => all.silent.length > 0 || all.address.some(Boolean) },
@@ -41,7 +41,7 @@ export const nodeTable = (select, onChange) => {
   kept = [];
   /** All chosen machines have left the view. The actions must not silently apply to the whole view then. */
   let isLost = false;
-  const rows = el('div', {});
+  const rows = el('div', { class: 'nodes' });
   const scope = el('span', { role: 'status' });
   const draw = drawer();
   let all = null;
@@ -58,11 +58,12 @@ export const nodeTable = (select, onChange) => {
     if (rack) await ask('/admin/v1/racks/assign', 'POST', { select: target(), rack }).catch((error) => trouble(error.message));
   };
   const button = (title, kind, act) => el('button', { type: 'button', class: kind, disabled: true, onclick: () => act().then(onChange) }, title);
-  const bulk = (action, kind) => button(action.title, kind, () => run(action, target(), null, chosen));
-  const buttons = [
-    bulk(DEPLOY, 'primary'), ...ACTIONS.filter((one) => !one.isEmergency).map((one) => bulk(one)), button('Set rack', null, setRack),
-    ...ACTIONS.filter((one) => one.isEmergency).map((one) => bulk(one, 'danger')),
-  ];
+  const bulk = (action, kind = '') => button(action.title, `for-${action.role} ${kind}`, () => run(action, target(), null, chosen));
+  const daily = [bulk(DEPLOY, 'primary'), ...ACTIONS.filter((one) => one.role === 'power').map((one) => bulk(one, one.isEmergency && 'danger'))];
+  const rare = [...ACTIONS.filter((one) => one.role !== 'power').map((one) => bulk(one)), button('Set rack', 'for-admin', setRack)];
+  const buttons = [...daily, ...rare];
+  const toolbar = el('div', { class: 'actions bulk for-power' }, daily,
+    el('details', { class: 'for-member' }, el('summary', {}, 'More'), el('div', { class: 'actions' }, rare)));
 
   const choose = (names, isChosen) => {
     for (const name of names) if (isChosen) chosen.add(name); else chosen.delete(name);
@@ -119,7 +120,7 @@ export const nodeTable = (select, onChange) => {
     draw([by.title, down, more, [...details], first.map((at) => columns.map((one) => one.key?.(all, at)))], () => {
       // The table changes while machines are deployed, which must not move the focus or the columns.
       const [focused, left] = [rows.contains(document.activeElement) && document.activeElement.id, rows.firstChild?.scrollLeft];
-      rows.replaceChildren(table([[header, 'choice'], ...columns.map(head)], first.map(cells), 'No node matches.'),
+      rows.replaceChildren(table([[header, 'choice for-power'], ...columns.map(head)], first.map(cells), 'No node matches.'),
         more > 0 ? el('p', { class: 'none' }, `and ${count(more)} more`) : '');
       rows.firstChild.scrollLeft = left;
       if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
@@ -128,7 +129,7 @@ export const nodeTable = (select, onChange) => {
   }
 
   return {
-    root: section('Nodes', [scope, ' ', clear, ' ', everything], el('div', { class: 'actions bulk' }, buttons), rows),
+    root: section('Nodes', el('span', { class: 'for-power' }, scope, ' ', clear, ' ', everything), toolbar, rows),
     show(fleet) {
       if (fleet !== all) {
         fleet.silentSet = new Set(fleet.silent);

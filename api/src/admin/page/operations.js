@@ -19,8 +19,6 @@ const TITLES = {
   deploy: 'Deploy',
   enroll: 'Add machines',
   fence: 'Fence',
-  rescue: 'Rescue',
-  edit: 'Edit',
   passwords: 'Change BMC passwords',
 };
 
@@ -90,7 +88,7 @@ const updater = (root) => {
 
 /** Its parts are drawn separately, so that progress does not take the focus from a button. */
 const rolloutSection = () => {
-  const parts = [el('div'), el('div', { class: 'actions' }), el('div')];
+  const parts = [el('div'), el('div', { class: 'actions for-admin' }), el('div')];
   const [drawSummary, drawButtons, drawMachines] = parts.map(updater);
   const title = el('h2');
   /** @param {RolloutDetail} one */

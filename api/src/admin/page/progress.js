@@ -18,7 +18,13 @@ addEventListener('beforeunload', (event) => {
   if (panels.querySelector('.unfinished')) event.preventDefault();
 });
 
-const cause = (name) => ({ cause: text, nodes }) => el('li', {},
+/** The cause of a group lacks the words that differ between its machines, so one whole error stands for all. */
+const example = ({ cause, nodes }, errors) => {
+  const first = errors.get(nodes[0]);
+  return nodes.every((one) => errors.get(one) === first) ? first ?? cause : `for example ${nodes[0]}: ${first}`;
+};
+
+const cause = (name, text, nodes) => el('li', {},
   el('h3', {}, el('b', {}, count(nodes.length)), prose(text)),
   el('p', {}, nodes.slice(0, NAMES_MAX).map((one) => [name(one), ' ']), nodes.length > NAMES_MAX && `and ${count(nodes.length - NAMES_MAX)} more`));
 
@@ -40,7 +46,7 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
   panel.scrollIntoView({ block: 'nearest' });
 
   const name = (text) => (hasNodes ? node(text) : el('span', { class: 'mono' }, text));
-  const latest = new Map();
+  const [latest, errors] = [new Map(), new Map()];
   let [done, failed, summary, timer] = [0, 0, null, null];
   const draw = () => {
     clearTimeout(timer);
@@ -59,6 +65,7 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
       latest.set(line.node, [DONE, did]);
     } else {
       failed += 1;
+      errors.set(line.node, line.error);
       // A row that cannot be read has its place as its name.
       latest.set(line.node, [FAILED, [line.place !== line.node && line.place, line.error].filter(Boolean).join(': ')]);
     }
@@ -81,7 +88,7 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
   draw();
   note.replaceChildren(...[problem && el('span', { class: 'bad-text', role: 'alert' }, prose(problem), ' '), done > 0 && next].filter(Boolean));
   note.hidden = !note.hasChildNodes();
-  causes.replaceChildren(...(summary?.causes ?? []).slice(0, ROWS_MAX).map(cause(name)));
+  causes.replaceChildren(...(summary?.causes ?? []).slice(0, ROWS_MAX).map((one) => cause(name, example(one, errors), one.nodes)));
   if (summary?.rollout) headline.replaceChildren(`${title}: started as `, el('a', { href: `#/operations/${summary.rollout}` }, `rollout ${summary.rollout}`));
   return { summary, refusal };
 };

@@ -54,7 +54,7 @@ export const racks = ({ root }) => {
         content.replaceChildren(total === 0 ? welcome() : section('Racks', `${count(found.length)} with ${machines(total)}`,
           all && el('div', { class: 'controls' }, legend(CARE)),
           el('ul', { class: 'racks' }, found.map((one) => rack(one, all, places.get(one.name)))),
-          el('p', { class: 'none' }, 'To move machines to another rack, select them in the fleet.')));
+          el('p', { class: 'none for-admin' }, 'To move machines to another rack, select them in the fleet.')));
       });
     },
   };

@@ -1,0 +1,77 @@
+// The bulk actions for a machine after its first day, as in `baton release`, `rescue`, `edit`, `retire` and `remove`.
+// @ts-check
+
+/** @import { Action, Form } from './bulk.js' */
+
+import { el, field, trouble } from './draw.js';
+
+/** @type {(attributes?: object) => HTMLInputElement} */
+const input = (attributes) => el('input', { autocomplete: 'off', spellcheck: 'false', ...attributes });
+
+/** The browser must not fill in the user's own password. */
+const PASSWORD = { type: 'password', autocomplete: 'new-password' };
+
+/** @type {Form} */
+const rescueForm = () => {
+  const password = input({ ...PASSWORD, required: true });
+  return {
+    fields: [field('Password for the user “rescue”', password)],
+    async submit(send) {
+      await send({ rescue_password: password.value });
+    },
+  };
+};
+
+/** @type {Form} */
+const editForm = (plan) => {
+  const texts = { name: input(), resource_class: input(), description: input() };
+  const [address, password, other, value] = [input(), input(PASSWORD), input({ placeholder: 'extra/asset' }), input()];
+  // A stored password is sent only to the address for which it was given.
+  address.oninput = () => (password.required = address.value !== '');
+  password.oninput = () => (address.required = password.value !== '');
+  value.oninput = () => (other.required = value.value !== '');
+  const forOne = [
+    field('Name', texts.name),
+    el('fieldset', {}, field('New BMC address', address), field('Password of that BMC', password)),
+  ];
+  return {
+    fields: [
+      ...(plan.matching === 1 ? forOne : []),
+      field('Resource class', texts.resource_class),
+      field('Description', texts.description),
+      el('fieldset', {}, field('Another field', other), field('Its text (empty removes it)', value)),
+    ],
+    async submit(send) {
+      const given = Object.entries(texts).map(([key, one]) => [key, one.value.trim()]);
+      const changes = given.filter(([, text]) => text);
+      if (other.value.trim()) changes.push([other.value.trim().replace(/^\//, ''), value.value]);
+      const patch = changes.map(([key, text]) => (text ? { op: 'add', path: `/${key}`, value: text } : { op: 'remove', path: `/${key}` }));
+      const bmc = address.value.trim() ? { address: address.value.trim(), password: password.value } : null;
+      if (patch.length > 0 || bmc) await send({ edit: { patch, bmc } });
+      else trouble('Nothing was changed, because all fields were empty.');
+    },
+  };
+};
+
+/** @type {Action[]} */
+export const LIFECYCLE = [
+  { name: 'edit', title: 'Edit', role: 'member', yes: 'Save', note: 'Fill in only what should change.', form: editForm },
+  {
+    name: 'rescue',
+    title: 'Rescue',
+    role: 'member',
+    note: 'Each will restart into a ramdisk. Its disks stay unchanged.',
+    form: rescueForm,
+  },
+  { name: 'unrescue', title: 'End rescue', role: 'member', note: 'Each will restart into its installed system.' },
+  { name: 'release', title: 'Release', role: 'member', note: 'This ends any instance, and switches its machine off.' },
+  {
+    name: 'erase',
+    title: 'Erase and release',
+    role: 'member',
+    note: 'This ends any instance, and overwrites all disks, which can take hours.',
+  },
+  { name: 'retire', title: 'Retire', role: 'member', note: 'A retired machine gets no further instance.', needsReason: true },
+  { name: 'unretire', title: 'End retirement', role: 'member', note: 'A release then makes a machine available.' },
+  { name: 'remove', title: 'Remove', role: 'admin', note: 'This deletes nodes without an instance. It neither switches nor erases them.' },
+];

@@ -1,0 +1,33 @@
+// Who is signed in. style.css hides what has the class `for-ROLE` from lower roles. The conductor decides what is allowed.
+// @ts-check
+
+import { get } from './api.js';
+import { ask, el } from './draw.js';
+
+/** @typedef {'reader' | 'power' | 'member' | 'admin'} Role */
+
+/** @type {Record<Role, string>} */
+const ROLES = { reader: 'read only', power: 'power only', member: 'member', admin: 'administrator' };
+
+const label = el('span', { id: 'whoami', hidden: true });
+// The refusal says which kind of login the site has, and `ask` shows the form for it.
+const signIn = el(
+  'button',
+  { type: 'button', id: 'signin', hidden: true, onclick: () => ask('/v1/nodes?limit=1').catch(() => null) },
+  'Sign in',
+);
+document.getElementById('signout')?.before(label, signIn);
+
+/**
+ * Whether the user has this role or a higher one.
+ * @param {Role} role
+ */
+export const hasRole = (role) => Object.keys(ROLES).indexOf(document.body.dataset.role ?? '') >= Object.keys(ROLES).indexOf(role);
+
+export const showUser = async () => {
+  const { user, role } = await get('/admin/v1/whoami', {});
+  document.body.dataset.role = role;
+  label.replaceChildren(user ? el('b', { title: user }, user) : '', ' ', el('small', {}, ROLES[role]));
+  label.hidden = !user && role === 'admin';
+  signIn.hidden = Boolean(user) || role === 'admin';
+};
