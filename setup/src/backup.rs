@@ -14,6 +14,7 @@ use baton_config::{Config, Raw};
 use baton_model::ids::WallMs;
 use baton_terminal::output;
 use std::collections::BTreeSet;
+use std::io::Read as _;
 use std::path::Path;
 
 /// The records are often on the same disk, and `baton doctor` wants this much for them.
@@ -26,7 +27,13 @@ const NAME: &str = "%Y-%m-%dT%H%M%S%.3fZ.backup";
 const NOT_RESTORED: [&str; 4] = ["join", "peers", "conductor_id", "data_dir"];
 
 /// Creates the key and the directory, which the conductor can list.
-pub(super) fn prepare(layout: &Layout) -> anyhow::Result<()> {
+pub(super) fn prepare(site: &Site, layout: &Layout) -> anyhow::Result<()> {
+    // The operator keeps a copy of only one key.
+    ensure!(
+        site.position == 0 || layout.backup_key().exists(),
+        "backups need the site's {}. Copy it from another conductor, or join again with a new invitation",
+        layout.backup_key().display()
+    );
     credentials::provide_backup_key(layout)?;
     if let Some(parent) = layout.backups.parent() {
         layout::create_directory(parent, 0o755, None, None)?;
@@ -48,7 +55,7 @@ pub(super) fn make(layout: &Layout, is_stale: bool, now: WallMs) -> anyhow::Resu
         "{} is missing. Put it back, or run `baton setup` for a new one",
         layout.backup_key().display()
     );
-    prepare(layout)?;
+    prepare(&site, layout)?;
     let lock = ramdisk::open(&layout.backups)?;
     lock.try_lock().context("another backup is running")?;
     // The records are not encrypted yet, and operators copy the directory of the backups.
@@ -62,7 +69,7 @@ pub(super) fn make(layout: &Layout, is_stale: bool, now: WallMs) -> anyhow::Resu
     let bytes: u64 = parts
         .filter_map(|path| Some(path.metadata().ok()?.len()))
         .sum();
-    remove_all_but(0, &format!("{NAME}.part"), None, layout)?;
+    remove_all_but(0, &format!("{NAME}.part"), |_| true, layout)?;
     let disk = rustix::fs::fstatvfs(&lock)?;
     ensure!(
         disk.f_bavail.saturating_mul(disk.f_frsize) >= bytes + FREE_BYTES_MIN,
@@ -73,7 +80,8 @@ pub(super) fn make(layout: &Layout, is_stale: bool, now: WallMs) -> anyhow::Resu
     let time = jiff::Timestamp::from_millisecond(now.0.try_into()?)?;
     let path = layout.backups.join(time.strftime(NAME).to_string());
     let keys = Keys::read(Some(&layout.backup_key()))?;
-    let mut writer = sealed::Writer::new(Draft::new(&path, Readers::Nobody, layout)?, keys)?;
+    let mut writer =
+        sealed::Writer::new(Draft::new(&path, Readers::Nobody, layout)?, keys.clone())?;
     header.write(layout, |piece| writer.append(piece))?;
     ramdisk::for_each_piece(ramdisk::open(&records)?, "the records", |piece| {
         writer.append(piece)
@@ -83,7 +91,13 @@ pub(super) fn make(layout: &Layout, is_stale: bool, now: WallMs) -> anyhow::Resu
     lock.sync_all()?;
     report("wrote", &path);
     if let Some(kept) = site.backups {
-        remove_all_but(usize::from(kept.get()) - 1, NAME, Some(&path), layout)?;
+        // A former site on this host has left backups with another key.
+        let is_earlier = |other: &Path| {
+            other != path
+                && sealed::Reader::open(other, keys.clone())
+                    .is_ok_and(|mut file| file.read_exact(&mut [0]).is_ok())
+        };
+        remove_all_but(usize::from(kept.get()) - 1, NAME, is_earlier, layout)?;
     }
     output::print(&format!(
         "A restore needs it and a copy of {}.",
@@ -92,11 +106,11 @@ pub(super) fn make(layout: &Layout, is_stale: bool, now: WallMs) -> anyhow::Resu
     Ok(())
 }
 
-/// Of the files whose names have this format, keeps `new` and the latest `count` others.
+/// Of the files whose names have this format, and that `may_go`, keeps the latest `count`.
 fn remove_all_but(
     count: usize,
     format: &str,
-    new: Option<&Path>,
+    may_go: impl Fn(&Path) -> bool,
     layout: &Layout,
 ) -> anyhow::Result<()> {
     let entries = layout.backups.read_dir()?.flatten();
@@ -104,10 +118,7 @@ fn remove_all_but(
         jiff::civil::DateTime::strptime(format, entry.file_name().as_encoded_bytes()).is_ok()
     });
     let paths: BTreeSet<_> = own.map(|entry| entry.path()).collect();
-    let others = paths
-        .iter()
-        .rev()
-        .filter(|path| Some(path.as_path()) != new);
+    let others = paths.iter().rev().filter(|path| may_go(path));
     for path in others.skip(count) {
         files::remove(path).with_context(|| format!("could not remove {}", path.display()))?;
         report("removed ", path);
@@ -206,10 +217,26 @@ pub(super) fn site(
         );
         site.edits
             .retain(|edit| !OF_ONE_CONDUCTOR.contains(&edit.name()));
+        warn_of_former_host(&site);
         site.bmc_address = earlier.and_then(|earlier| earlier.bmc_address);
     }
     (site.conductors, site.position) = (vec![own], 0);
     site.backups = earlier.and_then(|earlier| earlier.backups).or(site.backups);
     site.is_restoring = true;
     Ok(site)
+}
+
+/// Names the edits that mention the host of the backup. Its address may have moved to this host.
+fn warn_of_former_host(site: &Site) {
+    let Conductor { name, address } = site.own();
+    for edit in &site.edits {
+        let value = edit.value.as_ref().and_then(toml::Value::as_str);
+        let mut words = value.unwrap_or_default().split(['/', ':']);
+        if words.any(|word| word == name || word.parse() == Ok(*address)) {
+            let (section, key) = edit.name();
+            output::warn(&format!(
+                "`[{section}] {key}` still names {name}; correct it in baton.toml"
+            ));
+        }
+    }
 }

@@ -154,7 +154,9 @@ pub(super) fn edits(site: &Site, layout: &Layout) -> anyhow::Result<Vec<Edit>> {
     let names: BTreeSet<_> = names.collect();
     let edits = names.into_iter().filter_map(|(section, key)| {
         let [before, value] = [&generated, &found].map(|file| file.get(section)?.get(key));
-        (before != value).then(|| Edit {
+        // An edited file from version 0.3 has never had this line.
+        let is_missing = key == "backup_directory" && value.is_none();
+        (before != value && !is_missing).then(|| Edit {
             section: section.to_owned(),
             key: key.to_owned(),
             value: value.cloned(),

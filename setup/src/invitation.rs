@@ -150,7 +150,8 @@ impl Invitation {
                 Readers::All,
             ),
         ] {
-            if let Some(text) = text {
+            // A host that has survived may have renewed these since the backup.
+            if let Some(text) = text.filter(|_| !(site.is_restoring && path.exists())) {
                 files.update(&path, text, readers)?;
             }
         }

@@ -314,7 +314,7 @@ pub async fn run(
         )?;
     }
     if site.backups.is_some() {
-        backup::prepare(&layout)?;
+        backup::prepare(&site, &layout)?;
     }
     if let Some(boot) = &boot {
         boot.write(&mut files, &layout)?;

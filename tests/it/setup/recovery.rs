@@ -247,6 +247,41 @@ fn status_and_doctor_report_what_a_conductor_lacks_until_it_is_corrected() {
 }
 
 #[test]
+#[ignore = "needs programs"]
+fn backups_and_restores_destroy_nothing_newer_or_foreign() {
+    let lab = Lab::new();
+    succeeds(lab.first("c1").args(["--keep-backups", "1"]));
+    lab.edit(
+        "c1/baton.toml",
+        "[api]",
+        "[api]\npublic_endpoint = 'https://127.0.0.1:443'",
+    );
+    let first = lab.run("c1", 1);
+    let foreign = lab.back_up("c1");
+    fs::write(
+        lab.path("c1/backup.key"),
+        succeeds(&mut lab.baton("cluster key")),
+    )
+    .unwrap();
+    fs::copy(lab.back_up("c1"), lab.path("saved")).unwrap();
+    assert!(lab.path(&foreign).exists());
+
+    succeeds(&mut lab.setup("c1 --renew"));
+    let renewed = lab.read("c1/conductor.key");
+    drop(first);
+    fs::remove_dir_all(lab.path("c1/data")).unwrap();
+    succeeds(&mut lab.setup("c1 --restore saved"));
+    assert_eq!(lab.read("c1/conductor.key"), renewed);
+    let moved = "c5 --restore saved --key c1/backup.key --name c5 --address 127.0.0.5";
+    assert!(succeeds(&mut lab.setup(moved)).contains("public_endpoint` still names c1"));
+
+    succeeds(&mut lab.setup("c1 --invite c2=127.0.0.2"));
+    succeeds(&mut lab.setup("c2 --join c2.invitation"));
+    fs::remove_file(lab.path("c2/backup.key")).unwrap();
+    fails(&mut lab.setup("c2"), "Copy it from another conductor");
+}
+
+#[test]
 #[ignore = "needs root"]
 fn under_systemd_a_site_survives_the_loss_of_one_host_and_of_all() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systemd/run");
