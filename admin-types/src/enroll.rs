@@ -35,6 +35,8 @@ pub struct EnrollRequest {
 pub struct EnrollPreview {
     pub format: String,
     pub warnings: Vec<String>,
+    /// For the request. Null below feature level 4.
+    pub as_of: Option<u64>,
     pub machines: Vec<EnrollMachine>,
 }
 

@@ -38,7 +38,7 @@ impl AdminArgs {
         self.conductor()
     }
 
-    /// Ignores `baton login`, for the commands that concern one certain conductor.
+    /// Ignores `baton login`, for the commands that concern one conductor or its configuration.
     pub(super) fn conductor(&self) -> Result<AdminClient, ClientError> {
         AdminClient::new(&load(self.config.as_deref())?, self.admin.as_deref())
     }

@@ -22,6 +22,7 @@ use baton_model::port::BoxFuture;
 use clap::Subcommand;
 use clap_complete::engine::ArgValueCompleter;
 use futures_util::future::LocalBoxFuture;
+use serde_json::json;
 use std::path::PathBuf;
 
 /// Commands about nodes and their machines.
@@ -47,6 +48,9 @@ pub enum FleetCommand {
         /// Name, UUID, BMC address or MAC address of the node.
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
+        /// The node in `baton node show NODE`.
+        #[arg(hide = true)]
+        shown: Option<String>,
         /// As text or JSON.
         #[command(flatten)]
         form: FormatArgs,
@@ -83,13 +87,21 @@ pub enum FleetCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// Names or UUIDs of nodes.
         #[arg(add = ArgValueCompleter::new(names))]
         nodes: Vec<String>,
         /// Record the Redfish resources of the node's BMC in this new directory, with serial
         /// numbers, addresses, names and passwords redacted. `baton bmc-sim --tree` replays the
         /// recording.
-        #[arg(long, value_name = "FOLDER", requires = "nodes")]
+        #[arg(
+            long,
+            value_name = "FOLDER",
+            requires = "nodes",
+            conflicts_with = "json"
+        )]
         record: Option<PathBuf>,
     },
     /// Write diagnostic data to a new file. It contains names, addresses and console output, but
@@ -98,6 +110,9 @@ pub enum FleetCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// The file to create.
         file: PathBuf,
     },
@@ -250,6 +265,9 @@ pub enum FleetCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// How to connect to Ironic.
         #[command(flatten)]
         ironic: IronicArgs,
@@ -326,8 +344,15 @@ impl FleetCommand {
                     admin,
                     node,
                     form,
+                    shown,
                     watch,
                 } => {
+                    if shown.is_some() && node != "show" {
+                        return Err(ClientError::new(
+                            "`baton node` shows one node; `baton --help` lists the commands that change nodes",
+                        ));
+                    }
+                    let node = shown.unwrap_or(node);
                     let operator = admin.operator()?;
                     if watch {
                         return repeat(async || operator.node(&node, false).await, print).await;
@@ -357,6 +382,7 @@ impl FleetCommand {
                 }
                 Self::Doctor {
                     admin,
+                    form,
                     nodes,
                     record,
                 } => {
@@ -368,7 +394,7 @@ impl FleetCommand {
                                 "cannot read /etc/baton/baton.toml, so this checks the default configuration; use sudo or --config",
                             );
                         }
-                        return doctor::run(&config, check_start, print).await;
+                        return doctor::run(&config, check_start, form.output(print)).await;
                     }
                     let operator = admin.operator()?;
                     if let Some(folder) = record {
@@ -381,12 +407,14 @@ impl FleetCommand {
                     // Otherwise the loaded configuration might not be the conductor's.
                     let deploys_here = admin.admin.is_none() && config.deploy.listen.is_some();
                     let known = (admin.config.is_some() || deploys_here).then_some(&config);
-                    return doctor::examine_nodes(&operator, known, &nodes, print).await;
+                    return doctor::examine_nodes(&operator, known, &nodes, form.output(print))
+                        .await;
                 }
-                Self::SupportBundle { admin, file } => {
+                Self::SupportBundle { admin, form, file } => {
                     let config = load(admin.config.as_deref())?;
                     let operator = admin.conductor()?;
-                    support::write(&operator, &config, check_start, &file).await?
+                    let text = support::write(&operator, &config, check_start, &file).await?;
+                    form.either(&json!({"file": file.to_string_lossy()}), text)
                 }
                 Self::Lock(LockCommand::List(ReportArgs { admin, form })) => {
                     admin.operator()?.locks(form.is_json()).await?
@@ -404,9 +432,9 @@ impl FleetCommand {
                 }
                 Self::IgnoreUpdate { admin, form, node } => {
                     let path = format!("/admin/v1/nodes/{node}/ignore-update");
-                    admin.operator()?.post(&path, serde_json::json!({})).await?;
+                    admin.operator()?.post(&path, json!({})).await?;
                     let text = format!("{node} no longer waits for the running tasks of its BMC");
-                    form.either(&serde_json::json!({"node": node}), text)
+                    form.either(&json!({"node": node}), text)
                 }
                 Self::Enroll { admin, form, args } => {
                     return admin
@@ -457,6 +485,7 @@ impl FleetCommand {
                 }
                 Self::Import {
                     admin,
+                    form,
                     ironic,
                     nodes,
                     driver_info,
@@ -489,7 +518,7 @@ impl FleetCommand {
                         verify_ca,
                         at_once,
                         skips_confirmation: yes,
-                        print,
+                        out: form.output(print),
                         warn,
                     };
                     return if undo {
@@ -513,7 +542,7 @@ pub enum MembersCommand {
     Status(ReportArgs),
     /// Remove this conductor from the cluster. It hands over its nodes, exits, and stays out until
     /// `baton cluster join`. Refused if the others would have no majority.
-    Leave(AdminArgs),
+    Leave(ReportArgs),
     /// Remove a failed conductor from the cluster.
     Remove {
         /// The conductor that receives the request.
@@ -567,6 +596,9 @@ pub enum MembersCommand {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
         /// The file to create.
         file: PathBuf,
         /// Use the data of this conductor without checking that it is up to date, for a cluster
@@ -587,7 +619,10 @@ impl MembersCommand {
                 Self::Status(ReportArgs { admin, form }) => {
                     admin.operator()?.status(form.is_json()).await
                 }
-                Self::Leave(admin) => admin.conductor()?.leave().await,
+                Self::Leave(ReportArgs { admin, form }) => {
+                    let text = admin.conductor()?.leave().await?;
+                    Ok(form.either(&json!({"left": true}), text))
+                }
                 Self::Remove {
                     admin,
                     form,
@@ -620,8 +655,14 @@ impl MembersCommand {
                     let operator = admin.operator()?;
                     operator.transfer_leader(conductor.as_deref(), &form).await
                 }
-                Self::Backup { admin, file, stale } => {
-                    admin.conductor()?.backup(&file, stale).await
+                Self::Backup {
+                    admin,
+                    form,
+                    file,
+                    stale,
+                } => {
+                    let text = admin.conductor()?.backup(&file, stale).await?;
+                    Ok(form.either(&json!({"file": file.to_string_lossy()}), text))
                 }
             }
         })

@@ -94,6 +94,8 @@ struct AdminClient {
     lock_wait: Duration,
     /// `[admin] require_yes`
     requires_yes: bool,
+    /// It comes from `baton login`, so this host lacks the files and networks of a conductor.
+    is_remote: bool,
 }
 
 /// Reads the token that a conductor has generated. Root may be reading, and baton's user owns the
@@ -175,6 +177,7 @@ impl AdminClient {
             login_advice: NEEDS_LOGIN,
             lock_wait: Duration::ZERO,
             requires_yes: admin.require_yes,
+            is_remote: false,
         })
     }
 

@@ -101,12 +101,16 @@ fn read(file: &Path) -> Result<String, ClientError> {
 }
 
 fn login_file() -> Result<PathBuf, ClientError> {
-    user::login_file().ok_or_else(|| ClientError::new("set HOME or BATON_LOGIN_FILE"))
+    let text = "commands use the conductor of this host; to log in anyway, name a file in BATON_LOGIN_FILE";
+    Ok(user::login_file()
+        .ok_or_else(|| ClientError::new(text))?
+        .path)
 }
 
 impl Login {
     pub(super) fn stored() -> Result<Option<Self>, ClientError> {
-        let Some(file) = user::login_file().filter(|file| file.exists()) else {
+        let file = user::login_file().filter(|file| file.is_named || file.path.exists());
+        let Some(file) = file.map(|file| file.path) else {
             return Ok(None);
         };
         let damaged = format!(
@@ -170,6 +174,7 @@ impl Login {
             login_advice: " Run `baton login` with valid credentials.",
             lock_wait: Duration::ZERO,
             requires_yes: false,
+            is_remote: true,
         })
     }
 
@@ -190,6 +195,7 @@ impl Login {
 impl LoginArgs {
     /// Checks the credentials, and stores them. Returns the client that uses them.
     pub(super) async fn run(self) -> Result<AdminClient, ClientError> {
+        let file = login_file()?;
         let mut login = match self.url {
             Some(endpoint) => Login {
                 endpoint,
@@ -220,7 +226,6 @@ impl LoginArgs {
             )));
         }
         parse::<WhoAmI>(&client.checked(status, body)?)?;
-        let file = login_file()?;
         login.store(&file).map_err(ClientError::because(format!(
             "could not write {}",
             file.display()

@@ -1,5 +1,6 @@
 //! What the environment says about the person who runs a command.
 
+use crate::Config;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -25,11 +26,27 @@ fn in_config_home(path: &str) -> Option<PathBuf> {
     Some(home?.join(path))
 }
 
-/// Returns the file that `baton login` writes.
+/// The file that `baton login` writes.
+pub struct LoginFile {
+    /// Where it is.
+    pub path: PathBuf,
+    /// `BATON_LOGIN_FILE` names it, so no other site may take its place.
+    pub is_named: bool,
+}
+
+/// Returns `None` if `BATON_LOGIN_FILE` is empty, and by default for who can read a conductor's
+/// configuration: `sudo baton` must reach that conductor when all others are lost.
 #[must_use]
-pub fn login_file() -> Option<PathBuf> {
-    let named = variable("BATON_LOGIN_FILE").map(PathBuf::from);
-    named.or_else(|| in_config_home("baton/login.json"))
+pub fn login_file() -> Option<LoginFile> {
+    let named = std::env::var_os("BATON_LOGIN_FILE");
+    let path = match &named {
+        Some(path) => (!path.is_empty()).then(|| path.into()),
+        None => in_config_home("baton/login.json").filter(|_| Config::file(None).is_none()),
+    };
+    Some(LoginFile {
+        path: path?,
+        is_named: named.is_some(),
+    })
 }
 
 /// Whether a variable names the admin endpoint or its token, which then wins against a login.

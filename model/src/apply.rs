@@ -18,7 +18,7 @@
 
 use crate::command::{
     ActOnNode, BreakLock, Command, DeleteNode, DiscoveredNode, EditNode, Fence, NodeChange,
-    Proposal, Refusal, Reply, Session, by,
+    Proposal, Refusal, Reply, Session, UserAction, by,
 };
 use crate::compat::broken_lock;
 use crate::console;
@@ -40,7 +40,6 @@ use crate::node::steps::{leave_steps, step_of};
 use crate::node::unfinished::Unfinished;
 use crate::node::{cleanup, flash_guard, ramdisk};
 use crate::object::Kind;
-use crate::object::history::UserAction;
 use crate::object::rules::{check_lock, check_release};
 use crate::outbox::EventStatus;
 use crate::port::work::WorkRules;

@@ -40,7 +40,6 @@ use crate::node::provision::{ProvisionState, Verb};
 use crate::node::queued::Queued;
 use crate::node::record::{Fault, NodeRecord, RefusedLogin};
 use crate::node::unfinished::Unfinished;
-use crate::object::history::UserAction;
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Delivery;
 use crate::precondition::Precondition;
@@ -193,6 +192,17 @@ impl Command {
             Self::NextVersion(_) => "next-version",
         }
     }
+}
+
+/// What a user has done to a node.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UserAction {
+    /// The node.
+    pub node: NodeId,
+    /// The user's name.
+    pub user: Box<str>,
+    /// The text of the history row.
+    pub event: Box<str>,
 }
 
 /// See [`Command::ConductorUp`].

@@ -300,6 +300,9 @@ fn every_field_of_every_record_is_imported() {
     let before = both.ironic.records();
 
     assert!(both.import(&[], 0).contains("3 of 3 nodes can be moved"));
+    let report: Value =
+        serde_json::from_slice(&both.command(&["--json"]).output().unwrap().stdout).unwrap();
+    assert_eq!(report["nodes"][2]["succeeded"], true);
     both.baton.assert_has(&BTreeMap::new());
     assert!(
         both.import(&["--move", "full"], 1)

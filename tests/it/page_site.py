@@ -93,7 +93,9 @@ with sync_playwright() as playwright:
     assert states() == {"n0": "manageable", "n1": "manageable"}
     page.get_by_role("button", name="Preview").click()
     page.get_by_label("Trust the certificates of 2 machines").check()
-    page.get_by_role("button", name="Add 4 machines").click()
+    with page.expect_request("**/admin/v1/enroll") as sent:
+        page.get_by_role("button", name="Add 4 machines").click()
+    assert (sent.value.post_data_json or {})["as_of"] > 0, "an emergency stop after the preview must win"
     expect(panel).to_contain_text("4 of 5 done, 1 failed")
 
     # Three machines are selected as a range, and deployed. One of them is in maintenance.

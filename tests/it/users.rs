@@ -15,8 +15,7 @@ use std::process::Command;
 impl Site {
     fn laptop(&self, user: &str, line: &str) -> Command {
         let mut command = self.baton(line);
-        command.env_remove("BATON_LOGIN_FILE");
-        command.env("XDG_CONFIG_HOME", self.path(user));
+        command.env("BATON_LOGIN_FILE", format!("{user}/baton/login.json"));
         command.env("OS_CLIENT_CONFIG_FILE", "c1/clouds.yaml");
         command
     }
@@ -89,11 +88,7 @@ fn users_have_the_rights_of_their_roles_at_all_conductors_until_they_are_revoked
     site.refuses("rita", &format!("power off {node}"), "denied");
     site.refuses("rita", &format!("power off {node} --emergency"), "denied");
     assert_eq!(site.first_machine()["power"], "on");
-    for line in [
-        "edit * --set description=x",
-        "remove *",
-        "release * --erase",
-    ] {
+    for line in ["edit * --set description=x", "release * --erase"] {
         site.refuses("slurm", &format!("{line} --yes"), "denied");
     }
     site.refuses("slurm", "user add eve --role admin", "denied");
@@ -200,7 +195,7 @@ fn the_port_of_the_api_serves_no_admin_route_without_a_login() {
             .map(|name| name.to_uppercase())
         {
             assert_eq!(site.status("", &method, &path), "401", "{method} {path}");
-            if method != "GET" {
+            if method != "GET" || path.ends_with("/redfish") {
                 assert_eq!(
                     site.status(&reader, &method, &path),
                     "403",
@@ -228,7 +223,22 @@ fn the_port_of_the_api_serves_no_admin_route_without_a_login() {
     assert!(!site.path("carl").exists());
     assert_eq!(site.json("carl", "login --os-cloud baton")["user"], "admin");
     succeeds(&mut site.laptop("carl", "logout"));
-    assert!(!site.path("carl/baton/login.json").exists());
+    site.refuses("carl", "nodes", "could not read carl/baton/login.json");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_refused_removal_leaves_the_machine_available() {
+    let site = Site::start(1, "");
+    let node = site.first_node();
+    site.add("max", "member");
+    site.json("max", &format!("release {node} --yes"));
+    site.refuses(
+        "max",
+        &format!("remove {node} --yes"),
+        "baremetal:node:delete",
+    );
+    assert_eq!(site.json("max", "nodes")[0]["provision_state"], "available");
 }
 
 #[test]
@@ -244,6 +254,8 @@ fn commands_that_change_something_print_one_json_document() {
         ("power on * --dry-run", "/names/0"),
         ("power off * --yes", "/done"),
         ("password rotate * --dry-run", "/accounts/0"),
+        ("doctor sim-00000", "/0/result"),
+        ("node show sim-00000", "/uuid"),
         ("rack set r1 *", "/nodes"),
         ("corrections hold --reason work", "/hold/reason"),
         ("corrections resume", "/names"),
@@ -252,9 +264,14 @@ fn commands_that_change_something_print_one_json_document() {
             "/rollout",
         ),
         ("rollout follow 1", "/done"),
+        ("cluster backup records --config c1/baton.toml", "/file"),
+        ("support-bundle bundle --config c1/baton.toml", "/file"),
         ("cluster undrain c1", "/status"),
     ] {
         let result = site.json("ann", line);
         assert!(result.pointer(pointer).is_some(), "{line}: {result}");
     }
+    // A laptop does not have the conductors' files.
+    fs::remove_file(site.path("c1/images/disk.raw")).unwrap();
+    site.json("ann", "doctor sim-00000");
 }

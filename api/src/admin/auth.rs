@@ -79,7 +79,9 @@ impl AdminToken {
         is_open: bool,
     ) -> Result<(), Response> {
         let headers = &request.headers;
-        if request.extensions.get::<OnApiPort>().is_none() && UserToken::of(headers).is_none() {
+        let may_be_remote =
+            request.extensions.get::<OnApiPort>().is_some() || UserToken::of(headers).is_some();
+        if !may_be_remote {
             self.check(request).map_err(AdminError::into_response)?;
             if is_open || self.has_token(headers) {
                 request
@@ -98,7 +100,7 @@ impl AdminToken {
             .identify(request)
             .await
             .map_err(ApiError::into_response)?;
-        if let Err(refused) = authorize(api.policy(), &identity, action(request)) {
+        if let Err(refused) = authorize(api.policy(), &identity, action(request, may_be_remote)) {
             let (mut response, body) = (refused.into_response(), Bytes::new());
             response
                 .extensions_mut()
@@ -152,10 +154,12 @@ fn needs_login(request: &Parts, requires_login: bool) -> bool {
 }
 
 /// Returns the policy action that a caller who has logged in must be allowed for all nodes.
-fn action(request: &Parts) -> Action {
+fn action(request: &Parts, may_be_remote: bool) -> Action {
     let path = request.uri.path();
     if path.starts_with("/v1") {
         PUBLIC
+    } else if may_be_remote && path.ends_with("/redfish") {
+        "baremetal:node:update:driver_info"
     } else if request.method.is_safe() || bulk::is_authorized_by_api(path) {
         READ
     } else if path.ends_with("/power/read") {

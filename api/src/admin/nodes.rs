@@ -4,6 +4,7 @@
 use super::AdminState;
 use super::error::AdminError;
 use super::locks::lock;
+use super::staleness;
 use super::typed::{Accepted, JsonReply, JsonResult};
 use crate::http::out::time;
 use axum::extract::{Path, Query, State};
@@ -13,34 +14,9 @@ use baton_model::machine::{Call, CallResponse, PowerReading};
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::{OwnedBy, owner_of, without_route};
-use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
+use baton_model::port::node::{NodeRequest, NodeResponse};
 use baton_model::state::ClusterState;
 use serde_json::{Map, Value};
-
-/// Renders the in-memory state that the node's conductor reported.
-pub(super) fn live(known: &NodeLive) -> wire::Live {
-    wire::Live {
-        confirmed_at: known.confirmed_at.and_then(time),
-        confirmed_age_ms: known.confirmed_age_ms,
-        next_sync_in_ms: known.next_sync_in_ms,
-        waiting_for: known.waiting_for.clone(),
-        boot_problem: known.boot_problem.clone(),
-        events: known.coverage.name().map(Into::into),
-        no_events_because: known.event_problem.clone(),
-        queued: known.queued,
-        sync_failures: known.sync_failures,
-        bmc_error: known.bmc_error.clone(),
-        rtt_us: known.rtt_us,
-        timeline: known
-            .timeline
-            .iter()
-            .map(|(at, what)| wire::TimelineEntry {
-                at: time(*at),
-                what: what.clone(),
-            })
-            .collect(),
-    }
-}
 
 /// Returns the host name of the node's conductor, and how that conductor was chosen: by an operator
 /// (`pin`) or by hashing (`hash`).
@@ -66,7 +42,7 @@ pub(super) async fn show(
     let node = admin.node(&ident)?;
     let response = admin.request(node.id, NodeRequest::Inspect).await;
     let (known, unknown_because) = match response {
-        Ok(NodeResponse::Live(known)) => (Some(live(&known)), None),
+        Ok(NodeResponse::Live(known)) => (Some(staleness::render_live(&known)), None),
         Ok(_) => (None, Some("no response".to_owned())),
         Err(error) => (None, Some(error.to_string())),
     };

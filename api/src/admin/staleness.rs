@@ -7,6 +7,7 @@
 
 use super::typed::JsonReply;
 use super::{Admin, AdminState};
+use crate::http::out::time;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
 use baton_model::ids::ConductorId;
@@ -143,7 +144,7 @@ async fn render_rows(admin: &Admin, rows: Vec<(ConductorId, StaleNode)>) -> Vec<
                 maintenance: node.maintenance,
                 confirmed: row.confirmed,
                 age_ms: row.age_ms,
-                live: live.as_ref().map(super::nodes::live),
+                live: live.as_ref().map(render_live),
             })
         })
         .collect()
@@ -154,5 +155,30 @@ async fn live(admin: &Admin, row: &StaleNode) -> Option<NodeLive> {
     match timeout(DETAILS_TIMEOUT, request).await {
         Ok(Ok(NodeResponse::Live(live))) => Some(live),
         _ => None,
+    }
+}
+
+/// Renders the in-memory state that the node's conductor reported.
+pub(super) fn render_live(known: &NodeLive) -> wire::Live {
+    wire::Live {
+        confirmed_at: known.confirmed_at.and_then(time),
+        confirmed_age_ms: known.confirmed_age_ms,
+        next_sync_in_ms: known.next_sync_in_ms,
+        waiting_for: known.waiting_for.clone(),
+        boot_problem: known.boot_problem.clone(),
+        events: known.coverage.name().map(Into::into),
+        no_events_because: known.event_problem.clone(),
+        queued: known.queued,
+        sync_failures: known.sync_failures,
+        bmc_error: known.bmc_error.clone(),
+        rtt_us: known.rtt_us,
+        timeline: known
+            .timeline
+            .iter()
+            .map(|(at, what)| wire::TimelineEntry {
+                at: time(*at),
+                what: what.clone(),
+            })
+            .collect(),
     }
 }

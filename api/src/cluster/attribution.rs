@@ -3,12 +3,11 @@
 
 use crate::http::identity::users::NAME_CHARS_MAX;
 use baton_model::authority::authors::is_internal;
-use baton_model::command::Command;
+use baton_model::command::{Command, UserAction};
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::object::ObjectCommand;
-use baton_model::object::history::UserAction;
 use baton_model::port::node::NodeRequest;
 use baton_model::state::StateView;
 use std::collections::BTreeSet;

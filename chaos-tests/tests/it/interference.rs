@@ -124,7 +124,7 @@ fn every_kind_has_a_row() {
 #[test]
 fn every_bulk_action_has_a_row() {
     let paths: Vec<&str> = ROWS.iter().map(|row| row.request(&[]).0).collect();
-    for (name, _) in baton_fleet::kinds::ACTIONS {
+    for name in baton_api::bulk_actions() {
         assert!(paths.contains(&&*format!("bulk/{name}")), "{name}");
     }
 }

@@ -62,9 +62,15 @@ pub(super) async fn examine(
     }
     let ports = operator.get(&format!("{path}/ports")).await?;
     found.push(match list(&ports["ports"]).len() {
-        0 => Err("deployment: no port; the deploy agent finds its node by a MAC address; inspect the node, or add one with `baremetal port create`".to_owned()),
+        0 => Err("deployment: no port; the deploy agent finds its node by a MAC address; run `baton enroll` with its row, or inspect the node".to_owned()),
         count => Ok(format!("ports: {count}")),
     });
+    if operator.is_remote {
+        found.push(Ok(
+            "boot files and image: not checked; run this on a conductor".to_owned(),
+        ));
+        return Ok(found);
+    }
     let verify_ca = config.map(|config| config.default.webserver_verify_ca.clone());
     let verify_ca = verify_ca.unwrap_or_default();
     let conductor = config.map(|config| &config.conductor);

@@ -11,6 +11,7 @@ pub(super) use machine::fetch_with;
 pub(super) use record::record;
 
 use super::{AdminClient, ClientError};
+use crate::args::Output;
 use baton_config::sections::AuthStrategy;
 use baton_config::tls::{CertificateError, authorities, certificates, private_key};
 use baton_config::{Config, Raw};
@@ -20,6 +21,7 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError as Fault, Error, RootCertStore, ServerConfig};
+use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fs::Metadata;
 use std::io::{self, Write as _};
@@ -38,8 +40,28 @@ type CheckResult = Result<String, String>;
 /// returns the first error. The `baton` binary supplies the function, because it needs all crates.
 pub type CheckStart = fn(&Config) -> Result<(), String>;
 
-/// Prefix of the line of a failed check.
-const WRONG: &str = "WRONG";
+/// One line of the report.
+#[derive(Serialize)]
+#[serde(tag = "result", content = "message", rename_all = "lowercase")]
+enum Finding {
+    Note(String),
+    Passed(String),
+    Failed(String),
+}
+
+impl Finding {
+    fn of(found: CheckResult) -> Self {
+        found.map_or_else(Self::Failed, Self::Passed)
+    }
+
+    fn line(&self) -> String {
+        match self {
+            Self::Note(what) => format!("note   {what}"),
+            Self::Passed(what) => format!("ok     {what}"),
+            Self::Failed(what) => format!("WRONG  {what}"),
+        }
+    }
+}
 
 /// A certificate that expires within this time is reported, which leaves enough time to renew it.
 const RENEW_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
@@ -66,9 +88,9 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 pub(super) async fn run(
     config: &Config,
     check_start: CheckStart,
-    print: &dyn Fn(&str),
+    out: Output<'_>,
 ) -> Result<(), ClientError> {
-    report(&lines(config, check_start).await, print)
+    report(&findings(config, check_start).await, out)
 }
 
 /// Checks these nodes and prints the results. `config` is the configuration of a conductor, if
@@ -80,45 +102,49 @@ pub(super) async fn examine_nodes(
     operator: &AdminClient,
     config: Option<&Config>,
     nodes: &[String],
-    print: &dyn Fn(&str),
+    out: Output<'_>,
 ) -> Result<(), ClientError> {
     let mut all = Vec::new();
     for node in nodes {
         let found = machine::examine(operator, config, node).await?;
         all.extend(found.into_iter().map(|found| match found {
-            Ok(what) => line(Ok(format!("{node}: {what}"))),
-            Err(what) => line(Err(format!("{node}: {what}"))),
+            Ok(what) => Finding::Passed(format!("{node}: {what}")),
+            Err(what) => Finding::Failed(format!("{node}: {what}")),
         }));
     }
-    report(&all, print)
+    report(&all, out)
 }
 
-fn line(found: CheckResult) -> String {
-    match found {
-        Ok(what) => format!("ok     {what}"),
-        Err(what) => format!("{WRONG}  {what}"),
+fn report(all: &[Finding], out: Output<'_>) -> Result<(), ClientError> {
+    for finding in all {
+        (out.print)(&finding.line());
     }
-}
-
-fn report(lines: &[String], print: &dyn Fn(&str)) -> Result<(), ClientError> {
-    for line in lines {
-        print(line);
-    }
-    match lines.iter().filter(|line| line.starts_with(WRONG)).count() {
+    out.result(&all);
+    match all
+        .iter()
+        .filter(|one| matches!(one, Finding::Failed(_)))
+        .count()
+    {
         0 => Ok(()),
-        wrong => Err(ClientError::new(format!(
-            "{wrong} of {} checks failed",
-            lines.len()
+        failed => Err(ClientError::new(format!(
+            "{failed} of {} checks failed",
+            all.len()
         ))),
     }
 }
 
 /// Returns the warnings about the configuration and the results of all checks of this host.
+async fn findings(config: &Config, check_start: CheckStart) -> Vec<Finding> {
+    let notes = config.warnings().into_iter().map(Finding::Note);
+    let results = examine(config, check_start).await;
+    notes.chain(results.into_iter().map(Finding::of)).collect()
+}
+
 pub(super) async fn lines(config: &Config, check_start: CheckStart) -> Vec<String> {
-    let notes = config.warnings().into_iter();
-    let notes = notes.map(|warning| format!("note   {warning}"));
-    notes
-        .chain(examine(config, check_start).await.into_iter().map(line))
+    findings(config, check_start)
+        .await
+        .iter()
+        .map(Finding::line)
         .collect()
 }
 

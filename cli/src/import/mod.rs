@@ -15,12 +15,13 @@ mod requests;
 pub use requests::IronicArgs;
 
 use super::{AdminClient, ClientError, list};
+use crate::args::Output;
 use baton_config::VerifyCa;
 use baton_model::hardware::Provided;
 use futures_util::{StreamExt as _, stream};
 use handover::Stage;
 use records::{Outcome, text};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -67,7 +68,7 @@ pub(super) struct Move<'a> {
     pub(super) at_once: usize,
     /// Skip the confirmation prompt.
     pub(super) skips_confirmation: bool,
-    pub(super) print: &'a dyn Fn(&str),
+    pub(super) out: Output<'a>,
     pub(super) warn: &'a dyn Fn(&str),
 }
 
@@ -231,7 +232,7 @@ impl Move<'_> {
         done: [&str; 2],
     ) -> Result<(), ClientError> {
         let all: usize = groups.iter().map(Vec::len).sum();
-        let (mut succeeded, mut failed) = (0, 0);
+        let (mut succeeded, mut failed, mut nodes) = (0, 0, Vec::new());
         let begun = Instant::now();
         let mut reported_at = begun;
         let each = &each;
@@ -244,8 +245,9 @@ impl Move<'_> {
         while let Some((name, result)) = results.next().await {
             succeeded += usize::from(result.is_ok());
             failed += usize::from(result.is_err());
-            let (Ok(message) | Err(message)) = result;
-            (self.print)(&format!("{name}: {message}"));
+            let (Ok(message) | Err(message)) = &result;
+            nodes.push(json!({"node": name, "succeeded": result.is_ok(), "message": message}));
+            (self.out.print)(&format!("{name}: {message}"));
             let ended = succeeded + failed;
             if reported_at.elapsed() >= PROGRESS_EVERY && ended < all {
                 reported_at = Instant::now();
@@ -254,7 +256,8 @@ impl Move<'_> {
                 (self.warn)(&format!("{ended} of {all} nodes; about {minutes} min left"));
             }
         }
-        (self.print)(&format!("{succeeded} of {all} nodes {}", done[0]));
+        (self.out.print)(&format!("{succeeded} of {all} nodes {}", done[0]));
+        self.out.result(&json!({"nodes": nodes}));
         if failed > 0 {
             let text = format!("{failed} of {all} nodes {}", done[1]);
             return Err(ClientError::new(text));

@@ -317,7 +317,7 @@ impl Move<'_> {
             }
             if copied > 0 {
                 let done = if is_trial { "would be" } else { "were" };
-                (self.print)(&format!("{plural} that {done} copied: {copied}"));
+                (self.out.print)(&format!("{plural} that {done} copied: {copied}"));
             }
         }
         is_complete

@@ -63,6 +63,7 @@ impl AdminClient {
             login_advice: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to credentials that this Ironic accepts.",
             lock_wait: LOCK_WAIT,
             requires_yes: false,
+            is_remote: false,
             client,
         })
     }

@@ -3,7 +3,7 @@
 
 use super::Entry;
 use crate::authority::handover;
-use crate::command::{PortEdit, Refusal, Reply};
+use crate::command::{PortEdit, Refusal, Reply, UserAction};
 use crate::ids::{Epoch, NodeId, Revision};
 use crate::inspection::report;
 use crate::json::Json;
@@ -12,7 +12,6 @@ use crate::machine::FoundPort;
 use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
 use crate::object::allocation::{self, Allocate};
-use crate::object::history::UserAction;
 use crate::object::rules::{check_create, check_delete, check_replace};
 use crate::object::{self, Kind, Object, ObjectCommand, PER_NODE_MAX, SERIAL_BITS, history, vif};
 use crate::state::Change;

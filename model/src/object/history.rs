@@ -2,7 +2,8 @@
 //! change, when the Raft log entry of that change is applied.
 
 use super::{Kind, Object, SERIAL_BITS, derived_id};
-use crate::ids::{NodeId, WallMs};
+use crate::command::UserAction;
+use crate::ids::WallMs;
 use crate::json::Json;
 use crate::machine::Health;
 use crate::node::intent::IntentKind;
@@ -10,7 +11,6 @@ use crate::node::power::show;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::state::ClusterState;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// Most rows kept per node; the oldest go first. Ironic keeps 300 in its database.
@@ -24,17 +24,6 @@ pub(crate) const BYTES_MAX: usize = 32 << 10;
 /// Most rows of [`UserAction`]s kept per node: those of about five instances. They are counted
 /// apart, so that a script which edits a node each minute displaces no errors.
 pub const USER_ROWS_MAX: usize = 32;
-
-/// What a user has done to a node. Persisted in the log.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct UserAction {
-    /// The node.
-    pub node: NodeId,
-    /// The user's name.
-    pub user: Box<str>,
-    /// The text of the history row.
-    pub event: Box<str>,
-}
 
 impl UserAction {
     pub(crate) fn row(&self, node: &NodeRecord, host: &str, at: WallMs, serial: u64) -> Object {

@@ -4,6 +4,7 @@
 
 use super::BoxFuture;
 use super::console::{ConsoleRequest, ConsoleResponse};
+use crate::command::UserAction;
 use crate::ids::{ConductorId, NodeId, RequestId, WallMs};
 use crate::json::Json;
 use crate::level::Since;
@@ -15,7 +16,6 @@ use crate::node::power::PowerRequest;
 use crate::node::provision::Verb;
 use crate::node::ramdisk::Heartbeat;
 use crate::node::record::RefusedLogin;
-use crate::object::history::UserAction;
 use crate::rollout::Guard;
 use crate::timeline::Entry;
 use serde::{Deserialize, Serialize};

@@ -52,10 +52,16 @@ async fn records(admin: &Admin, action: Action) -> ClusterState {
     admin.ports.state.copy()
 }
 
+/// Returns the names of the actions.
+#[must_use]
+pub fn bulk_actions() -> [&'static str; ACTIONS.len()] {
+    ACTIONS.map(|(name, _)| name)
+}
+
 fn parse(word: &str) -> Result<Action, AdminError> {
     let found = ACTIONS.iter().find(|(name, _)| *name == word);
     found.map(|(_, action)| *action).ok_or_else(|| {
-        let names = ACTIONS.map(|(name, _)| name).join(", ");
+        let names = bulk_actions().join(", ");
         let text = format!("There is no action '{word}'; use one of {names}.");
         AdminError::not_found(text)
     })
@@ -199,6 +205,19 @@ pub(super) async fn run(
     action
         .check(&request, plan.nodes.len())
         .map_err(AdminError::bad)?;
+    // These first make a node `manageable`, which a later refusal would not undo.
+    let last_step = match action {
+        Action::Remove => Some("baremetal:node:delete"),
+        Action::Retire => Some("baremetal:node:update:retired"),
+        _ => None,
+    };
+    if let Some(rule) = last_step {
+        blocking(|| {
+            plan.nodes
+                .iter()
+                .try_for_each(|node| caller.check(rule, node))
+        })?;
+    }
     let limits = match action {
         Action::EmergencyOff | Action::Fence => Limits::EMERGENCY,
         _ => Limits::new(request.at_once, request.failures),

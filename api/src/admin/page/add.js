@@ -77,12 +77,13 @@ export const add = ({ root }) => {
       if (file.files[0].size > FILE_MIB_MAX * 2 ** 20) throw new Error(`The file is larger than ${FILE_MIB_MAX} MiB.`);
       const given = Object.entries(defaults).filter(([, input]) => input.value).map(([key, input]) => [key, input.value]);
       const body = { file: await base64(file.files[0]), ...Object.fromEntries(given), retry_logins: retry.checked };
-      content = preview(await ask('/admin/v1/enroll/preview', 'POST', body, PREVIEW_LIMIT_MS), (trust, total) => {
+      const planned = await ask('/admin/v1/enroll/preview', 'POST', body, PREVIEW_LIMIT_MS);
+      content = preview(planned, (trust, total) => {
         show();
         // Each retry brings the BMC closer to locking the account.
         retry.checked = false;
         const next = el('a', { href: '#/fleet' }, 'Select machines in the fleet to deploy them');
-        follow({ title: 'Add machines', next, hasNodes: false }, '/admin/v1/enroll', { ...body, trust }, total);
+        follow({ title: 'Add machines', next, hasNodes: false }, '/admin/v1/enroll', { ...body, trust, as_of: planned.as_of ?? undefined }, total);
       });
     } catch (error) {
       content = section('Preview', null, note(el('span', { class: 'bad-text', role: 'alert' }, prose(error.message))));

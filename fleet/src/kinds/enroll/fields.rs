@@ -85,7 +85,7 @@ pub(super) fn patch(
             _ if OF_USERS.contains(&field.as_str()) || !differs(state, node, field, value) => {}
             "uuid" | "driver" => {
                 return Err(format!(
-                    "the row has another `{field}` than the node; correct the row, or delete the node first"
+                    "the row has another `{field}` than the node; correct the row, or delete the node first with `baton remove`"
                 ));
             }
             _ => patch.push(add(&format!("/{field}"), value)),

@@ -105,7 +105,7 @@ impl Login {
         found.protocol = Some(protocol);
         if !wanted.protocols().contains(&protocol) {
             return Err(format!(
-                "the row has another protocol than the node, which uses {}; correct the row, or delete the node first",
+                "the row has another protocol than the node, which uses {}; correct the row, or delete the node first with `baton remove`",
                 word(protocol)
             ));
         }

@@ -239,7 +239,7 @@ impl Matcher {
                 && is_verified(node)
             {
                 return Err(format!(
-                    "the BMC is already enrolled as node {own}; correct the row, or rename the node"
+                    "the BMC is already enrolled as node {own}; correct the row, or rename the node with `baton edit {own} --name`"
                 ));
             }
             claims.push(("node", Claim::Node(node.id)));
