@@ -17,7 +17,7 @@ section! {
     /// Password that every request except `/healthz` and `/readyz` must contain, as
     /// `Authorization: Bearer` or as the HTTP Basic password with any user name. Required if
     /// `listen` is not a loopback address. `baton cluster` also reads this option; set
-    /// `BATON__ADMIN__TOKEN` to keep the password out of the file.
+    /// `BATON__ADMIN__TOKEN` to keep the password out of the file. A user's token works too.
     /// Unset: requests need no token, except for backups; with Keystone, requests that change
     /// something need a login. For backups, the conductor then generates a token and stores it in
     /// its data directory, where `baton` commands on the same machine find it.
