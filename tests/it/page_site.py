@@ -91,11 +91,13 @@ with sync_playwright() as playwright:
     expect(panel).to_contain_text("2 of 5 done, 3 failed")
     expect(panel.locator(".problems")).to_contain_text("certificate")
     assert states() == {"n0": "manageable", "n1": "manageable"}
-    page.get_by_role("button", name="Preview").click()
+    with page.expect_response("**/enroll/preview") as previewed:
+        page.get_by_role("button", name="Preview").click()
     page.get_by_label("Trust the certificates of 2 machines").check()
-    with page.expect_request("**/admin/v1/enroll") as sent:
+    with page.expect_request("**/admin/v1/enroll") as enrolled:
         page.get_by_role("button", name="Add 4 machines").click()
-    assert (sent.value.post_data_json or {})["as_of"] > 0, "an emergency stop after the preview must win"
+    # With this, an emergency stop after the preview wins.
+    assert (enrolled.value.post_data_json or {})["as_of"] == previewed.value.json()["as_of"]
     expect(panel).to_contain_text("4 of 5 done, 1 failed")
 
     # Three machines are selected as a range, and deployed. One of them is in maintenance.
