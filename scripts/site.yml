@@ -78,6 +78,7 @@ nav:
       - reference/tenant-fields.md
       - reference/provision-states.md
       - reference/metrics.md
+      - reference/machine-metrics.md
       - reference/signals.md
       - reference/bad-bmcs.md
       - reference/vendors.md

@@ -18,6 +18,7 @@ mod pending_offs;
 mod power_reports;
 mod probe;
 mod router;
+mod sensor_table;
 pub mod shared;
 mod start;
 pub mod sync_pool;

@@ -6,7 +6,7 @@ use crate::shared::Shared;
 use crate::sync_pool::GetStats;
 use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::level::Feature;
-use baton_model::machine::{SensorCounts, SensorDigest};
+use baton_model::machine::{SensorCounts, SensorDigest, SensorSnapshot};
 use baton_model::port::BoxFuture;
 use baton_model::port::freshness::FreshnessReport;
 use baton_model::port::peer::Peers;
@@ -72,11 +72,14 @@ impl PowerReporter {
             .operations
             .get()
             .filter(|_| self.shared.state.read().has(Feature::Preconditions));
+        let has_racks = self.shared.state.read().has(Feature::RackPower);
+        let racks = has_racks.then(|| self.shared.sensors().racks());
         match self.shared.pool.send(GetStats).await {
             Ok(stats) => Ok(PowerReport {
                 freshness,
                 pool: stats.into(),
                 problems: self.problems(),
+                racks: racks.unwrap_or_default(),
                 operations: list.map(|list| list()).unwrap_or_default(),
                 // An older conductor that asks could not decode it.
                 has_pending_offs: self.shared.lease.has_pending_offs()
@@ -170,7 +173,12 @@ impl PowerReports for PowerReporter {
     }
 
     fn sensors(&self) -> Vec<SensorDigest> {
-        self.shared.sensors().values().copied().collect()
+        let table = self.shared.sensors();
+        table.snapshots().filter_map(|one| one.digest).collect()
+    }
+
+    fn sensors_of(&self, node: NodeId) -> Option<SensorSnapshot> {
+        self.shared.sensors().get(node).cloned()
     }
 
     fn sensor_counts(&self) -> SensorCounts {

@@ -3,6 +3,7 @@
 
 use crate::console::Consoles;
 use crate::pending_offs::{PendingOffs, Suspension};
+use crate::sensor_table::SensorTable;
 use crate::sync_pool::SyncPoolActor;
 use actix::Addr;
 use baton_engine::boot_times::BootTimes;
@@ -12,7 +13,7 @@ use baton_model::command::Session;
 use baton_model::endpoint::BlockPrefix;
 use baton_model::env::{Env, Mono};
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
-use baton_model::machine::{BmcCommand, Call, PowerAction, SensorCounts, SensorDigest};
+use baton_model::machine::{BmcCommand, Call, PowerAction, SensorCounts};
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
@@ -185,7 +186,7 @@ pub struct Shared {
     settings: RwLock<Arc<NodeSettings>>,
     freshness: Mutex<Freshness>,
     boot_times: Mutex<BootTimes>,
-    sensors: Mutex<BTreeMap<NodeId, SensorDigest>>,
+    sensors: Mutex<SensorTable>,
     problems: Mutex<BTreeMap<NodeId, (WallMs, LiveProblem)>>,
     sensor_counts: Mutex<SensorCounts>,
     pub(crate) sensor_sink: OnceLock<Arc<dyn SensorSink>>,
@@ -304,7 +305,7 @@ impl Shared {
     }
 
     /// Locks the latest periodic sensor readings of the nodes that this conductor manages.
-    pub fn sensors(&self) -> MutexGuard<'_, BTreeMap<NodeId, SensorDigest>> {
+    pub(crate) fn sensors(&self) -> MutexGuard<'_, SensorTable> {
         self.sensors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -175,6 +175,11 @@ pub struct Rack {
     pub off: u64,
     pub queued: u64,
     pub attention: u64,
+    /// The power that the `metered` machines draw; null if there are none. Since 0.4.0.
+    pub watts: Option<i64>,
+    /// Number of machines with a periodic reading of their power. Since 0.4.0.
+    #[schemars(with = "u64")]
+    pub metered: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

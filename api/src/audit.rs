@@ -33,7 +33,13 @@ const BODY_CHARS_MAX: usize = 2000;
 /// a password.
 pub(crate) const KEYSTROKES: &str = "keystrokes";
 /// The paths that load balancers and Prometheus read every few seconds.
-const MONITORING: &[&str] = &["/healthcheck", "/healthz", "/readyz", "/metrics"];
+const MONITORING: &[&str] = &[
+    "/healthcheck",
+    "/healthz",
+    "/readyz",
+    "/metrics",
+    "/metrics/machines",
+];
 /// The `previous` hash of the very first line.
 const FIRST: &str = "none";
 
@@ -331,6 +337,7 @@ mod tests {
                 ("GET", "/admin/v1/members", reads),
                 ("GET", "/v1/lookup?addresses=a", false),
                 ("GET", "/metrics", false),
+                ("GET", "/metrics/machines", false),
                 ("POST", "/v1/heartbeat/x", false),
                 ("PUT", "/v1/nodes/heartbeat/states/power", true),
             ] {

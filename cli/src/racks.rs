@@ -35,7 +35,16 @@ pub enum RackCommand {
 }
 
 fn table(wire::Racks { racks }: &wire::Racks) -> String {
-    let mut rows = vec![cells!["NAME", "NODES", "ON", "OFF", "QUEUED", "ATTENTION"]];
+    let mut rows = vec![cells![
+        "NAME",
+        "NODES",
+        "ON",
+        "OFF",
+        "QUEUED",
+        "ATTENTION",
+        "WATTS",
+        "METERED"
+    ]];
     for one in racks {
         rows.push(cells![
             one.name,
@@ -43,7 +52,9 @@ fn table(wire::Racks { racks }: &wire::Racks) -> String {
             one.on,
             one.off,
             one.queued,
-            one.attention
+            one.attention,
+            one.watts,
+            one.metered
         ]);
     }
     columns(&rows)

@@ -9,8 +9,9 @@ use super::interface::CallError;
 use baton_model::env::Mono;
 use baton_model::ids::WallMs;
 use baton_model::machine::{
-    BmcError, Health, Sensor, SensorDigest, SensorPart, SensorReport, SensorSource,
+    BmcError, Health, Sensor, SensorDigest, SensorPart, SensorReport, SensorSnapshot, SensorSource,
 };
+use std::sync::Arc;
 
 /// The maximum number of sensors that are kept. A server with eight GPUs has about 200 sensors of
 /// the kinds that baton reads.
@@ -76,7 +77,9 @@ impl Round {
 /// The latest readings, and the state of the round in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Readings {
+    /// Without the sensors, which snapshots share.
     report: SensorReport,
+    sensors: Arc<Vec<Sensor>>,
     /// The summary of the last round, if it found any sensors.
     digest: Option<SensorDigest>,
     /// The sources that the last search has found, in the form of a `Round` that later rounds start
@@ -171,7 +174,7 @@ impl Readings {
         };
         round.sensors.sort_by_key(|sensor| sensor.kind);
         round.sensors.shrink_to_fit();
-        report.sensors = round.sensors;
+        self.sensors = Arc::new(round.sensors);
         if report.history.len() >= HISTORY_MAX {
             report.history.remove(0);
         }
@@ -188,7 +191,15 @@ impl Readings {
     }
 
     pub(super) fn sensors(&self) -> &[Sensor] {
-        &self.report.sensors
+        &self.sensors
+    }
+
+    pub(super) fn snapshot(&self) -> Option<SensorSnapshot> {
+        Some(SensorSnapshot {
+            at: self.report.history.last()?.0,
+            sensors: Arc::clone(&self.sensors),
+            digest: self.digest,
+        })
     }
 
     /// Whether the last round got all sensors.
@@ -212,6 +223,7 @@ impl Readings {
 
     pub(super) fn report(&self) -> SensorReport {
         SensorReport {
+            sensors: self.sensors.to_vec(),
             is_reading: self.round.is_some(),
             ..self.report.clone()
         }
@@ -227,13 +239,7 @@ mod tests {
     #[test]
     fn the_search_continues_when_a_failed_source_answers() {
         let mut readings = Readings::default();
-        let sensor = Sensor {
-            kind: SensorKind::Fan,
-            name: "Fan".into(),
-            id: None,
-            measure: None,
-            health: Some(Health::Ok),
-        };
+        let sensor = Sensor::of_part(SensorKind::Fan, "Fan", Some(Health::Ok));
         let mut calls = |is_repaired: bool| {
             readings.begin(Mono(0), Mono(1));
             let mut calls = 0;

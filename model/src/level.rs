@@ -187,6 +187,8 @@ features! {
         Preconditions,
         /// The leader checks the quorum before it changes the voters.
         QuorumCheck,
+        /// Conductors report the power consumption of each rack.
+        RackPower,
         /// A node records that its BMC demands a new password, and can get one in `enroll`.
         RequiredPasswordChange,
         /// The API recognises Nova's stale stop of a held node.

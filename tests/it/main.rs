@@ -36,6 +36,7 @@ mod lifecycle;
 mod limits;
 mod live;
 mod locks;
+mod machine_metrics;
 mod manual;
 mod membership;
 mod metal3;

@@ -108,7 +108,7 @@ impl NodeActor {
         };
         let written = work_inputs(&self.shared, &settings, &record);
         let context = context(&self.shared, &settings, &written, &record);
-        let digest = self.core.sensor_digest();
+        let (readings, former) = (self.core.sensor_snapshot(), self.core.record().clone());
         let coverage = self.core.coverage();
         let problem = self.core.problem();
         let effects = self.core.step(context, input);
@@ -118,11 +118,11 @@ impl NodeActor {
             let since = known.map_or(context.wall, |(since, _)| since);
             problems.extend(self.core.problem().map(|new| (self.id, (since, new))));
         }
-        if digest != self.core.sensor_digest() {
-            match self.core.sensor_digest() {
-                Some(digest) => self.shared.sensors().insert(self.id, digest),
-                None => self.shared.sensors().remove(&self.id),
-            };
+        // A new record can have another rack.
+        let (latest, current) = (self.core.sensor_snapshot(), self.core.record());
+        if readings != latest || latest.is_some() && !Arc::ptr_eq(&former, current) {
+            let entry = latest.map(|readings| (readings, current.rack()));
+            self.shared.sensors().set(self.id, entry);
         }
         let (watch, confirmed) = self.core.freshness(context);
         for effect in effects {
@@ -158,7 +158,7 @@ impl NodeActor {
 impl Drop for NodeActor {
     fn drop(&mut self) {
         self.shared.freshness().remove(self.id);
-        self.shared.sensors().remove(&self.id);
+        self.shared.sensors().set(self.id, None);
         self.shared.problems().remove(&self.id);
     }
 }

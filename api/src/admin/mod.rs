@@ -25,6 +25,7 @@ mod error;
 mod fleet;
 pub(crate) mod host_metrics;
 mod locks;
+mod machine_metrics;
 mod members;
 mod nodes;
 mod openapi;
@@ -170,6 +171,7 @@ struct Admin {
     reported: Mutex<reported::LastReported>,
     racks: Cache<baton_admin_types::Racks>,
     watchers: Arc<Semaphore>,
+    scrapes: Arc<Semaphore>,
     operations: Arc<operations::Running>,
     login_tests: Semaphore,
     refused_tests: bmcs::RefusedTests,
@@ -262,6 +264,7 @@ impl AdminApi {
             reported: Mutex::default(),
             racks: Cache::default(),
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
+            scrapes: Arc::new(Semaphore::new(machine_metrics::SCRAPES_MAX)),
             operations: Arc::default(),
             login_tests: Semaphore::new(bmcs::TRIES_MAX),
             refused_tests: bmcs::RefusedTests::default(),
@@ -277,6 +280,7 @@ impl AdminApi {
             .route("/", get(async || page::file("index.html")))
             .route("/page/{file}", get(page::show))
             .route("/metrics", get(metrics))
+            .route("/metrics/machines", get(machine_metrics::scrape))
             .merge(routes::router())
             .fallback(async || AdminError::not_found("Unknown path."))
             .method_not_allowed_fallback(async || {

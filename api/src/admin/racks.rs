@@ -1,4 +1,4 @@
-//! `/admin/v1/racks`: node counts per rack, and the assignment of nodes to racks.
+//! `/admin/v1/racks`: node counts and watts per rack, and the assignment of nodes to racks.
 
 use super::error::AdminError;
 use super::fleet::selected;
@@ -44,9 +44,15 @@ fn count(state: &ClusterState, reported: &Reported, now: WallMs) -> wire::Racks 
         rack.queued += u64::from(node.queued.is_some());
         rack.attention += u64::from(!findings(state, node, reported, now).is_empty());
     }
-    let racks = racks
-        .into_iter()
-        .map(|(name, rack)| wire::Rack { name, ..rack });
+    let racks = racks.into_iter().map(|(name, rack)| {
+        let power = reported.racks.get(&name);
+        wire::Rack {
+            watts: power.map(|sum| (sum.milliwatts + 500) / 1000),
+            metered: Some(power.map_or(0, |sum| sum.nodes)),
+            name,
+            ..rack
+        }
+    });
     wire::Racks {
         racks: racks.collect(),
     }

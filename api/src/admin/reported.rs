@@ -1,9 +1,9 @@
-//! The problems of nodes that only their conductors know, by node.
+//! What only the conductors of nodes know: problems by node, and power consumption by rack.
 
 use super::Admin;
 use super::staleness::reports;
 use baton_model::ids::{NodeId, WallMs};
-use baton_model::port::power::LiveProblem;
+use baton_model::port::power::{LiveProblem, RackPower};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -24,6 +24,7 @@ pub(super) struct Reported {
     /// Nodes whose power state is older than `stale_after`.
     pub(super) stale: BTreeSet<NodeId>,
     pub(super) stale_after: Duration,
+    pub(super) racks: BTreeMap<Box<str>, RackPower>,
 }
 
 /// The last result, for requests that cannot wait for the next one.
@@ -51,6 +52,12 @@ impl Reported {
         let known = reports.iter().filter_map(|(_, one)| one.as_ref().ok());
         let stale_after = admin.ports.power.stale_after();
         let problems = known.clone().flat_map(|report| report.problems.clone());
+        let mut racks = BTreeMap::<_, RackPower>::new();
+        for (name, part) in known.clone().flat_map(|report| &report.racks) {
+            let sum = racks.entry(name.clone()).or_default();
+            sum.milliwatts += part.milliwatts;
+            sum.nodes += part.nodes;
+        }
         let worst = known.flat_map(|report| &report.freshness.worst);
         let stale = worst.filter(|row| u128::from(row.age_ms) > stale_after.as_millis());
         let result = Arc::new(Self {
@@ -59,6 +66,7 @@ impl Reported {
                 .collect(),
             stale: stale.map(|row| row.node).collect(),
             stale_after,
+            racks,
         });
         last(admin).result = Arc::clone(&result);
         result

@@ -10,10 +10,10 @@ use baton_engine::freshness::{Freshness, Watch};
 use baton_model::command::Command;
 use baton_model::driver::BmcTarget;
 use baton_model::env::Mono;
-use baton_model::ids::{ConductorId, LogIndex};
+use baton_model::ids::{ConductorId, LogIndex, NodeId};
 use baton_model::machine::{
     BmcError, Call, CallResponse as MachineAnswer, PowerRead, PowerReading, SensorCounts,
-    SensorDigest,
+    SensorDigest, SensorSnapshot,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{
@@ -54,6 +54,10 @@ impl PowerReports for Reports {
         Vec::new()
     }
 
+    fn sensors_of(&self, _: NodeId) -> Option<SensorSnapshot> {
+        Some(crate::machine_metrics::readings())
+    }
+
     fn stale_after(&self) -> Duration {
         Duration::from_secs(1)
     }
@@ -87,6 +91,7 @@ impl PowerReports for Reports {
             .collect();
         let report = PowerReport {
             operations: Vec::new(),
+            racks: Vec::new(),
             freshness: self.here(worst),
             pool: PoolReport {
                 limit: 32,
@@ -286,7 +291,13 @@ async fn a_token_closes_every_page_to_whoever_does_not_show_it() {
     let world = World::new();
     let token = AdminToken::Configured(Secret::new("s3cret".to_owned()));
     let api = admin_with(&world, &Arc::default(), token);
-    for path in ["/", "/metrics", "/admin/v1/cluster", "/admin/v1/nowhere"] {
+    for path in [
+        "/",
+        "/metrics",
+        "/metrics/machines",
+        "/admin/v1/cluster",
+        "/admin/v1/nowhere",
+    ] {
         let (status, body) = admin_request(&api, Method::GET, path, None).await;
         assert_eq!(status, 401, "{path}");
         assert!(!String::from_utf8_lossy(&body).contains("s3cret"));
@@ -851,6 +862,7 @@ async fn with_keystone_the_admin_api_is_for_operators() {
             ("GET", "/", view),
             ("GET", "/page/app.js", view),
             ("GET", "/metrics", view),
+            ("GET", "/metrics/machines", view),
             ("GET", "/admin/v1/fleet", view),
             (
                 "GET",

@@ -1,7 +1,7 @@
 //! The stable interfaces for programs: the admin API, the metrics, and the JSON output of commands.
 
 #[path = "../../../tests/contract/kept.rs"]
-mod kept;
+pub(crate) mod kept;
 
 use crate::admin::{admin, admin_request, get};
 use crate::world::World;

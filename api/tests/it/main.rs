@@ -19,6 +19,7 @@ mod generated;
 mod limits;
 mod lists;
 mod locks;
+mod machine_metrics;
 mod metrics;
 mod nodes;
 mod objects;

@@ -13,7 +13,8 @@ const INTRODUCTION: &str = "\
 
 Each conductor serves `GET /metrics` on its [admin endpoint](admin-api.md), in the OpenMetrics text
 format. Scrape all conductors. [`alerts.yml`](../alerts.yml) has alert rules, and
-[`grafana.json`](../grafana.json) is a Grafana dashboard.
+[`grafana.json`](../grafana.json) is a Grafana dashboard. The [metrics of each machine](machine-metrics.md)
+have a path of their own.
 
 `baton_conductors` and the metrics that begin with `baton_nodes` describe the whole cluster, so
 aggregate them with `max`. The others describe one conductor. A metric that begins with \"Whether\"

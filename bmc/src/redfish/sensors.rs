@@ -152,6 +152,8 @@ fn of_resource(resource: &Value, system: &str) -> SensorPart {
                 // The `Status` of a `PowerControl` describes the power limit, not the hardware, so
                 // it is ignored. A Gigabyte H262 without a power limit reports `Critical`.
                 health: None,
+                key: None,
+                context: None,
             }));
             let supply = |one| {
                 member(
@@ -197,7 +199,24 @@ fn of_resource(resource: &Value, system: &str) -> SensorPart {
     );
     all.sensors.extend(leaks.sensors);
     all.more.extend(leaks.more);
+    let drive = decode::text(resource, "Name").filter(|_| schema == Some("Drive"));
+    for sensor in all.sensors.iter_mut().filter(|one| one.id.is_none()) {
+        sensor.key = key(drive.as_ref().unwrap_or(&sensor.name), path);
+    }
     all
+}
+
+/// Returns `NAME:STORAGE@SYSTEM` for a drive, as in Ironic. Any other part is `NAME@CHASSIS` or
+/// `NAME@SYSTEM`. `path` is that of the part's resource.
+fn key(name: &str, path: &str) -> Option<Box<str>> {
+    let mut segments = path
+        .split('/')
+        .skip_while(|one| !matches!(*one, "Systems" | "Chassis"));
+    let key = match (segments.nth(1)?, segments.next(), segments.next()) {
+        (system, Some("Storage" | "SimpleStorage"), Some(id)) => format!("{name}:{id}@{system}"),
+        (parent, ..) => format!("{name}@{parent}"),
+    };
+    Some(decode::printable(&key).into())
 }
 
 /// Returns the leak detector that a resource is, or else the links that can lead to one. A chassis
@@ -288,13 +307,8 @@ fn health_sensor(part: &Value, kind: SensorKind) -> Sensor {
     let name = ["Name", "FanName", "MemberId"]
         .into_iter()
         .find_map(|key| decode::text(part, key));
-    Sensor {
-        kind,
-        name: name.unwrap_or_else(|| kind.as_str().into()),
-        id: None,
-        measure: None,
-        health: decode::health(&part["Status"]).filter(|_| is_present(part)),
-    }
+    let health = decode::health(&part["Status"]).filter(|_| is_present(part));
+    Sensor::of_part(kind, name.unwrap_or_else(|| kind.as_str().into()), health)
 }
 
 /// Returns a sensor with the name, health and measured value of a part.
@@ -302,6 +316,7 @@ fn value_sensor(part: &Value, unit: Unit, pointers: &[&str]) -> Sensor {
     let measures = is_present(part) && part["Status"]["State"] != "Disabled";
     Sensor {
         measure: measure(part, unit, pointers).filter(|_| measures),
+        context: decode::text(part, "PhysicalContext").filter(|_| unit == Unit::Celsius),
         ..health_sensor(part, unit.kind())
     }
 }

@@ -162,7 +162,7 @@ pub(super) fn value_for(
                     }
                     "prometheus_exporter" => note(
                         "instead of `prometheus_exporter`, the admin endpoint serves the sensors \
-                         at /metrics",
+                         at /metrics/machines",
                     ),
                     other => note(&format!("baton does not have {}", own.shown(other))),
                 }

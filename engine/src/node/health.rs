@@ -13,8 +13,8 @@ use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
 use baton_model::machine::{
-    BmcError, Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorDigest, SensorKind,
-    SensorPart, SensorReport,
+    BmcError, Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorKind, SensorPart,
+    SensorReport, SensorSnapshot,
 };
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::kept::Kept;
@@ -50,10 +50,10 @@ pub(super) struct SensorState {
 }
 
 impl NodeCore {
-    /// Returns a summary of the last readings, if the sensors are read periodically.
+    /// Returns the last readings, if the sensors are read periodically.
     #[must_use]
-    pub fn sensor_digest(&self) -> Option<SensorDigest> {
-        self.periodic_sensors()?.readings.digest()
+    pub fn sensor_snapshot(&self) -> Option<SensorSnapshot> {
+        self.periodic_sensors()?.readings.snapshot()
     }
 
     /// Returns the last readings.
@@ -195,8 +195,8 @@ impl NodeCore {
         }
         // A BMC need not include a leak in the health of the system.
         let leak = self
-            .sensor_digest()
-            .and_then(|digest| digest.worst[SensorKind::Leak as usize]);
+            .periodic_sensors()
+            .and_then(|one| one.readings.digest()?.worst[SensorKind::Leak as usize]);
         let health = health.max(leak);
         let health = health.filter(|_| context.settings.health);
         (health != recorded).then(|| {

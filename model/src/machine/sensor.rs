@@ -9,6 +9,7 @@ use super::health::Health;
 use crate::ids::WallMs;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// The kind of part or quantity that a sensor monitors.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -62,7 +63,7 @@ impl SensorKind {
 }
 
 /// The unit of a measurement.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Unit {
     /// Degrees Celsius.
     Celsius,
@@ -127,6 +128,12 @@ impl Measure {
     pub fn value(self) -> f64 {
         f64::from(self.thousandths) / 1000.0
     }
+
+    /// The number in thousandths, for exact sums.
+    #[must_use]
+    pub fn thousandths(self) -> i64 {
+        self.thousandths.into()
+    }
 }
 
 /// What identifies a sensor besides its name.
@@ -157,6 +164,13 @@ pub struct Sensor {
     pub measure: Option<Measure>,
     /// The health that the BMC reports.
     pub health: Option<Health>,
+    /// The `sensor_id` in metrics of a Redfish sensor without `id`. Only the node's conductor needs
+    /// it.
+    #[serde(skip)]
+    pub key: Option<Box<str>>,
+    /// The `PhysicalContext` of a Redfish temperature. Only the node's conductor needs it.
+    #[serde(skip)]
+    pub context: Option<Box<str>>,
 }
 
 impl Sensor {
@@ -171,6 +185,8 @@ impl Sensor {
             id: None,
             measure: None,
             health,
+            key: None,
+            context: None,
         }
     }
 
@@ -244,6 +260,26 @@ impl SensorDigest {
             of_kind.filter_map(|sensor| sensor.health).max()
         });
         Self { peaks, worst }
+    }
+}
+
+/// The last readings of a machine. Cheap to clone, and to compare with its clones.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SensorSnapshot {
+    /// When they were read.
+    pub at: WallMs,
+    /// The readings, by kind.
+    pub sensors: Arc<Vec<Sensor>>,
+    /// Their summary; `None` if a later read has failed.
+    pub digest: Option<SensorDigest>,
+}
+
+impl SensorSnapshot {
+    /// Returns the power that the machine draws. BMCs do not mark which reading is the total, so
+    /// this is the highest one.
+    #[must_use]
+    pub fn consumption(&self) -> Option<Measure> {
+        self.digest?.peaks[Unit::Watts as usize]
     }
 }
 

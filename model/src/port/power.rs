@@ -5,7 +5,7 @@ use super::BoxFuture;
 use super::freshness::FreshnessReport;
 use crate::ids::{ConductorId, NodeId, WallMs};
 use crate::level::Since;
-use crate::machine::{SensorCounts, SensorDigest};
+use crate::machine::{SensorCounts, SensorDigest, SensorSnapshot};
 use crate::rollout::Counts;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -26,6 +26,18 @@ pub struct PowerReport {
     /// The fleet operations that it runs for clients.
     #[serde(with = "Since::<4>")]
     pub operations: Vec<OperationReport>,
+    /// The power consumption of its machines, by rack.
+    #[serde(with = "Since::<4>")]
+    pub racks: Vec<(Box<str>, RackPower)>,
+}
+
+/// The power consumption of those machines of a rack that report it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct RackPower {
+    /// The sum.
+    pub milliwatts: i64,
+    /// The number of these machines.
+    pub nodes: u64,
 }
 
 /// A fleet operation that runs for a client.
@@ -121,6 +133,9 @@ pub trait PowerReports: Send + Sync {
 
     /// The last readings of each node owned here whose sensors are read periodically.
     fn sensors(&self) -> Vec<SensorDigest>;
+
+    /// The last readings of a node, if it is owned here and its sensors are read periodically.
+    fn sensors_of(&self, node: NodeId) -> Option<SensorSnapshot>;
 
     /// Returns the counters of sensor reads since this process started.
     fn sensor_counts(&self) -> SensorCounts;

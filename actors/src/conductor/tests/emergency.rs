@@ -28,6 +28,7 @@ impl Peers for Others {
     ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>> {
         let response = self.0.lock().unwrap()[usize::from(of.0 == 3)];
         let report = response.map(|has_pending_offs| PowerReport {
+            racks: Vec::new(),
             freshness: Default::default(),
             pool: Default::default(),
             problems: Vec::new(),

@@ -31,6 +31,7 @@ const rack = (one, all, places = []) => {
   return el('li', { class: 'rack' },
     el('h3', {}, el('a', { href: fleetLink(`rack=${one.name}`) }, one.name), el('small', {}, machines(one.nodes))),
     el('p', {}, power.filter(Boolean).join(' · ')),
+    one.metered > 0 && el('p', {}, `${count(one.watts)} W`, one.metered < one.nodes && ` from ${count(one.metered)} of ${machines(one.nodes)}`),
     el('p', {}, one.attention > 0 ? marked(CARE[3], `${count(one.attention)} with problems`) : 'no problems'),
     places.length > 0 && el('ul', {}, places.slice(0, SLOTS_MAX).map(slot(all))),
     places.length > SLOTS_MAX && el('p', {}, `and ${count(places.length - SLOTS_MAX)} more`));

@@ -41,6 +41,8 @@ pub(super) fn resource(core: &mut Core, now: Mono, prefix: &str, name: &str) -> 
             member[key] = (u32::from(value) * u32::from(gauge.step)).into();
             if unit == Unit::Rpm {
                 member["ReadingUnits"] = "RPM".into();
+            } else if unit == Unit::Celsius {
+                member["PhysicalContext"] = if number == 0 { "Intake" } else { "CPU" }.into();
             }
             member
         });

@@ -165,14 +165,12 @@ impl<'a> SensorRecord<'a> {
             _ => (None, None),
         };
         Sensor {
-            kind: self.kind,
-            name: name.trim().into(),
             id: Some(SensorId::Ipmi {
                 number: self.number,
                 sensor_type: self.sensor_type,
             }),
             measure,
-            health,
+            ..Sensor::of_part(self.kind, name.trim(), health)
         }
     }
 

@@ -59,11 +59,8 @@ impl Hardware {
         if let SensorSource::Record(id) = source {
             next = id + u16::from(self.has_no_end);
             part.sensors.push(Sensor {
-                kind: SensorKind::Fan,
-                name: "Fan".into(),
-                id: None,
                 measure: Measure::new(4200.0, Unit::Rpm),
-                health: self.fan,
+                ..Sensor::of_part(SensorKind::Fan, "Fan", self.fan)
             });
         }
         part.more.push(SensorSource::Record(next));
