@@ -73,6 +73,8 @@ pub struct Counters {
     pub requests: u64,
     /// Connections accepted.
     pub connections: u64,
+    /// Bytes on Redfish connections in both directions, including those of TLS.
+    pub tcp_bytes: u64,
     /// Full TLS handshakes.
     pub handshakes_full: u64,
     /// Resumed TLS handshakes.
@@ -112,6 +114,7 @@ impl Counters {
         self.strays += other.strays;
         self.requests += other.requests;
         self.connections += other.connections;
+        self.tcp_bytes += other.tcp_bytes;
         self.handshakes_full += other.handshakes_full;
         self.handshakes_resumed += other.handshakes_resumed;
         self.power_reads += other.power_reads;

@@ -20,6 +20,7 @@ use hyper::{Method, Request, StatusCode, Uri};
 use rustls::HandshakeKind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Waker;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -90,7 +91,7 @@ impl Conversation<'_> {
     ) -> Result<HttpResponse, BmcError> {
         Counters::add(&self.shared.counters.requests);
         let mut kept = self.link.stream.take().filter(|_| self.may_reuse(safety));
-        if let Some(stream) = kept.take_if(|stream| stream.is_usable()) {
+        if let Some(stream) = kept.take_if(|stream| stream.is_usable(Waker::noop())) {
             self.count_attempt_once();
             let request = self.build(method, path, credentials, body);
             match exchange(stream, request, self.body_max).await {

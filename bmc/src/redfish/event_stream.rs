@@ -1,16 +1,17 @@
 //! A stream of server-sent events from a BMC. It has a connection of its own, and uses the Redfish
 //! session of the other calls. It never logs in.
 
-use super::exchange::{ExchangeError, OpenResponse, X_AUTH_TOKEN};
+use super::exchange::{ExchangeError, X_AUTH_TOKEN};
+use super::open_response::OpenResponse;
 use super::sse::Parser;
 use super::stats::Counters;
-use super::stream::Connector;
+use super::stream::{Connector, Stream};
 use super::{CallScope, ConnectError, RedfishClient, decode};
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::port::BoxFuture;
 use baton_model::port::machine::EventStream;
-use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
-use hyper::{Method, StatusCode};
+use hyper::Method;
+use hyper::header::{ACCEPT, HeaderValue};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -36,7 +37,7 @@ pub(super) const ALL_IN_USE: &str =
     "this conductor has its maximum of event streams; see [redfish] event_streams_max";
 
 struct Reader {
-    response: OpenResponse,
+    response: OpenResponse<Stream>,
     parser: Parser,
     /// Bytes since the last pause.
     bytes: usize,
@@ -127,12 +128,10 @@ impl RedfishClient {
         Counters::add(&shared.counters.connections);
         Counters::add(&shared.counters.requests);
         let (head, response) = OpenResponse::get(stream, request).await.map_err(broken)?;
-        let kind = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
-        let is_stream = kind.is_some_and(|kind| kind.starts_with(MEDIA_TYPE.as_bytes()));
-        if !head.status.is_success() || !is_stream {
-            let status = head.status.as_u16();
-            let advice = match head.status {
-                StatusCode::FORBIDDEN => "; check the role of the account",
+        let status = head.status;
+        if !(200..300).contains(&status) || !head.content_type.starts_with(MEDIA_TYPE) {
+            let advice = match status {
+                403 => "; check the role of the account",
                 _ => "",
             };
             return Err(format!(

@@ -8,11 +8,9 @@
 use super::stream::Stream;
 use baton_model::causes::with_causes;
 use bytes::{Bytes, BytesMut};
-use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1;
 use hyper::header::HeaderName;
-use hyper::http::response::Parts;
 use hyper::{HeaderMap, Method, Request, StatusCode, Version, header};
 use hyper_util::rt::TokioIo;
 use std::error::Error;
@@ -29,7 +27,7 @@ pub(super) const X_AUTH_TOKEN: HeaderName = HeaderName::from_static("x-auth-toke
 /// collection of 1024 members has 60 KiB.
 pub(super) const BODY_BYTES_MAX: usize = 256 * 1024;
 /// Maximum size of a response head; also hyper's read buffer limit. Real heads stay under 2 KiB.
-const HEAD_BYTES_MAX: usize = 32 * 1024;
+pub(super) const HEAD_BYTES_MAX: usize = 32 * 1024;
 /// How long the body of a 401 or 403 may take. It must end before the call does, or a refused
 /// login would be taken for a timeout, and be repeated.
 const REFUSAL_BODY_WAIT: Duration = Duration::from_secs(1);
@@ -94,38 +92,6 @@ pub(super) async fn exchange(
         body: body.unwrap_or_default(),
     };
     Ok((response, stream))
-}
-
-/// A response whose body is read while it arrives. Dropping it closes the connection.
-pub(super) struct OpenResponse {
-    driver: Driver<Full<Bytes>>,
-    body: Incoming,
-    _sender: http1::SendRequest<Full<Bytes>>,
-}
-
-impl OpenResponse {
-    /// Sends the request, and waits for the head of the response.
-    pub(super) async fn get(
-        stream: Stream,
-        request: Request<Full<Bytes>>,
-    ) -> Result<(Parts, Self), ExchangeError> {
-        let (mut sender, mut driver) = Driver::handshake(stream).await?;
-        let response = driver.wait_for(pin!(sender.send_request(request))).await;
-        let (head, body) = response.map_err(|error| classify(&error))?.into_parts();
-        Ok((
-            head,
-            Self {
-                driver,
-                body,
-                _sender: sender,
-            },
-        ))
-    }
-
-    /// Returns the next chunk of the body; `None` at its end.
-    pub(super) async fn chunk(&mut self) -> Result<Option<Bytes>, ExchangeError> {
-        next_data(&mut self.driver, &mut self.body).await
-    }
 }
 
 /// Reads the body, and fails if it exceeds `max` bytes. A body that arrives in a single chunk is

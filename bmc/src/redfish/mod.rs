@@ -48,6 +48,7 @@ mod light;
 mod login_history;
 mod media;
 mod multipart;
+mod open_response;
 mod overrides;
 mod parts;
 mod pool;
@@ -70,6 +71,7 @@ mod tls_error;
 mod tls_handshake;
 #[cfg(feature = "openssl")]
 mod tls_openssl;
+mod tls_stream;
 mod upload;
 mod virtual_cd;
 
@@ -273,7 +275,8 @@ impl RedfishClient {
 
     /// Unlocks a link. If the link was removed from the pool while it was locked, also closes its
     /// Redfish session, which would otherwise leak.
-    fn release(&self, held: OwnedMutexGuard<Link>) {
+    fn release(&self, mut held: OwnedMutexGuard<Link>) {
+        held.watch_connection();
         if held.is_retired() && held.session.is_some() {
             let link = Arc::clone(OwnedMutexGuard::mutex(&held));
             drop(held);

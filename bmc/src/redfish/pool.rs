@@ -7,7 +7,7 @@
 //! Expiry uses the clock algorithm. The entries form a ring, and each call advances a "hand" by one
 //! entry. If that entry has been idle for `connection_idle`, its connection is closed. If it has
 //! been idle for `target_idle`, the link is dropped. So the pool is bounded without a background
-//! task.
+//! task. Each call also frees the connections that BMCs have closed since the last call.
 //!
 //! Invariant: a link is marked `retired` at the moment it is removed from the table. No later call
 //! uses a retired link to log in. If a running call still holds the link, that call closes the
@@ -26,7 +26,8 @@ use hyper::Uri;
 use hyper::header::HeaderValue;
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::{Wake, Waker};
 use std::time::Duration;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
@@ -107,6 +108,8 @@ pub(super) struct Link {
     pub(super) subscription: Option<Box<Subscription>>,
     /// Set when the link is removed from the table. The flag is shared with the link's `Entry`.
     retired: Arc<AtomicBool>,
+    /// An [`IdleWaker`], if the link is in the pool.
+    waker: Waker,
 }
 
 impl Link {
@@ -135,7 +138,14 @@ impl Link {
             upload: None,
             subscription: None,
             retired,
+            waker: Waker::noop().clone(),
         }
+    }
+
+    /// Drops the connection if the BMC has closed it, and otherwise has the pool notice when it
+    /// does. Until the next read, it would take a socket at both ends, and 5 KiB for TLS.
+    pub(super) fn watch_connection(&mut self) {
+        self.stream.take_if(|stream| !stream.is_usable(&self.waker));
     }
 
     /// Whether the link has left the table. If so, the caller must look up the BMC again.
@@ -155,6 +165,22 @@ impl Link {
         self.systems = None;
         self.system = None;
         self.reset = None;
+    }
+}
+
+/// The links on whose idle connections something has arrived. A link is added once for each
+/// `watch_connection`, and each call empties the list.
+type Readable = Arc<Mutex<Vec<Weak<AsyncMutex<Link>>>>>;
+
+struct IdleWaker {
+    link: Weak<AsyncMutex<Link>>,
+    readable: Readable,
+}
+
+impl Wake for IdleWaker {
+    fn wake(self: Arc<Self>) {
+        let mut readable = self.readable.lock().unwrap_or_else(PoisonError::into_inner);
+        readable.push(Weak::clone(&self.link));
     }
 }
 
@@ -205,6 +231,7 @@ pub(super) struct Pool {
     /// when dropped.
     pub(super) open: Arc<AtomicUsize>,
     table: Mutex<Table>,
+    readable: Readable,
 }
 
 #[derive(Default)]
@@ -227,6 +254,7 @@ impl Pool {
             started: Instant::now(),
             open: Arc::default(),
             table: Mutex::default(),
+            readable: Arc::default(),
         }
     }
 
@@ -241,6 +269,7 @@ impl Pool {
     /// Returns two things: the link of the BMC `target`, which is created if needed, and the links
     /// that were retired during this lookup.
     pub(super) fn link(&self, target: &Arc<RedfishTarget>) -> (Retired, Vec<Retired>) {
+        self.drop_closed_connections();
         let now = self.now_ms();
         let mut table = self.lock();
         let mut retired = Vec::new();
@@ -257,9 +286,15 @@ impl Pool {
             self.make_room(&mut table, &mut retired);
         }
         let gone = Arc::new(AtomicBool::new(false));
-        let link = Link::new(Arc::clone(target), Arc::clone(&gone));
+        let link = Arc::new_cyclic(|own| {
+            let (link, readable) = (Weak::clone(own), Arc::clone(&self.readable));
+            AsyncMutex::new(Link {
+                waker: Arc::new(IdleWaker { link, readable }).into(),
+                ..Link::new(Arc::clone(target), Arc::clone(&gone))
+            })
+        });
         let entry = Arc::new(Entry {
-            link: Arc::new(AsyncMutex::new(link)),
+            link,
             target: Arc::clone(target),
             used_ms: AtomicU64::new(now),
             used_since_hand: AtomicBool::new(true),
@@ -268,6 +303,17 @@ impl Pool {
         table.entries.insert(Arc::clone(target), Arc::clone(&entry));
         table.ring.push_back(Arc::clone(&entry));
         (Arc::clone(&entry.link), retired)
+    }
+
+    fn drop_closed_connections(&self) {
+        let readable = self.readable.lock();
+        let links = std::mem::take(&mut *readable.unwrap_or_else(PoisonError::into_inner));
+        for link in links.iter().filter_map(Weak::upgrade) {
+            // A call that holds the link checks the connection when it ends.
+            if let Ok(mut link) = link.try_lock() {
+                link.watch_connection();
+            }
+        }
     }
 
     /// Advances the clock hand: closes idle connections and retires idle links.

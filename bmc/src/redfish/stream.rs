@@ -221,11 +221,11 @@ impl Stream {
 
     /// Whether the connection can carry a request: it is open, and no unsolicited data has arrived.
     /// The check needs no system call while the socket is idle. As a side effect, it processes
-    /// pending TLS messages, such as session tickets.
-    pub(super) fn is_usable(&mut self) -> bool {
+    /// pending TLS messages, such as session tickets. `waker` is woken when more arrives.
+    pub(super) fn is_usable(&mut self, waker: &Waker) -> bool {
         let mut byte = [0_u8; 1];
         let mut buffer = ReadBuf::new(&mut byte);
-        let mut cx = Context::from_waker(Waker::noop());
+        let mut cx = Context::from_waker(waker);
         Pin::new(self).poll_read(&mut cx, &mut buffer).is_pending()
     }
 }
@@ -238,15 +238,7 @@ impl AsyncRead for Stream {
     ) -> Poll<io::Result<()>> {
         match &mut self.io {
             Io::Plain(tcp) => Pin::new(tcp).poll_read(cx, buffer),
-            // Simple servers close a connection without a TLS `close_notify`. Treat that as a
-            // normal end of the stream, as Python's `ssl` and curl do. A truncated response is
-            // still detected, because it is shorter than announced or its JSON is incomplete.
-            Io::Tls(tls) => match Pin::new(tls.as_mut()).poll_read(cx, buffer) {
-                Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                    Poll::Ready(Ok(()))
-                }
-                read => read,
-            },
+            Io::Tls(tls) => Pin::new(tls.as_mut()).poll_read(cx, buffer),
             #[cfg(feature = "openssl")]
             Io::OpenSsl(tls) => Pin::new(&mut tls.stream).poll_read(cx, buffer),
         }

@@ -5,13 +5,12 @@ use super::tls::{self, TicketSlot, TlsConfig};
 use super::tls_error::{self, HandshakeError};
 #[cfg(feature = "openssl")]
 use super::tls_openssl;
+use super::tls_stream::TlsStream;
 use baton_model::driver::redfish::RedfishTarget;
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use std::sync::Arc;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 pub(super) enum Io {
     Plain(TcpStream),
@@ -91,14 +90,13 @@ impl Handshake<'_> {
         let mut config = self.shared.config.clone();
         let store: Arc<TicketSlot> = Arc::clone(self.tickets);
         config.resumption = Resumption::store(store);
-        let tls = TlsConnector::from(Arc::new(config))
-            .connect(self.name.clone(), tcp)
+        let tls = TlsStream::connect(Arc::new(config), self.name.clone(), tcp)
             .await
             .map_err(|error| tls_error::explain(&error, self.target, self.shared.minimum))?;
         let chain = tls.get_ref().1.peer_certificates().unwrap_or_default();
         // A resumed session would show the rejected certificate again, whichever the BMC has then.
         tls::check_pin(self.target, chain).inspect_err(|_| self.tickets.clear())?;
-        Ok(Io::Tls(Box::new(tls)))
+        Ok(Io::Tls(tls))
     }
 
     #[cfg(feature = "openssl")]

@@ -7,6 +7,11 @@
 //! number in the name of the first new node, and the first value that `patch` writes.
 //!
 //! Prints one line of JSON: seconds, requests, and p50, p99 and maximum latency in milliseconds.
+//!
+//! The modules are further tools of the benchmarks, with arguments of their own.
+
+mod delay;
+mod redfish;
 
 use anyhow::{Context as _, bail};
 use http_body_util::{BodyExt as _, Full};
@@ -77,6 +82,8 @@ impl Connection {
             .uri(path)
             .header("host", "localhost")
             .header("content-type", "application/json")
+            // For the Keystone of `scripts/fleet/tokens.py`. Without one, it has no effect.
+            .header("x-auth-token", "project-0")
             .header("x-openstack-ironic-api-version", "1.99")
             .body(Full::new(Bytes::from(body)))?;
         self.sender.ready().await?;
@@ -212,6 +219,14 @@ fn at(sorted: &[Duration], percent: usize) -> f64 {
 
 fn main() -> anyhow::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    match &arguments[..] {
+        [tool, rest @ ..] if tool == "delay" => return delay::run(rest),
+        [tool, rest @ ..] if tool == "redfish" => return runtime.block_on(redfish::run(rest)),
+        _ => {}
+    }
     let [what, count, connections, ports, nodes, rest @ ..] = &arguments[..] else {
         bail!("usage: baton-load KIND COUNT CONNECTIONS PORT[,PORT...] NODES [FIRST]");
     };
@@ -224,9 +239,6 @@ fn main() -> anyhow::Result<()> {
     });
     let ports: Vec<u16> = ports.split(',').map(str::parse).collect::<Result<_, _>>()?;
     let connections: usize = connections.parse()?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
     runtime.block_on(async {
         let begin = Instant::now();
         let workers: Vec<_> = (0..connections)

@@ -215,6 +215,13 @@ pub enum Fault {
     /// Serves only one request per Redfish connection: closes the connection when a second request
     /// arrives.
     OneRequest,
+    /// Closes Redfish connections without requests. Connections that are open already stay.
+    ClosesIdle {
+        /// How long it waits for a request.
+        after_ms: u64,
+    },
+    /// The system and the BIOS settings are as large as those of a real server.
+    LargeResources,
     /// Reports a serial number of non-text bytes, like a machine whose serial number was never
     /// programmed.
     NoSerial,
@@ -285,6 +292,8 @@ pub enum FaultKind {
     InternalError,
     SlowMedia,
     OneRequest,
+    ClosesIdle,
+    LargeResources,
     NoSerial,
     ForeignDisks,
     Update,
@@ -356,6 +365,8 @@ impl Fault {
             Self::InternalError { .. } => FaultKind::InternalError,
             Self::SlowMedia { .. } => FaultKind::SlowMedia,
             Self::OneRequest => FaultKind::OneRequest,
+            Self::ClosesIdle { .. } => FaultKind::ClosesIdle,
+            Self::LargeResources => FaultKind::LargeResources,
             Self::NoSerial => FaultKind::NoSerial,
             Self::ForeignDisks => FaultKind::ForeignDisks,
             Self::Update { .. } => FaultKind::Update,
@@ -414,6 +425,7 @@ impl Fault {
             Self::ResetMidBody { fraction: p } => fraction("reset-mid-body", p),
             Self::InternalError { fraction: p } => fraction("internal-error", p),
             Self::SlowMedia { for_ms } => length("slow-media", "for_ms", for_ms),
+            Self::ClosesIdle { after_ms } => length("closes-idle", "after_ms", after_ms),
             Self::OtherUpdate { for_ms } => length("other-update", "for_ms", for_ms),
             Self::Silent
             | Self::WrongState { .. }
@@ -426,6 +438,7 @@ impl Fault {
             | Self::Update { .. }
             | Self::OldTasks { .. }
             | Self::OneRequest
+            | Self::LargeResources
             | Self::DeadStreams
             | Self::LostSubscriptions
             | Self::EventFlood

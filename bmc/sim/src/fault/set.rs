@@ -137,6 +137,15 @@ impl Faults {
         })
     }
 
+    /// How long a Redfish connection stays open without a request, if that is limited.
+    #[must_use]
+    pub fn idle_timeout(&self) -> Option<Duration> {
+        self.find(|fault| match fault {
+            Fault::ClosesIdle { after_ms } => Some(Duration::from_millis(after_ms)),
+            _ => None,
+        })
+    }
+
     /// How long power-on is refused after a power-off.
     #[must_use]
     pub fn power_on_delay(&self) -> Duration {

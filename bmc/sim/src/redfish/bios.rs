@@ -30,7 +30,10 @@ fn factory(core: &Core) -> Map<String, Value> {
         "NumaNodesPerSocket": 1, "ProcVirtualization": true, "BootRetry": "Enabled",
         "AssetTag": format!("sim-{:05}", core.number),
     });
-    settings.as_object().cloned().unwrap_or_default()
+    let mut settings = settings.as_object().cloned().unwrap_or_default();
+    let further = super::registry::further_settings(core);
+    settings.extend(further.map(|name| (name, "Enabled".into())));
+    settings
 }
 
 impl Bios {

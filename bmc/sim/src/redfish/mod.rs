@@ -215,7 +215,7 @@ impl RedfishService {
             }
             ((_, _, Some("LogServices")), _) => event_log::handle(core, request, rest),
             (("Registries", file, language), (None, None)) => {
-                registry::handle(request, (file, language))
+                registry::handle(core, request, (file, language))
             }
             (("Managers", _, Some("VirtualMedia")), (one, two)) if is_manager => {
                 self.media.handle(core, now, request, [one, two, last])

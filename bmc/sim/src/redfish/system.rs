@@ -16,6 +16,7 @@ use baton_model::machine::{PowerAction, PowerReading};
 use hyper::Method;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
+use std::sync::LazyLock;
 use uuid::Uuid;
 
 /// The JSON key of the boot override in a `PATCH` body, with its quotes.
@@ -194,8 +195,14 @@ fn serial(number: u32) -> String {
 }
 
 /// Initial capacity of the buffer for a system's JSON. The capacity is a little more than the
-/// longest such JSON, so that the buffer never has to grow.
+/// longest such JSON without `FURTHER_PROPERTIES`.
 const SYSTEM_BYTES: usize = 2560;
+
+/// With these, a system has 8 KB. Recorded ones of Dell, HPE and Lenovo have 6.6 to 10.2 KB.
+static FURTHER_PROPERTIES: LazyLock<String> = LazyLock::new(|| {
+    let property = |number| format!(r#","VendorProperty{number:03}":"NotApplicable""#);
+    (0..180).map(property).collect()
+});
 
 /// Writes the system's JSON without serde, because this body is requested thousands of times a
 /// second. The values come from the simulator and need no JSON escaping.
@@ -290,7 +297,11 @@ fn write_system(
         )?;
     }
     write!(out, r#","IndicatorLED":"{}""#, boot.led)?;
-    out.push_str(r##","ProcessorSummary":{"Count":2},"Actions":{"#ComputerSystem.Reset":{"##);
+    out.push_str(r#","ProcessorSummary":{"Count":2}"#);
+    if core.faults.has(FaultKind::LargeResources) {
+        out.push_str(&FURTHER_PROPERTIES);
+    }
+    out.push_str(r##","Actions":{"#ComputerSystem.Reset":{"##);
     write!(
         out,
         r#""target":"{path}/Actions/ComputerSystem.Reset","ResetType@Redfish.AllowableValues":["#

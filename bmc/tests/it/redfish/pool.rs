@@ -3,8 +3,11 @@
 
 use super::fake::FakeBmc;
 use super::server::Server;
+use super::world::World;
 use super::{BUDGET, target, until};
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
+use baton_bmc_sim::Fault;
+use baton_bmc_sim::redfish::personality::GENERIC;
 use baton_model::driver::redfish::RedfishTarget;
 use serde_json::json;
 use std::sync::Arc;
@@ -105,4 +108,31 @@ async fn a_bmc_forgotten_in_the_middle_of_a_call_keeps_no_session() {
         bmc.state().sessions.is_empty()
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_connection_that_the_bmc_closes_is_freed_before_its_next_read() {
+    let world = World::of(74, vec![&GENERIC, &GENERIC]).await;
+    let read = async |number: usize| {
+        let target = &world.machines[number].target;
+        world.client.power_state(target, BUDGET).await.unwrap();
+    };
+    world.farm.with(world.machines[0].number, |bmc, now| {
+        bmc.inject(now, Fault::ClosesIdle { after_ms: 1000 });
+        bmc.inject(now, Fault::LargeResources);
+    });
+    read(0).await;
+    until("only the other BMC has a connection", || async {
+        read(1).await;
+        world.client.stats().connections_open == 1
+    })
+    .await;
+    let before = world.farm.totals();
+    read(0).await;
+    assert_eq!(world.farm.totals().logins, before.logins);
+    until("the large response is counted", || async {
+        world.farm.totals().tcp_bytes > before.tcp_bytes + 7500
+    })
+    .await;
+    world.farm.stop().await;
 }

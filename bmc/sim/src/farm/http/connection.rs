@@ -3,6 +3,7 @@
 //! instead stay silent or refuse the handshake.
 
 use super::super::Shared;
+use super::counted::Counted;
 use super::response::{ConnectionAborted, Payload, X_AUTH_TOKEN, no_such_bmc, response, stream};
 use super::{events, transfer};
 use crate::bmc::{Reaction, TCP_RETRANSMIT};
@@ -14,7 +15,7 @@ use hyper::Response;
 use hyper::body::{Body as _, Incoming};
 use hyper::header::{self, HeaderName};
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -68,7 +69,7 @@ pub(super) struct ClientConnection {
 }
 
 impl ClientConnection {
-    pub(super) async fn serve_tls(self, stream: TcpStream, config: Arc<rustls::ServerConfig>) {
+    pub(super) async fn serve_tls(self, stream: Counted, config: Arc<rustls::ServerConfig>) {
         let handshake = Box::pin(TlsAcceptor::from(config).accept(stream));
         let stream = match tokio::time::timeout(HANDSHAKE_MAX, handshake).await {
             Ok(Ok(stream)) => stream,
@@ -94,7 +95,10 @@ impl ClientConnection {
     pub(super) async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) {
         let caller = &self;
         let service = service_fn(move |request| caller.handle(request));
+        let idle_timeout = |machine| self.shared.bmc(machine)?.core.faults.idle_timeout();
         let served = hyper::server::conn::http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(self.machine.and_then(idle_timeout))
             .max_buf_size(8192) // hyper's minimum, because thousands of idle connections each hold a buffer
             .serve_connection(TokioIo::new(stream), service)
             .await;

@@ -3,6 +3,7 @@
 //! selects the BMC.
 
 mod connection;
+mod counted;
 mod events;
 mod response;
 mod transfer;
@@ -221,6 +222,11 @@ impl ConnectionAcceptor {
                         drop(Box::pin(super::ssh::serve(shared, machine, stream)).await);
                         return;
                     }
+                    let stream = counted::Counted {
+                        stream,
+                        shared: Arc::clone(&caller.shared),
+                        machine: machine.unwrap_or(0),
+                    };
                     match handling {
                         ConnectionHandling::Tls(config) => caller.serve_tls(stream, config).await,
                         _ => caller.serve(stream).await,
