@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
 from figures import Figure
+from realistic import add_fleet_options, fleet
 from suite import arguments, compare
 
 from cluster import Cluster
@@ -90,7 +91,7 @@ def enrollment(target: Target, count: int) -> Iterator[Figure]:
 
 
 def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
-    with Cluster(program, options.nodes, 0, options.interval) as cluster:
+    with fleet(program, options, options.nodes) as cluster:
         yield cluster.enrollment()
         target = Target.of(cluster, options)
         time.sleep(10)
@@ -107,7 +108,8 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
 
 if __name__ == "__main__":
     parser = arguments(__doc__)
-    parser.add_argument("--nodes", type=int, default=10_000)
+    parser.add_argument("--nodes", type=int, default=3000)
+    add_fleet_options(parser)
     interval = "seconds between reads of a machine; long, to measure the API alone"
     parser.add_argument("--interval", type=int, default=600, help=interval)
     parser.add_argument("--requests", type=float, default=1, help="factor for the number of requests")

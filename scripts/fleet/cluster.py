@@ -3,6 +3,7 @@
 Standard library only, so that a bench needs nothing but Python and the binary.
 """
 
+import contextlib
 import http.client
 import os
 import pathlib
@@ -23,6 +24,8 @@ from figures import Figure
 START_LIMIT_S = 1200
 START_LIMIT_PER_NODE_S = 0.02
 PAGE = 1000
+# Power sync alone never has this many reads waiting in a conductor.
+WAITING_MAX = 1000
 
 Found = TypeVar("Found")
 
@@ -42,13 +45,29 @@ class Conductor:
     def kill(self, how: int = signal.SIGKILL) -> None:
         os.kill(self.pid, how)
 
-    def restart(self, binary: str) -> None:
+    def restart(self, binary: str, settings: dict[str, str] | None = None) -> None:
         if self.process:
             self.process.wait()
         with self.config.with_name("again.log").open("ab") as log:
             command = [binary, "run", "--config", str(self.config)]
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            env = os.environ | (settings or {})
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
         self.pid = self.process.pid
+
+    def check(self) -> None:
+        """Raises what `until` does not retry, if the process of `restart` has ended."""
+        if self.process and self.process.poll() is not None:
+            log = self.config.with_name("again.log").read_text().splitlines()[-5:]
+            raise subprocess.SubprocessError("\n".join([f"{self.host} has ended with {self.process.returncode}", *log]))
+
+    def disk(self) -> float:
+        """MiB that its data directory takes."""
+        blocks = 0
+        for directory, _, files in os.walk(self.config.with_name("data")):
+            for file in files:
+                with contextlib.suppress(FileNotFoundError):
+                    blocks += pathlib.Path(directory, file).stat().st_blocks
+        return blocks / 2048
 
 
 class Cluster:
@@ -75,6 +94,8 @@ class Cluster:
     ) -> None:
         self.binary = binary
         self.nodes = nodes
+        self.redfish = redfish
+        self.interval = interval
         self.control = Endpoint(port + 5, timeout=60.0)
         self.farms: list[Farm] = []
         redfish, self.farmed = shares(redfish)
@@ -130,13 +151,16 @@ class Cluster:
             self.farms[-1].enroll([conductor.api for conductor in self.conductors])
             first += count
 
-    def __exit__(self, *_: object) -> None:
+    def stop_processes(self) -> None:
         for conductor in self.conductors:
             if conductor.process:
                 conductor.process.kill()
                 conductor.process.wait()
         for farm in self.farms:
             farm.stop()
+
+    def __exit__(self, *_: object) -> None:
+        self.stop_processes()
         self.process.send_signal(signal.SIGINT)
         try:
             self.process.wait(60)
@@ -216,6 +240,23 @@ class Cluster:
             total += found if isinstance(found, int) else sum(found.values())
         return total
 
+    def reset_counters(self) -> None:
+        for control, *_ in self.simulators():
+            control.must("DELETE", "/v1/counters")
+
+    def is_settled(self) -> bool:
+        admin = self.conductors[0].admin
+        roles = [one["role"] for one in admin.must("GET", "/admin/v1/members")["members"]]
+        if len(roles) != len(self.conductors) or "learner" in roles:
+            return False
+        synced = admin.must("GET", "/admin/v1/staleness?worst=0")["synced"]
+        waiting = [pool.get("waiting") for pool in admin.must("GET", "/admin/v1/bmcs")["pools"]]
+        return synced == self.nodes and all(one and one["sync"] < WAITING_MAX for one in waiting)
+
+    def settle(self, limit: float) -> None:
+        """Waits until all conductors vote, and the reads that a takeover caused have ended."""
+        until("the end of the takeover", self.is_settled, limit, every=1)
+
     def silence(self, fraction: float) -> set[str]:
         """Makes this share of all machines silent; their names."""
         fault = {"machines": "all", "fraction": fraction, "faults": [{"kind": "silent"}]}
@@ -237,8 +278,22 @@ class Cluster:
 
     def memory(self) -> float:
         """Resident MiB of the largest conductor."""
-        statuses = (pathlib.Path(f"/proc/{conductor.pid}/status").read_text() for conductor in self.conductors)
-        return max(int(status.split("VmRSS:")[1].split()[0]) for status in statuses) / 1024
+        return max(memory_of(conductor.pid) for conductor in self.conductors)
+
+
+def proc_field(pid: int, file: str, name: str) -> int:
+    return int(pathlib.Path(f"/proc/{pid}/{file}").read_text().split(f"{name}:")[1].split()[0])
+
+
+def memory_of(pid: int, field: str = "VmRSS") -> float:
+    """Resident MiB of a process; with `VmHWM`, its peak."""
+    return proc_field(pid, "status", field) / 1024
+
+
+def reset_peak(pid: int) -> float:
+    """Lowers the peak of a process to its resident MiB, and returns these."""
+    pathlib.Path(f"/proc/{pid}/clear_refs").write_text("5")
+    return memory_of(pid)
 
 
 def cpu_of(pid: int) -> float:

@@ -9,7 +9,8 @@ from typing import Any
 class Endpoint:
     """JSON over one kept-alive connection per thread."""
 
-    def __init__(self, port: int, timeout: float = 30.0) -> None:
+    def __init__(self, port: int, timeout: float = 30.0, token: str | None = None) -> None:
+        self.login = {"X-Auth-Token": token} if token else {}
         self.port = port
         self.timeout = timeout
         self.local = threading.local()
@@ -23,7 +24,7 @@ class Endpoint:
         headers = {"X-OpenStack-Ironic-API-Version": "1.99", "Content-Type": "application/json"}
         try:
             payload = None if body is None else json.dumps(body)
-            connection.request(method, path, payload, headers)
+            connection.request(method, path, payload, headers | self.login)
             answer = connection.getresponse()
             text = answer.read()
         except (OSError, http.client.HTTPException):

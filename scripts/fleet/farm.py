@@ -6,12 +6,14 @@ Redfish machines than that is served by several simulators.
 
 import collections
 import concurrent.futures
+import contextlib
 import pathlib
 import resource
 import subprocess
 import threading
 import time
-from typing import IO
+from collections.abc import Iterator, Sequence
+from typing import IO, Any
 
 from endpoint import Endpoint
 
@@ -23,6 +25,7 @@ ENROLL_LOOK_S = 0.1
 # Of the first one; the next ones have the next ports. `baton dev` uses none of them.
 REDFISH_PORT = 8444
 CONTROL_PORT = 8544
+PAGE = 1000
 
 
 def redfish_max() -> int:
@@ -35,21 +38,61 @@ def skip(printed: IO[str]) -> None:
     threading.Thread(target=collections.deque, args=[printed, 0], daemon=True).start()
 
 
-class Farm:
-    """One `baton bmc-sim` with Redfish machines only, which continue the fleet's numbers at `first`."""
+@contextlib.contextmanager
+def running(command: list[str]) -> Iterator[subprocess.Popen[str]]:
+    """A process that has printed its first line. It is killed at the end."""
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            if not (process.stdout and process.stdout.readline()):
+                raise RuntimeError(f"{' '.join(command)} did not start")
+            yield process
+        finally:
+            process.kill()
 
-    def __init__(self, binary: str, number: int, first: int, count: int, directory: str) -> None:
+
+class Farm:
+    """One `baton bmc-sim` whose machines continue the fleet's numbers at `first`. All but `ipmi` have Redfish."""
+
+    def __init__(
+        self,
+        binary: str,
+        number: int,
+        first: int,
+        count: int,
+        directory: str,
+        ipmi: int = 0,
+        options: Sequence[str] = ("--power=alternate",),
+    ) -> None:
         self.first = first
         self.count = count
         self.control = Endpoint(CONTROL_PORT + number, timeout=60.0)
         self.ca = str(pathlib.Path(directory) / f"farm-{number}-ca.pem")
-        command = [binary, "bmc-sim", "--ipmi=0", f"--redfish={count}", f"--redfish-port={REDFISH_PORT + number}"]
-        command += [f"--control-port={self.control.port}", f"--ca-file={self.ca}", "--power=alternate"]
+        command = [binary, "bmc-sim", f"--ipmi={ipmi}", f"--redfish={count - ipmi}", *options]
+        command += [f"--ipmi-port={REDFISH_PORT + number}", f"--redfish-port={REDFISH_PORT + number}"]
+        command += [f"--control-port={self.control.port}", f"--ca-file={self.ca}"]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         assert self.process.stdout
         if not self.process.stdout.readline():
             raise RuntimeError(f"the simulator on port {self.control.port} did not start")
         skip(self.process.stdout)
+
+    def inject(self, *faults: object) -> None:
+        self.control.must("PUT", "/v1/faults", {"machines": "all", "faults": faults})
+
+    def driver_info(self, machine: dict[str, Any]) -> dict[str, str]:
+        if machine["ipmi"]:
+            address, port = machine["ipmi"].split(":")
+            return {"ipmi_address": address, "ipmi_port": port, "ipmi_username": "admin", "ipmi_password": "password"}
+        login = {"redfish_username": "admin", "redfish_password": "password"}
+        return login | {"redfish_address": machine["redfish"], "redfish_verify_ca": self.ca}
+
+    def bmcs(self) -> Iterator[dict[str, Any]]:
+        """For each machine, the fields with which a node of `fake-hardware` uses its BMC."""
+        for offset in range(0, self.count, PAGE):
+            for machine in self.control.must("GET", f"/v1/machines?offset={offset}&limit={PAGE}")["machines"]:
+                power, bios = ("ipmitool", "fake") if machine["ipmi"] else ("redfish", "redfish")
+                interfaces = {"power_interface": power, "management_interface": power, "bios_interface": bios}
+                yield interfaces | {"driver_info": self.driver_info(machine)}
 
     def enroll(self, apis: list[Endpoint]) -> None:
         """Every machine to `available`, through these by turns."""
@@ -58,12 +101,7 @@ class Farm:
 
     def enroll_one(self, machine: int, api: Endpoint) -> None:
         name = f"sim-{self.first + machine:05}"
-        info = {
-            "redfish_address": self.control.must("GET", f"/v1/machines/{machine}")["redfish"],
-            "redfish_username": "admin",
-            "redfish_password": "password",
-            "redfish_verify_ca": self.ca,
-        }
+        info = self.driver_info(self.control.must("GET", f"/v1/machines/{machine}"))
         node = {"name": name, "driver": "redfish", "driver_info": info, "resource_class": "baremetal"}
         api.must("POST", "/v1/nodes", node)
         end = time.monotonic() + ENROLL_LIMIT_S

@@ -16,6 +16,7 @@ import time
 from collections.abc import Iterator
 
 from figures import Figure
+from realistic import add_fleet_options, fleet
 from suite import Wrong, arguments, compare
 
 from cluster import Cluster, percentile, until
@@ -28,13 +29,19 @@ GROSS, NET = "CPU for 1,000 reads, gross", "CPU for 1,000 reads, net"
 # ipmipower has two sockets for each BMC, and a process may often open only 1,024 files.
 IPMIPOWER_HOSTS = 250
 IPMIPOWER_RUNS = 20
+BMC_COUNTERS = {
+    "requests": "HTTP requests",
+    "tcp_bytes": "bytes",
+    "handshakes_full": "full TLS handshakes",
+    "handshakes_resumed": "resumed TLS handshakes",
+}
 OTHERS: dict[str, list[Figure]] = {}
 
 
 @functools.cache
-def idle(program: str) -> tuple[float, float]:
+def idle(program: str, conductors: int = 3) -> tuple[float, float]:
     """Cores of all conductors and MiB of one, in a cluster without nodes."""
-    with Cluster(program, 0, 0, 60) as cluster:
+    with Cluster(program, 0, 0, 60, conductors=conductors) as cluster:
         time.sleep(2)
         before = cluster.cpu()
         time.sleep(IDLE_S)
@@ -43,9 +50,19 @@ def idle(program: str) -> tuple[float, float]:
 
 def is_steady(cluster: Cluster, interval: int) -> bool:
     """Whether only power sync reads in the next interval. At first, baton also reads what each machine offers."""
-    before = cluster.counted("counters", "power_reads")
+    expected = {"power_reads": cluster.nodes, "requests": cluster.redfish}
+    begin, before = time.monotonic(), {name: cluster.counted("counters", name) for name in expected}
     time.sleep(interval)
-    return cluster.counted("counters", "power_reads") - before <= cluster.nodes * STEADY_READS_MAX
+    found = {name: cluster.counted("counters", name) - before[name] for name in expected}
+    most = STEADY_READS_MAX * (time.monotonic() - begin) / interval
+    return all(found[name] <= count * most for name, count in expected.items())
+
+
+def bmc_load(cluster: Cluster, name: str, divisor: float) -> list[Figure]:
+    """What the Redfish BMCs have counted since `reset_counters`."""
+    return [
+        Figure(f"{name}, {what}", cluster.counted("counters", key) / divisor, "") for key, what in BMC_COUNTERS.items()
+    ]
 
 
 def costs(cluster: Cluster, empty: tuple[float, float], seconds: float) -> Iterator[Figure]:
@@ -99,14 +116,14 @@ def in_maintenance(cluster: Cluster) -> int:
 
 
 def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
-    redfish, interval = options.nodes // 2 if options.redfish is None else options.redfish, options.interval
+    interval = options.interval
     empty = idle(program)
-    with Cluster(program, options.nodes, redfish, interval) as cluster:
+    with fleet(program, options, options.nodes) as cluster:
         yield cluster.enrollment()
         until("the end of the first reads", lambda: is_steady(cluster, interval), limit=20 * interval)
         yield from costs(cluster, empty, 2 * interval)
         yield from ages(cluster, "all respond", interval, set())
-        if not redfish and not OTHERS:
+        if not cluster.redfish and not OTHERS:
             if shutil.which("ipmipower"):
                 OTHERS["ipmipower"] = ipmipower(cluster)
             else:
@@ -122,8 +139,8 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
 
 if __name__ == "__main__":
     parser = arguments(__doc__)
-    parser.add_argument("--nodes", type=int, default=10_000)
-    parser.add_argument("--redfish", type=int, help="machines with Redfish instead of IPMI; default: half")
+    parser.add_argument("--nodes", type=int, default=3000)
+    add_fleet_options(parser)
     parser.add_argument("--interval", type=int, default=10)
     parser.add_argument("--no-silent", action="store_true", help="skip the phases with silent BMCs")
     sys.exit(compare(parser.parse_args(), measure, OTHERS))

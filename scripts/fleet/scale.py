@@ -1,11 +1,14 @@
-"""How costs grow with the fleet: the same figures for clusters of several sizes, with IPMI machines.
+"""How costs grow with the fleet: the same figures for clusters of several sizes.
 
 Figures for each node or read should stay the same. The suite fails if a step fails, or if a conductor loses its session
 during a backup, a snapshot or a join. The other steps still run.
 """
 
 import argparse
+import concurrent.futures
+import contextlib
 import functools
+import itertools
 import pathlib
 import shutil
 import subprocess
@@ -16,12 +19,17 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
+from endpoint import Endpoint
 from figures import Figure, table
-from power import costs, idle
+from loader import NODES_OF_PROJECT
+from power import BMC_COUNTERS, bmc_load, costs, idle
+from realistic import Realistic, add_fleet_options, fleet
 from suite import Wrong, arguments, collect, labelled
+from takeover import settled
+from tokens import keystone
 
 from api import Target, first_pages, latency, load
-from cluster import Cluster, Conductor, percentile, until
+from cluster import PAGE, Cluster, Conductor, cpu_of, memory_of, percentile, proc_field, reset_peak, until
 
 # Few, because a request may take seconds in a large fleet.
 SAMPLES = 9
@@ -31,8 +39,18 @@ DASHBOARD = ["members", "attention", "summary", "staleness?worst=1", "fleet", "c
 SNAPSHOT_LOGS = 2000
 # Pages of contacts that are polled during a takeover; reading all of them would slow it.
 POLLED_PAGES = 3
-# Power sync alone never has this many reads waiting in a conductor.
-WAITING_MAX = 1000
+# What Nova's driver lists in each periodic update of its resources.
+NOVA_FIELDS = (
+    "uuid,power_state,target_power_state,provision_state,target_provision_state,last_error,maintenance,"
+    "properties,instance_uuid,traits,resource_class"
+)
+# Machines that are switched off and on, for an average.
+SWITCHED = 50
+# So few that the first simulator has all of them.
+SAMPLED_BMCS = 100
+# The last machine that is read after a takeover still has to open its event stream: five requests.
+STREAM_S = 3
+DISK_POLL_S = 0.1
 
 Step = Callable[[], Iterable[Figure]]
 
@@ -45,31 +63,89 @@ class Scale:
         self.empty = empty
         self.interval: int = options.interval
         self.target = Target.of(cluster, options)
-        # A millisecond for each node is far more than any step should need.
-        self.limit = 180 + cluster.nodes / 1000
+        self.killed: Conductor | None = None
+        # 20 ms for each node are far more than any step should need.
+        self.limit = 180 + cluster.nodes / 50
 
     def steps(self) -> dict[str, Step]:
-        return {
+        steps: dict[str, Step] = {
             "start": self.start,
-            "power sync": lambda: costs(self.cluster, self.empty, min(self.interval, 60)),
-            "lists": lambda: first_pages(self.target, SAMPLES),
+            "sync": self.sync,
+            "lists": self.lists,
             "dashboard": self.dashboard,
+            "power": self.power,
             "backup": lambda: self.keeping_sessions("backup", self.backup),
             "snapshot": lambda: self.keeping_sessions("snapshot", self.snapshot),
-            "restart": lambda: self.rejoin("restart of a follower", self.cluster.roles()[1][0], is_empty=False),
-            "join": self.join,
-            "takeover": self.takeover,
+            "restart": self.restart,
         }
+        if len(self.cluster.conductors) > 1:
+            steps |= {"join": self.join, "takeover": self.takeover}
+        return steps | ({"project": self.project} if isinstance(self.cluster, Realistic) else {})
+
+    def follower(self) -> Conductor:
+        """Or else the only conductor."""
+        leader, followers = self.cluster.roles()
+        return followers[0] if followers else leader
 
     def start(self) -> Iterator[Figure]:
         cluster = self.cluster
-        yield Figure(
-            "start with kept data" if cluster.is_reused else "start and enrollment", cluster.start_seconds, "s"
-        )
-        if not cluster.is_reused:
-            yield cluster.enrollment()
-        files = cluster.conductors[0].config.with_name("data").rglob("*")
-        yield Figure("disk for each node", sum(file.stat().st_blocks for file in files) / 2 / cluster.nodes, "KiB")
+        yield Figure("start with kept data", cluster.start_seconds, "s") if cluster.is_reused else cluster.enrollment()
+        if isinstance(cluster, Realistic):
+            yield from cluster.figures
+        yield Figure("disk for each node", cluster.conductors[0].disk() * 1024 / cluster.nodes, "KiB")
+
+    def sync(self) -> Iterator[Figure]:
+        cluster = self.cluster
+        time.sleep(STREAM_S)
+        cluster.reset_counters()
+        seconds = min(self.interval, 60)
+        yield from costs(cluster, self.empty, seconds)
+        if cluster.redfish:
+            yield from bmc_load(cluster, "at a Redfish BMC in an interval", cluster.redfish * seconds / self.interval)
+        yield Figure("memory of the largest conductor", cluster.memory(), "MiB")
+
+    def lists(self) -> Iterator[Figure]:
+        yield from first_pages(self.target, SAMPLES)
+        # The pages are timed apart, because Python takes longer to parse one than baton to send it.
+        markers = [f"&marker={node['uuid']}" for node in self.cluster.listed("owner")][PAGE - 1 :: PAGE]
+        pages = [f"/v1/nodes?fields={NOVA_FIELDS}&limit={PAGE}{marker}" for marker in ["", *markers]]
+        total = sum(latency(self.target, "", page, SAMPLES).value for page in pages)
+        yield Figure("Nova's list of all nodes, for 1,000", total * 1000 / self.cluster.nodes, "ms")
+
+    def project(self) -> Iterator[Figure]:
+        """The last step, because the conductor then needs a token. It may be the one that `takeover` has killed."""
+        conductor = self.killed or self.follower()
+        target = replace(self.target, ports=[conductor.api.port])
+        api = Endpoint(conductor.api.port, token="project-0")
+        conductor.kill()
+        with keystone() as settings:
+            conductor.restart(self.cluster.binary, settings)
+            count = len(until("the list of a project", lambda: api.must("GET", "/v1/nodes")["nodes"], self.limit))
+            if count != min(NODES_OF_PROJECT, self.cluster.nodes):
+                raise Wrong(f"a project sees {count} nodes")
+            self.cluster.settle(self.limit)
+            yield latency(target, f"a project's list of its {NODES_OF_PROJECT} nodes", "/v1/nodes")
+
+    def power(self) -> Iterator[Figure]:
+        """A follower's writes for changes that it neither receives nor carries out, without those of an idle time."""
+        measured, by = self.follower(), self.cluster.roles()[0]
+        own = (node for node in self.cluster.listed("conductor,power_state") if node["conductor"] == by.host)
+        states = {node["name"]: node["power_state"] for node in itertools.islice(own, SWITCHED)}
+
+        def written() -> list[int]:
+            return [proc_field(measured.pid, "io", name) for name in ("wchar", "write_bytes")]
+
+        before, begin = written(), time.monotonic()
+        for _ in range(2):
+            for name, state in states.items():
+                states[name] = "power off" if state == "power on" else "power on"
+                by.api.must("PUT", f"/v1/nodes/{name}/states/power", {"target": states[name]})
+            for name, state in states.items():
+                until(f"{state} of {name}", functools.partial(settled, by, name, state), every=0.5)
+        after = written()
+        time.sleep(time.monotonic() - begin)
+        for name, start, end, later in zip(("written", "disk blocks written"), before, after, written(), strict=True):
+            yield Figure(f"power change: {name}", (end - start - (later - end)) / 2 / len(states), "bytes")
 
     def dashboard(self) -> Iterator[Figure]:
         admin = replace(self.target, ports=[self.cluster.conductors[0].admin.port])
@@ -97,8 +173,19 @@ class Scale:
         with tempfile.TemporaryDirectory(dir=self.cluster.data) as directory:
             file, begin = pathlib.Path(directory, "backup"), time.monotonic()
             command = [self.cluster.binary, "cluster", "backup", str(file), f"--config={leader.config}"]
-            subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=self.limit)
+            resident, peak = reset_peak(leader.pid), 0.0
+            with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
+                while process.poll() is None and time.monotonic() < begin + self.limit:
+                    # A process that has just ended has no size.
+                    with contextlib.suppress(IndexError):
+                        peak = memory_of(process.pid, "VmHWM")
+                    time.sleep(0.01)
+                process.kill()
+            if process.returncode:
+                raise subprocess.CalledProcessError(process.returncode, command)
             yield Figure("backup", time.monotonic() - begin, "s")
+            yield Figure("backup: further memory of the leader", memory_of(leader.pid, "VmHWM") - resident, "MiB")
+            yield Figure("backup: peak memory of the command", peak, "MiB")
             size = file.stat().st_size
         yield Figure("backup: size for each node", size / 1024 / self.cluster.nodes, "KiB")
 
@@ -116,42 +203,42 @@ class Scale:
         until("a snapshot on each conductor", write, self.limit)
         yield Figure("snapshot: longest write", max(longest), "ms")
 
-    def wait_until_serving(self, conductor: Conductor, by: Conductor) -> None:
-        def is_serving() -> bool:
-            return conductor.host in self.cluster.alive(by) and bool(conductor.api.must("GET", "/v1/nodes/sim-00000"))
-
-        until(f"the return of {conductor.host}", is_serving, self.limit)
-
     def rejoin(self, name: str, follower: Conductor, is_empty: bool) -> Iterator[Figure]:
-        by, _ = self.cluster.roles()
+        cluster, (by, _) = self.cluster, self.cluster.roles()
+        resident = reset_peak(by.pid)
         follower.kill()
-        until(f"the end of {follower.host}'s session", lambda: follower.host not in self.cluster.alive(by), self.limit)
+        if by is not follower:
+            until(f"the end of {follower.host}'s session", lambda: follower.host not in cluster.alive(by), self.limit)
         if is_empty:
             shutil.rmtree(follower.config.with_name("data"))
-        begin = time.monotonic()
-        follower.restart(self.cluster.binary)
-        self.wait_until_serving(follower, by)
+        sizes, begin = [follower.disk()], time.monotonic()
+        follower.restart(cluster.binary)
+
+        def is_serving() -> bool:
+            follower.check()
+            return follower.host in cluster.alive(by) and bool(follower.api.must("GET", "/v1/nodes/sim-00000"))
+
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            serving = thread.submit(until, f"the return of {follower.host}", is_serving, self.limit)
+            while not concurrent.futures.wait([serving], DISK_POLL_S).done:
+                sizes.append(follower.disk())
+            serving.result()
         yield Figure(name, time.monotonic() - begin, "s")
-        self.settle()
+        yield Figure(f"{name}: its CPU", cpu_of(follower.pid), "s")
+        yield Figure(f"{name}: its peak memory", memory_of(follower.pid, "VmHWM"), "MiB")
+        yield Figure(f"{name}: free disk that it needs", max(sizes) - sizes[0], "MiB")
+        if is_empty:
+            yield Figure(f"{name}: further memory of the leader", memory_of(by.pid, "VmHWM") - resident, "MiB")
+        cluster.settle(self.limit)
+
+    def restart(self) -> Iterator[Figure]:
+        name = "restart of a follower" if len(self.cluster.conductors) > 1 else "restart"
+        return self.rejoin(name, self.follower(), is_empty=False)
 
     def join(self) -> Iterator[Figure]:
-        follower = self.cluster.roles()[1][0]
+        follower = self.follower()
         step = functools.partial(self.rejoin, "join of an empty conductor", follower, is_empty=True)
         return self.keeping_sessions("join", step, but=follower)
-
-    def settle(self) -> None:
-        """Waits until all conductors vote, and the reads that the takeover caused have ended."""
-        admin = self.cluster.conductors[0].admin
-
-        def is_settled() -> bool:
-            roles = [one["role"] for one in admin.must("GET", "/admin/v1/members")["members"]]
-            if len(roles) != len(self.cluster.conductors) or "learner" in roles:
-                return False
-            synced = admin.must("GET", "/admin/v1/staleness?worst=0")["synced"]
-            waiting = [pool.get("waiting") for pool in admin.must("GET", "/admin/v1/bmcs")["pools"]]
-            return synced == self.cluster.nodes and all(one and one["sync"] < WAITING_MAX for one in waiting)
-
-        until("the end of the takeover", is_settled, self.limit, every=1)
 
     def takeover(self) -> Iterator[Figure]:
         cluster = self.cluster
@@ -161,9 +248,10 @@ class Scale:
         orphans = {name for name, at in zip(fleet["name"], fleet["conductor"], strict=True) if at == place}
         offset = cluster.farm_clock()
         # Before the kill, because it takes long enough in a large fleet to erase reads of the next conductors.
-        cluster.control.must("DELETE", "/v1/counters")
+        cluster.reset_counters()
         killed = time.monotonic()
         leader.kill()
+        self.killed = leader
         patch = [{"op": "add", "path": "/extra/bench", "value": killed}]
         until("a write", lambda: survivor.api.must("PATCH", "/v1/nodes/sim-00000", patch), self.limit, every=0.01)
         yield Figure("kill of the leader: first write", time.monotonic() - killed, "s")
@@ -178,17 +266,24 @@ class Scale:
         delays = [delay for delay in until("reads of its machines", lambda: read(None), self.limit, 1) if delay > 0]
         yield Figure("kill of the leader: its machines read, p50", percentile(delays, 50), "s")
         yield Figure("kill of the leader: its machines read, all", max(delays), "s")
+        if redfish := [n for n in range(cluster.nodes - cluster.redfish, cluster.nodes) if f"sim-{n:05}" in orphans]:
+            time.sleep(STREAM_S)
+            paths = [f"/v1/machines/{number}" for number in redfish[:SAMPLED_BMCS]]
+            counters = [cluster.control.must("GET", path)["counters"] for path in paths]
+            for key, what in (BMC_COUNTERS | {"logins": "logins"}).items():
+                average = sum(one[key] for one in counters) / len(counters)
+                yield Figure(f"kill of the leader: at one of its Redfish BMCs, {what}", average, "")
 
 
 def measure(program: str, options: argparse.Namespace, nodes: int, is_first: bool) -> tuple[list[Figure], bool]:
     """The figures, and whether all steps passed."""
     keep = str(options.keep.resolve() / str(nodes)) if options.keep and is_first else None
     try:
-        empty = idle(program)
-        with Cluster(program, nodes, 0, options.interval, keep=keep) as cluster:
+        empty = (0.0, 0.0) if "sync" in options.skip else idle(program, options.conductors)
+        with fleet(program, options, nodes, keep=keep, conductors=options.conductors) as cluster:
             steps = Scale(cluster, options, empty).steps().items()
             results = [collect(name, step, is_first) for name, step in steps if name not in options.skip]
-    except RuntimeError as error:
+    except (RuntimeError, subprocess.SubprocessError) as error:
         print(error, flush=True)
         return [], not is_first
     return [figure for figures, _ in results for figure in figures], all(passed for _, passed in results)
@@ -196,11 +291,15 @@ def measure(program: str, options: argparse.Namespace, nodes: int, is_first: boo
 
 def main() -> int:
     parser = arguments(__doc__, can_repeat=False)
-    parser.add_argument("--nodes", type=int, nargs="+", default=[10_000, 100_000])
+    parser.add_argument("--nodes", type=int, nargs="+", default=[1000, 10_000])
+    add_fleet_options(parser)
+    parser.set_defaults(edits=40)
+    parser.add_argument("--conductors", type=int, choices=[1, 3], default=3, help="1 needs a third of the disk")
     parser.add_argument("--interval", type=int, default=60, help="seconds between reads of a machine")
     keep = "keep the data of the first program here, and use it again instead of enrolling"
     parser.add_argument("--keep", type=pathlib.Path, metavar="DIR", help=keep)
-    parser.add_argument("--skip", nargs="+", default=[], metavar="STEP", help="such as join or restart")
+    steps = ["sync", "lists", "dashboard", "power", "backup", "snapshot", "restart", "join", "takeover", "project"]
+    parser.add_argument("--skip", nargs="+", default=[], choices=steps, metavar="STEP", help=", ".join(steps))
     options = parser.parse_args()
     programs, status = labelled(options.programs), 0
     found: dict[tuple[str, int], list[Figure]] = {}

@@ -17,6 +17,7 @@ import time
 from collections.abc import Iterator
 
 from figures import Figure
+from realistic import add_fleet_options, fleet
 from suite import Wrong, arguments, compare
 
 from cluster import Cluster, Conductor, percentile, until
@@ -81,7 +82,7 @@ def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> tuple[lis
     writer.down = victim
     killed = time.monotonic()
     victim.kill()
-    cluster.control.must("DELETE", "/v1/counters")
+    cluster.reset_counters()
     killed_ms = killed * 1000 + offset
     # Reading 30,000 contacts takes half a second of the cores that are measured.
     time.sleep(QUIET_S)
@@ -91,6 +92,7 @@ def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> tuple[lis
     victim.restart(cluster.binary)
     until("the conductor's return", lambda: victim.host in cluster.alive(survivors[0]))
     until("its own nodes", lambda: victim.host in cluster.owned(survivors[0]))
+    cluster.settle(120)
     writer.down = None
     return latencies, pause
 
@@ -107,7 +109,7 @@ def drain(cluster: Cluster) -> tuple[float, int]:
         by.api.must("PUT", f"/v1/nodes/{name}/states/power", {"target": "power off"})
     offset = cluster.farm_clock()
     began = time.monotonic()
-    cluster.control.must("DELETE", "/v1/counters")
+    cluster.reset_counters()
     by.admin.must("POST", f"/admin/v1/conductors/{conductor.host}/drain")
     time.sleep(QUIET_S)
     first = until("every drained machine reached", lambda: reached(cluster, drained), limit=120.0, every=0.5)
@@ -125,7 +127,7 @@ def settled(by: Conductor, name: str, power: str) -> bool:
 
 
 def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
-    with Cluster(program, options.nodes, options.redfish, options.interval) as cluster:
+    with fleet(program, options, options.nodes) as cluster:
         yield cluster.enrollment()
         time.sleep(5)
         writer = Writer(cluster)
@@ -160,8 +162,8 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
 
 if __name__ == "__main__":
     parser = arguments(__doc__)
-    parser.add_argument("--nodes", type=int, default=30_000)
-    parser.add_argument("--redfish", type=int, default=0)
+    parser.add_argument("--nodes", type=int, default=3000)
+    add_fleet_options(parser)
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--interval", type=int, default=60)
     sys.exit(compare(parser.parse_args(), measure))
