@@ -23,6 +23,7 @@ nav:
           - how-to/encryption.md
           - how-to/audit-log.md
           - how-to/conductor-groups.md
+          - how-to/observe.md
           - how-to/from-ironic.md
       - Add machines:
           - how-to/enroll.md
@@ -159,3 +160,4 @@ nav:
           - adr/0057-write-the-admin-api-once-as-rust-types.md
           - adr/0058-complete-the-config-drive-when-it-is-served.md
           - adr/0059-give-each-user-one-generated-token.md
+          - adr/0060-observe-through-one-read-only-gate.md

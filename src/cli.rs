@@ -2,11 +2,11 @@
 //! its causes.
 
 use crate::prepare::{self, Misconfigured};
-use crate::{clocks, cluster, compat, help, run, simulators};
+use crate::{clocks, cluster, compat, help, observe, run, simulators};
 use anyhow::Context as _;
 use baton_api::{ListenError, Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
-use baton_cli::{FleetCommand, fence};
+use baton_cli::{FleetCommand, ObserveArgs, fence};
 use baton_cluster::{ClusterError, Fatal, SetupError};
 use baton_config::tls::CertificateError;
 use baton_config::{Config, ConfigErrors, Environment, FromIronic, document, explain, from_ironic};
@@ -70,6 +70,9 @@ enum Command {
     },
     /// Run a cluster with simulated machines on this host.
     Dev(DevArgs),
+    /// Read a fleet that Ironic or another tool manages, and change nothing. It serves the
+    /// dashboard, and ends with a report by model and firmware.
+    Observe(Box<ObserveArgs>),
     /// Run simulated IPMI and Redfish BMCs.
     BmcSim(BmcSimArgs),
     #[command(flatten)]
@@ -213,6 +216,7 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
             return block_on(baton_setup::run(*args, &*clocks::env().clock, check));
         }
         Command::Dev(args) => return block_on(simulators::dev(args)),
+        Command::Observe(args) => return observe::run(*args),
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {
             let running = command.run(&output::print, &output::warn, |config| {

@@ -58,11 +58,12 @@ fn spellings(arg: &Arg) -> Vec<String> {
 }
 
 /// Returns `way`, which is an option with a placeholder value, and variants of it with a number, an
-/// IP address, an assignment and a SHA-256 as the value.
+/// IP address, an assignment, a SHA-256 and a duration as the value.
 fn with_values(way: &str) -> impl Iterator<Item = String> {
     let option = way.split_once(' ').map(|(option, _)| option);
     let others = option.into_iter().flat_map(|option| {
-        ["1", "16", "127.0.0.1", "a=b", &"0".repeat(64)].map(|value| format!("{option} {value}"))
+        ["1", "16", "127.0.0.1", "a=b", &"0".repeat(64), "1m"]
+            .map(|value| format!("{option} {value}"))
     });
     std::iter::once(way.to_owned()).chain(others)
 }

@@ -45,7 +45,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         ],
     ),
     ("Log in", &["login", "logout", "whoami", "user"]),
-    ("Try baton", &["dev", "bmc-sim", "compute-sim"]),
+    ("Try baton", &["dev", "observe", "bmc-sim", "compute-sim"]),
     ("Get help", &["explain", "completion", "man"]),
 ];
 

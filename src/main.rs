@@ -13,6 +13,7 @@ mod contract;
 mod help;
 mod host_facts;
 mod logging;
+mod observe;
 mod prepare;
 #[cfg(test)]
 mod reference;

@@ -5,7 +5,7 @@ use crate::prepare::Misconfigured;
 use crate::runtimes::Runtimes;
 use crate::signals::{ControlSignals, StopSignal};
 use crate::state_report;
-use crate::wiring::Process;
+use crate::wiring::{Mode, Process};
 use anyhow::Context as _;
 use baton_config::tls::scheme;
 use baton_config::{Config, Environment, diff_live};
@@ -56,7 +56,7 @@ async fn serve(
             tracing::info!("received SIGUSR2 during the start; there is nothing to drain, stopping");
             return Ok(());
         }
-        process = Process::start(&config, runtimes) => process?,
+        process = Process::start(&config, Mode::Manage, runtimes) => process?,
     };
     sources.get_or_init(|| process.report_sources());
     output::print(&format!(

@@ -15,22 +15,36 @@ use baton_api::{
 };
 use baton_bmc::client::BmcClient;
 use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
+use baton_bmc::read_only::ReadOnly;
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_bmc::vendor::Vendor;
-use baton_cluster::Cluster;
+use baton_cli::Observation;
+use baton_cluster::kv::mem::MemDisk;
+use baton_cluster::peer::isolated::Isolated;
+use baton_cluster::{Cluster, Storage};
 use baton_config::Config;
 use baton_engine::EngineRules;
 use baton_model::env::Env;
+use baton_model::port::machine::Machines;
+use baton_model::secret::Secret;
 use baton_provision::conductor::Deployments;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+/// What a conductor may do with its machines.
+pub(crate) enum Mode<'a> {
+    Manage,
+    /// It only reads them. The token lets the observation enroll them.
+    Observe(&'a Observation, Secret<String>),
+}
+
 /// A running conductor process.
 pub(crate) struct Process {
     pub(crate) cluster: Cluster,
     pub(crate) listeners: Listeners,
+    pub(crate) machines: Arc<dyn Machines>,
     conductor: Conductor,
     redfish: RedfishClient,
     notifications: Arc<Notifications>,
@@ -40,7 +54,11 @@ pub(crate) struct Process {
 impl Process {
     /// Starts everything. The conductor's actors run on the calling thread, and the rest on
     /// `runtimes`.
-    pub(crate) async fn start(config: &Config, runtimes: &Runtimes) -> anyhow::Result<Self> {
+    pub(crate) async fn start(
+        config: &Config,
+        mode: Mode<'_>,
+        runtimes: &Runtimes,
+    ) -> anyhow::Result<Self> {
         let (io, env) = (runtimes.io(), clocks::env());
         // Report configuration errors before anything is changed.
         let Prepared {
@@ -50,10 +68,15 @@ impl Process {
             certificates,
             policy,
             broker,
-            options,
+            mut options,
         } = Prepared::new(config, &env).context(Misconfigured)?;
         for warning in policy.warnings() {
             tracing::warn!(warning, "warning about the configuration");
+        }
+        if let Mode::Observe(..) = mode {
+            // The records, and so the passwords of BMCs, never leave this process.
+            options.storage = Storage::Memory(MemDisk::default());
+            options.transport = Arc::new(Isolated);
         }
         let notifications = Arc::new(Notifications::start(config, &env, broker, io));
         let feeds = Feeds::default();
@@ -68,7 +91,13 @@ impl Process {
         let env = cluster.env();
         let bmc = start_bmc(config, &env, runtimes.bmc()).await?;
         let redfish = bmc.redfish().clone();
-        let bmc = Arc::new(bmc);
+        let (bmc, observer): (Arc<dyn Machines>, _) = match mode {
+            Mode::Manage => (Arc::new(bmc), None),
+            Mode::Observe(observation, token) => {
+                let gate = Arc::new(ReadOnly::new(bmc));
+                (observation.measure(gate), Some(token))
+            }
+        };
         let (member, state, vitals) =
             (Arc::new(cluster.clone()), cluster.state(), cluster.vitals());
         let lease = Arc::new(Lease::new(env.clone(), state.clone(), cluster.conductor()));
@@ -142,7 +171,8 @@ impl Process {
             lease,
             notifier: conductor.notifier(),
             power: conductor.power(),
-            machines: bmc,
+            machines: bmc.clone(),
+            observer,
             records: Arc::new(cluster.clone()),
             power_off,
             drives: Arc::new(drives),
@@ -156,6 +186,7 @@ impl Process {
         Ok(Self {
             cluster,
             listeners: on(io, listeners).await?,
+            machines: bmc,
             conductor,
             redfish,
             notifications,

@@ -9,6 +9,9 @@ pub const TOKEN_PREFIX: &str = "baton_";
 /// The header in which a caller without a name of their own gives that of their Unix user.
 pub const UNIX_USER_HEADER: &str = "x-baton-unix-user";
 
+/// The header that the responses of `baton observe` have.
+pub const OBSERVING_HEADER: &str = "x-baton-observing";
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -48,6 +51,9 @@ pub struct WhoAmI {
     /// Null without a login.
     pub user: Option<Box<str>>,
     pub role: Role,
+    /// This is `baton observe`, where everybody is a reader.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub observing: bool,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -29,6 +29,7 @@ mod http;
 mod listen;
 mod listeners;
 mod notifications;
+mod observing;
 mod options;
 mod probes;
 mod request_checks;

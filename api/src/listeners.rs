@@ -17,6 +17,7 @@ use crate::http::service::{HEALTHCHECK, PublicApi};
 use crate::listen::server::{ServeOptions, serve};
 use crate::listen::tls::Certificate;
 use crate::notifications::metrics::NotificationMetrics;
+use crate::observing;
 use crate::options::ApiOptions;
 use crate::probes::Probes;
 use crate::system_report;
@@ -326,22 +327,30 @@ impl Listeners {
             register_notifier_metrics(&mut metrics, ports.notifier.clone());
             register_host_metrics(&mut metrics, config);
             register_power_metrics(&mut metrics, ports.power.clone());
-            let token = AdminToken::of_conductor(config, &*ports.env.entropy);
+            let observer = ports.observer.clone();
+            let token = match observer.clone() {
+                Some(token) => AdminToken::Generated(token),
+                None => AdminToken::of_conductor(config, &*ports.env.entropy),
+            };
             let operators = AdminApi::new(ports, token, Arc::new(Mutex::new(metrics)));
             let rollouts = operators.drive_audited(api.clone(), audit.clone());
-            let shared_api = api.clone();
+            let (shared_api, shared_observer) = (api.clone(), observer.clone());
             let is_open = config.default.auth_strategy == AuthStrategy::NoAuth;
             let on_api_port = (config.admin.on_api_port && !is_open).then(|| operators.clone());
             let handler = audited(audit.clone(), move |request| {
                 let (operators, api) = (on_api_port.clone(), shared_api.clone());
-                async move {
-                    match operators {
-                        Some(operators) => {
-                            Box::pin(handle_on_api_port(&operators, &api, request)).await
+                observing::guard(
+                    shared_observer.clone(),
+                    request,
+                    move |request| async move {
+                        match operators {
+                            Some(operators) => {
+                                Box::pin(handle_on_api_port(&operators, &api, request)).await
+                            }
+                            None => api.handle(request).await,
                         }
-                        None => api.handle(request).await,
-                    }
-                }
+                    },
+                )
             });
             let address = SocketAddr::new(config.api.host_ip, config.api.port);
             let option = "[api] host_ip, port";
@@ -356,7 +365,9 @@ impl Listeners {
             let shared_api = api.clone();
             let admin_handler = audited(audit, move |request| {
                 let (operators, api) = (operators.clone(), shared_api.clone());
-                async move { handle_admin_request(&operators, &api, is_open, request).await }
+                observing::guard(observer.clone(), request, move |request| async move {
+                    handle_admin_request(&operators, &api, is_open, request).await
+                })
             });
             let mut servers = vec![public_server];
             if let (Some(address), Some(files)) = (config.deploy.listen, files) {

@@ -11,6 +11,7 @@ pub mod client;
 mod console;
 pub mod ipmi;
 mod mark;
+pub mod read_only;
 mod reconnect;
 pub mod redfish;
 pub mod vendor;

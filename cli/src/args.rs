@@ -120,6 +120,8 @@ pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
     const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
     let query = async |start: &str| {
         let operator = AdminArgs::default().operator()?;
+        // The note would break the line that the user is typing.
+        operator.client.observer_noted.call_once(|| ());
         operator.selected(&format!("{start}*"), &|_| {}).await
     };
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -3,9 +3,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use baton_admin_types::UNIX_USER_HEADER;
+use baton_admin_types::{OBSERVING_HEADER, UNIX_USER_HEADER};
 use baton_config::tls::{system_authorities, trusting};
 use baton_http::{HttpRequest, NoResponse, Transport, error_text, json_request};
+use baton_terminal::output;
 use http_body_util::{BodyExt as _, LengthLimitError};
 use hyper::body::Body as _;
 use hyper::{Method, Request};
@@ -17,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::error::Error;
 use std::path::Path;
+use std::sync::Once;
 use std::time::Duration;
 use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt as _;
@@ -27,6 +29,8 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// Timeout of one request: enough for the cluster to elect a new leader or to change its members.
 const LIMIT: Duration = Duration::from_secs(20);
+
+pub(crate) const OBSERVING: &str = "observing: baton only reads these machines";
 
 type Cause = Box<dyn Error + Send + Sync>;
 
@@ -68,6 +72,8 @@ pub(crate) struct Client {
     credentials: Option<(&'static str, String)>,
     /// The Unix user, whom a conductor records if the credentials name nobody.
     pub(crate) unix_user: Option<String>,
+    /// Completed when the user knows that the server is `baton observe`.
+    pub(crate) observer_noted: Once,
 }
 
 impl Client {
@@ -103,6 +109,7 @@ impl Client {
             base,
             credentials: None,
             unix_user: None,
+            observer_noted: Once::new(),
         }
     }
 
@@ -152,6 +159,10 @@ impl Client {
         let request = self.request(&method, path, &body.unwrap_or_default());
         let exchange = async {
             let response = self.http.exchange(request).await?;
+            if response.headers.contains_key(OBSERVING_HEADER) {
+                self.observer_noted
+                    .call_once(|| output::print_error(OBSERVING));
+            }
             Ok::<_, Cause>((response.status, response.json()?))
         };
         // The error message omits the query of the URL, because the query can contain a signature.

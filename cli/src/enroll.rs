@@ -114,8 +114,23 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, ClientError> {
     Ok(bytes)
 }
 
-fn untrusted(machine: &wire::EnrollMachine) -> Option<&wire::Certificate> {
+pub(super) fn untrusted(machine: &wire::EnrollMachine) -> Option<&wire::Certificate> {
     machine.certificate.as_ref().filter(|one| !one.trusted)
+}
+
+/// Formats the certificates that the user has to decide on, if there are any.
+pub(super) fn certificates_text(machines: &[wire::EnrollMachine]) -> String {
+    let mut rows = vec![cells!["BMC", "SHA-256", "SUBJECT"]];
+    for machine in machines {
+        rows.extend(untrusted(machine).map(|one| cells![machine.bmc, one.sha256, one.subject]));
+    }
+    match rows.len() {
+        1 => String::new(),
+        _ => format!(
+            "\nNo known CA has issued these certificates:\n{}",
+            columns(&rows)
+        ),
+    }
 }
 
 /// Formats the preview: the rows, the certificates to decide on, the errors and a summary.
@@ -132,14 +147,9 @@ fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
         ]
     }));
     let mut text = columns(&rows);
-    let mut certificates = vec![["BMC", "SHA-256", "SUBJECT"].map(String::from)];
     let (mut errors, mut warnings) = (String::new(), BTreeMap::<_, Vec<_>>::new());
     for machine in machines {
-        let [place, node, bmc] = cells![machine.place, machine.node, machine.bmc];
-        if let Some(certificate) = untrusted(machine) {
-            let [sha256, subject] = cells![certificate.sha256, certificate.subject];
-            certificates.push([bmc, sha256, subject]);
-        }
+        let [place, node] = cells![machine.place, machine.node];
         match (&machine.error, &machine.warning) {
             (Some(error), _) if node == place => errors.push_str(&format!("{place}: {error}\n")),
             (Some(error), _) => errors.push_str(&format!("{place}: {node}: {error}\n")),
@@ -156,10 +166,7 @@ fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
             _ => format!("{} and {} more: {warning}\n", rows[0], rows.len() - 1),
         });
     }
-    if certificates.len() > 1 {
-        text.push_str("\nNo known CA has issued these certificates:\n");
-        text.push_str(&columns(&certificates));
-    }
+    text.push_str(&certificates_text(machines));
     if !errors.is_empty() {
         text.push_str(&format!("\n{errors}"));
     }
@@ -171,6 +178,27 @@ fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
 }
 
 impl AdminClient {
+    pub(super) async fn preview_enrollment(
+        &self,
+        body: &wire::EnrollRequest,
+    ) -> Result<(wire::EnrollHead, Vec<wire::EnrollMachine>), ClientError> {
+        let (mut head, mut machines) = (None, Vec::new());
+        let on_line = |line| match line {
+            wire::EnrollLine::Head(first) => head = Some(first),
+            wire::EnrollLine::Machine(machine) => machines.push(machine),
+            wire::EnrollLine::Other(_) => {}
+        };
+        let path = "/admin/v1/enroll/preview";
+        let response = self.client.post_for_lines(path, body, on_line).await;
+        let (status, refusal) =
+            response.map_err(ClientError::because(&self.unreachable_message))?;
+        self.checked(status, refusal)?;
+        let head = head
+            .filter(|head| head.total == machines.len())
+            .ok_or_else(|| ClientError::new("the conductor has sent an incomplete preview"))?;
+        Ok((head, machines))
+    }
+
     pub(super) async fn enroll(
         &self,
         args: &EnrollArgs,
@@ -190,20 +218,7 @@ impl AdminClient {
             lines: true,
             as_of: None,
         };
-        let (mut head, mut machines) = (None, Vec::new());
-        let on_line = |line| match line {
-            wire::EnrollLine::Head(first) => head = Some(first),
-            wire::EnrollLine::Machine(machine) => machines.push(machine),
-            wire::EnrollLine::Other(_) => {}
-        };
-        let path = "/admin/v1/enroll/preview";
-        let response = self.client.post_for_lines(path, &body, on_line).await;
-        let (status, refusal) =
-            response.map_err(ClientError::because(&self.unreachable_message))?;
-        self.checked(status, refusal)?;
-        let head = head
-            .filter(|head| head.total == machines.len())
-            .ok_or_else(|| ClientError::new("the conductor has sent an incomplete preview"))?;
+        let (head, machines) = self.preview_enrollment(&body).await?;
         for warning in &head.warnings {
             warn(&display_text(warning));
         }

@@ -19,6 +19,7 @@ mod import;
 mod lifecycle;
 mod login;
 mod nodes;
+mod observe;
 mod password;
 mod power;
 mod racks;
@@ -41,6 +42,7 @@ pub use enroll::EnrollArgs;
 pub use export::NodesArgs;
 pub use import::IronicArgs;
 pub use lifecycle::{LifecycleCommand, Selection};
+pub use observe::{Observation, ObserveArgs};
 pub use password::{PasswordCommand, RunArgs};
 pub use power::{PowerAction, PowerArgs};
 
@@ -348,7 +350,11 @@ impl AdminClient {
     /// Formats the fleet status and the running operations, for `baton top`.
     async fn overview(&self) -> Result<String, ClientError> {
         let (fleet, locks) = (self.fleet(false).await?.0, self.locks(false).await?);
-        Ok(format!("{fleet}\n\nrunning operations\n{locks}"))
+        let mode = match self.client.observer_noted.is_completed() {
+            true => format!("{}\n", client::OBSERVING),
+            false => String::new(),
+        };
+        Ok(format!("{mode}{fleet}\n\nrunning operations\n{locks}"))
     }
 
     /// Formats the state, running operation and recent events of a node, as text or JSON.

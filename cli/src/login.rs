@@ -251,7 +251,7 @@ pub(super) fn logout() -> Result<String, ClientError> {
 
 impl AdminClient {
     pub(super) async fn whoami(&self, json: bool) -> Result<String, ClientError> {
-        let render = |WhoAmI { user, role }: &WhoAmI| {
+        let render = |WhoAmI { user, role, .. }: &WhoAmI| {
             let user = user.as_deref().unwrap_or("not logged in");
             format!(
                 "you are {user} at {}, with the role {}",

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(super) const NAMES_MAX: usize = 5;
 
 /// Formats a duration for people: `3 min 12 s`.
-fn span(ms: u64) -> String {
+pub(super) fn span(ms: u64) -> String {
     let seconds = ms / 1000;
     let (days, hours) = (seconds / 86_400, seconds / 3600 % 24);
     match (days, hours, seconds / 60 % 60, seconds % 60) {

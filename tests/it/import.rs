@@ -39,7 +39,7 @@ fn every_field() -> Vec<(String, String, Value)> {
 }
 
 /// Sends a request, and returns its whole response, also if that is an error.
-fn forward(port: u16, request_line: &str, body: &str) -> io::Result<String> {
+pub(crate) fn forward(port: u16, request_line: &str, body: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     write!(
         stream,
@@ -66,7 +66,7 @@ fn error(status: u16) -> Option<String> {
 type Hook = Box<dyn FnMut(u16, &str, &str) -> Option<String> + Send>;
 
 /// Starts a proxy in front of `port`, and returns its address.
-fn proxy(port: u16, hook: Arc<Mutex<Hook>>) -> String {
+pub(crate) fn proxy(port: u16, hook: Arc<Mutex<Hook>>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let serve = move |mut stream: TcpStream| {

@@ -45,6 +45,7 @@ mod neutron;
 mod notifications;
 mod nova;
 mod objects;
+mod observe;
 mod operators;
 mod oracle;
 mod packages;

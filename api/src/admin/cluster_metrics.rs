@@ -40,6 +40,8 @@ fn write(out: &mut Scrape<'_>, ports: &ApiPorts, counts: &Counts) -> fmt::Result
     out.gauge("baton_cluster_has_leader", help, has_leader.into())?;
     let help = "Whether a conductor of another cluster treats this one as a member";
     out.gauge("baton_cluster_has_intruder", help, has_intruder.into())?;
+    let help = "Whether this is `baton observe`, which changes nothing";
+    out.gauge("baton_observing", help, ports.observer.is_some().into())?;
     let help = "Nodes in maintenance";
     out.gauge("baton_nodes_in_maintenance", help, counts.maintenance)?;
     let help = "Nodes that no live conductor manages";

@@ -52,6 +52,7 @@ mod watch;
 pub use auth::AdminToken;
 pub(crate) use auth::OnApiPort;
 pub use bulk::bulk_actions;
+pub(crate) use error::AdminError;
 
 use self::cache::Cache;
 use self::select::Selector;
@@ -87,9 +88,9 @@ use baton_model::port::node::{NodeError, NodeGateway, NodeRequest, NodeResponse}
 use baton_model::port::power::PowerReports;
 use baton_model::port::provision::{Drives, ImageCheck};
 use baton_model::port::work::WorkRules;
+use baton_model::secret::Secret;
 use baton_model::state::StateView;
 use bytes::Bytes;
-use error::AdminError;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::registry::Registry;
 use std::error::Error;
@@ -140,6 +141,9 @@ pub struct ApiPorts {
     pub rules: &'static dyn WorkRules,
     /// The access policy, used if callers are authenticated.
     pub policy: Policy,
+    /// In `baton observe`, the token with which that command enrolls the machines. Nobody else may
+    /// change anything then.
+    pub observer: Option<Secret<String>>,
 }
 
 impl ApiPorts {

@@ -27,9 +27,14 @@ pub(super) async fn whoami(
     State(admin): AdminState,
     identity: Identity,
 ) -> JsonReply<wire::WhoAmI> {
+    let observing = admin.ports.observer.is_some();
     JsonReply::of(&wire::WhoAmI {
         user: identity.user(),
-        role: auth::role_of(&admin.ports.policy, &identity),
+        role: match observing {
+            true => wire::Role::Reader,
+            false => auth::role_of(&admin.ports.policy, &identity),
+        },
+        observing,
     })
 }
 

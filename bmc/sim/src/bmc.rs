@@ -115,6 +115,7 @@ impl Bmc {
                 faults: Faults::default(),
                 limits: blueprint.limits.capped_for(blueprint.personality),
                 counters: Counters::default(),
+                writes: Default::default(),
                 contacts: Contacts::default(),
                 power_on_blocked_until: Mono(0),
                 ssh_port: None,

@@ -16,6 +16,7 @@ use baton_model::env::Mono;
 use baton_model::machine::{PowerAction, PowerReading};
 use baton_model::secret::Secret;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -175,6 +176,8 @@ pub struct Core {
     pub limits: Limits,
     /// Request and session statistics.
     pub counters: Counters,
+    /// For each user, the number of requests other than reads, logins and their own logouts.
+    pub writes: BTreeMap<Arc<str>, u64>,
     /// Times of the first and last power read or command.
     pub contacts: Contacts,
     /// The BMC refuses power-on commands before this time.

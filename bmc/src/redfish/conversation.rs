@@ -10,7 +10,7 @@
 use super::decode;
 use super::exchange::HttpResponse;
 use super::pool::{Link, LoginMethod, RepeatSafety};
-use super::{CallScope, Shared};
+use super::{CallScope, ONLY_READS, Shared};
 use crate::vendor::Vendor;
 use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
 use baton_model::machine::BmcError;
@@ -18,6 +18,7 @@ use baton_model::secret::Secret;
 use bytes::Bytes;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -102,6 +103,9 @@ impl Conversation<'_> {
         path: &Uri,
         body: Option<Bytes>,
     ) -> Result<HttpResponse, BmcError> {
+        if *method != Method::GET && self.shared.is_read_only.load(Ordering::Relaxed) {
+            return Err(self.unsupported(ONLY_READS));
+        }
         if self.retries_reads {
             Box::pin(self.request_with_retries(method, path, body)).await
         } else {

@@ -93,7 +93,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::Instant;
@@ -106,6 +106,9 @@ const LOGOUT_BUDGET: Duration = Duration::from_secs(5);
 /// baton. This is enough to log out of all BMCs of a rack at once, but not enough to overload a
 /// network switch.
 const LOGOUTS_MAX: usize = 256;
+
+/// Why a read-only client does not send a change.
+pub(crate) const ONLY_READS: &str = "baton only observes it, and sends no changes";
 
 /// Why no connection could be made.
 #[derive(Debug)]
@@ -139,6 +142,7 @@ struct Shared {
     streams: Arc<Semaphore>,
     registry_permits: Semaphore,
     long_log_permits: Semaphore,
+    is_read_only: AtomicBool,
 }
 
 /// Talks to all Redfish BMCs. Cheap to clone; clones share everything.
@@ -187,6 +191,7 @@ impl RedfishClient {
                 streams: Arc::new(Semaphore::new(streams_max)),
                 registry_permits: Semaphore::new(bios_registry::AT_ONCE_MAX),
                 long_log_permits: Semaphore::new(event_log::LONG_AT_ONCE_MAX),
+                is_read_only: AtomicBool::new(false),
             }),
         }
     }
@@ -196,6 +201,11 @@ impl RedfishClient {
     pub fn set_periods(&self, config: &RedfishConfig) {
         self.shared.connect_timeout.set(config.connect_timeout);
         self.shared.pool.connection_idle.set(config.connection_idle);
+    }
+
+    /// Allows only `GET` from now on, besides the client's own login and logout.
+    pub(crate) fn set_read_only(&self) {
+        self.shared.is_read_only.store(true, Ordering::Relaxed);
     }
 
     /// Returns the counters since the client was created.

@@ -12,6 +12,7 @@ mod event_log;
 mod ipmi_farm;
 mod ipmi_sim;
 mod pyghmi;
+mod read_only;
 mod redfish;
 mod sensors;
 mod slow_ipmi;

@@ -328,6 +328,7 @@ async fn assemble(
     let endpoint = emergency.map(|emergency| {
         let (member, vitals) = (Arc::new(cluster.clone()), cluster.vitals());
         let ports = ApiPorts {
+            observer: None,
             env: cluster.env(),
             state: state.clone(),
             changes,

@@ -31,12 +31,7 @@ pub(super) struct Draft {
 impl Draft {
     /// Converts `node`. `secrets` is its `driver_info` with unmasked passwords, if available.
     pub(super) fn of(node: &Value, secrets: Option<&Value>) -> Result<Self, String> {
-        let state = node["provision_state"].as_str().unwrap_or_default();
-        if !["enroll", "manageable", "available", "active"].contains(&state) {
-            return Err(format!(
-                "it is in state `{state}`; bring it to a stable state first"
-            ));
-        }
+        check_state(node)?;
         let mut draft = Value::from(fields_to_copy(node));
         let masked = remove_masked(&mut draft, "instance_info");
         let mut notes: Vec<String> = masked.iter().map(|path| masked_note(path)).collect();
@@ -119,6 +114,27 @@ impl Draft {
         // `differences` would take a null for a value to keep.
         self.node = fields_to_copy(&self.node).into();
     }
+}
+
+/// Checks that an import can bring a node to its provision state.
+pub(super) fn check_state(node: &Value) -> Result<(), String> {
+    let state = node["provision_state"].as_str().unwrap_or_default();
+    if !["enroll", "manageable", "available", "active"].contains(&state) {
+        return Err(format!(
+            "it is in state `{state}`; bring it to a stable state first"
+        ));
+    }
+    Ok(())
+}
+
+/// Checks that baton could backfill the node's allocation, if it has one.
+pub(super) fn check_allocation(node: &Value) -> Result<(), &'static str> {
+    if node["allocation_uuid"].is_string() && node["provision_state"] != "active" {
+        return Err(
+            "it has an allocation but no instance; deploy it or delete the allocation first",
+        );
+    }
+    Ok(())
 }
 
 /// Returns the note about a value that is lost because Ironic masks it.

@@ -9,10 +9,13 @@
 mod draft;
 mod handover;
 mod plan;
+mod reader;
 mod records;
 mod requests;
 
+pub(crate) use reader::{IronicNode, IronicReader};
 pub use requests::IronicArgs;
+pub(crate) use requests::IronicLogin;
 
 use super::{AdminClient, ClientError, list};
 use crate::args::Output;

@@ -151,11 +151,7 @@ impl Move<'_> {
         node: &Value,
         notes: &mut Vec<String>,
     ) -> Result<Record, ClientError> {
-        if node["provision_state"] != "active" {
-            return Err(ClientError::new(
-                "it has an allocation but no instance; deploy it or delete the allocation first",
-            ));
-        }
+        draft::check_allocation(node).map_err(ClientError::new)?;
         let mut candidates = Vec::new();
         for other in list(&allocation.fields["candidate_nodes"]) {
             let uuid = other.as_str().unwrap_or_default();

@@ -3,7 +3,7 @@
 use crate::client::Client;
 use crate::{AdminClient, ClientError, error_text, list, trusted_in};
 use baton_model::secret::Secret;
-use hyper::Method;
+use hyper::{Method, Uri};
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -22,6 +22,13 @@ pub struct IronicArgs {
     /// URL of Ironic's API, such as `http://ironic:6385`.
     #[arg(value_name = "IRONIC")]
     address: String,
+    #[command(flatten)]
+    login: IronicLogin,
+}
+
+/// The credentials for Ironic.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct IronicLogin {
     /// CA certificates that verify Ironic's certificate. Default: the system's trust store.
     #[arg(long, env, value_name = "FILE")]
     os_cacert: Option<PathBuf>,
@@ -40,25 +47,30 @@ fn secret(text: &str) -> Result<Secret<String>, Infallible> {
     Ok(Secret::new(text.to_owned()))
 }
 
-impl AdminClient {
+impl IronicLogin {
     /// Creates a client of Ironic's API.
-    pub(crate) fn of_ironic(ironic: &IronicArgs) -> Result<Self, ClientError> {
-        let base = ironic.address.trim_end_matches('/');
+    pub(super) fn client(&self, address: &str) -> Result<AdminClient, ClientError> {
+        let base = address.trim_end_matches('/');
         if !base.starts_with("http://") && !base.starts_with("https://") {
             let text =
                 format!("`{base}` is not an API URL; write it as http://{base} or https://{base}");
             return Err(ClientError::new(text));
         }
-        let mut client = match &ironic.os_cacert {
+        if base.parse::<Uri>().is_err() {
+            return Err(ClientError::new(
+                "the URL of Ironic must be like http://HOST:6385",
+            ));
+        }
+        let mut client = match &self.os_cacert {
             Some(file) => Client::trusting(base.to_owned(), trusted_in(file)?, None),
             None => Client::new(base.to_owned()),
         };
-        if let Some(token) = &ironic.os_token {
+        if let Some(token) = &self.os_token {
             client.authenticate_with_token(token.expose());
-        } else if let (Some(user), Some(password)) = (&ironic.os_username, &ironic.os_password) {
+        } else if let (Some(user), Some(password)) = (&self.os_username, &self.os_password) {
             client.authenticate_as(user, password.expose());
         }
-        Ok(Self {
+        Ok(AdminClient {
             unreachable_message: format!("Ironic does not respond at {base}"),
             login_advice: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to credentials that this Ironic accepts.",
             lock_wait: LOCK_WAIT,
@@ -66,6 +78,12 @@ impl AdminClient {
             is_remote: false,
             client,
         })
+    }
+}
+
+impl AdminClient {
+    pub(crate) fn of_ironic(ironic: &IronicArgs) -> Result<Self, ClientError> {
+        ironic.login.client(&ironic.address)
     }
 
     /// Enables retries while a node is locked, because an operation that an interrupted move has
@@ -212,10 +230,7 @@ mod tests {
         });
         let ironic = AdminClient::of_ironic(&IronicArgs {
             address,
-            os_cacert: None,
-            os_token: None,
-            os_username: None,
-            os_password: None,
+            login: IronicLogin::default(),
         });
         let refused = ironic.unwrap().get("/v1/nodes").await.unwrap_err();
         answer.join().unwrap();

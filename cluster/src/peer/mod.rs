@@ -13,6 +13,7 @@
 pub mod certs;
 pub mod frame;
 pub mod incarnations;
+pub mod isolated;
 pub mod link;
 pub mod server;
 pub mod tcp;

@@ -17,8 +17,10 @@ use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, READ_LOST_AFTER, query, ven
 use crate::interface::{CallError, CallerId, Context, Effect};
 use crate::pool::Priority;
 use baton_model::command::NodeChange;
+use baton_model::driver::BmcTarget;
+use baton_model::driver::redfish::RedfishTarget;
 use baton_model::env::Mono;
-use baton_model::hardware::{BiosInterface, PowerDriver};
+use baton_model::hardware::{BiosInterface, PowerDriver, bmc_target};
 use baton_model::ids::Ticket;
 use baton_model::level::Feature;
 use baton_model::machine::{BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings};
@@ -337,10 +339,24 @@ impl NodeCore {
             reads.reset_sensors(Mono(0));
             reads.sensors = None;
             for read in &mut reads.in_flight {
-                read.is_current = false;
+                read.is_current &= has_same_login(old, &self.record);
             }
         }
     }
+}
+
+/// Whether both records reach the same Redfish system with the same credentials. An enrollment
+/// changes the authentication type and stores the machine's UUID while the firmware is being read.
+fn has_same_login(old: &NodeRecord, new: &NodeRecord) -> bool {
+    let login = |node| match bmc_target(node) {
+        Ok(BmcTarget::Redfish(target)) => Some(RedfishTarget {
+            auth: None,
+            system_uuid: None,
+            ..RedfishTarget::clone(&target)
+        }),
+        _ => None,
+    };
+    login(old).is_some_and(|old| login(new) == Some(old))
 }
 
 #[cfg(test)]

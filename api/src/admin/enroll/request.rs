@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::{EnrollHead, EnrollRequest};
 use baton_fleet::kinds::enroll::{Defaults, Entry, Planner, Trust, entries};
-use baton_inventory::{FILE_BYTES_MAX, ROWS_MAX};
+use baton_inventory::{FILE_BYTES_MAX, Machine, ROWS_MAX};
 use baton_model::driver::redfish::parse_fingerprint;
 use baton_model::level::Feature;
 use baton_model::node::rack;
@@ -87,8 +87,13 @@ impl Request {
         };
         let file = STANDARD.decode(body.file);
         let file = file.map_err(|_| unusable("`file` is not in base64."))?;
-        let inventory =
+        let mut inventory =
             baton_inventory::read(&file).map_err(|error| unusable(error.to_string()))?;
+        if admin.ports.observer.is_some() {
+            for machine in inventory.rows.iter_mut().flat_map(|row| &mut row.machine) {
+                reduce_to_observe(machine, &defaults);
+            }
+        }
         let (state, options) = (admin.ports.state.copy(), api.options());
         let (entries, warnings) = entries(&state, inventory.rows, &defaults);
         let confirmed = state.confirm(state.nodes().map(Arc::as_ref), admin.ports.env.clock.wall());
@@ -114,6 +119,21 @@ impl Request {
             confirmed: confirmed.with_preview(body.as_of),
             wants_lines: body.lines,
         })
+    }
+}
+
+/// Removes what only the machine's real manager has: its interfaces, its conductor group and, if
+/// the request names another one, its account.
+fn reduce_to_observe(machine: &mut Machine, defaults: &Defaults) {
+    let mut fields = machine.fields.expose().clone();
+    fields.retain(|key, _| ["uuid", "driver_info", "resource_class"].contains(&key.as_str()));
+    if let Some(serde_json::Value::Object(info)) = fields.get_mut("driver_info") {
+        // Only without the key does the enrollment prevent a second login with a wrong password.
+        info.retain(|key, value| key != "redfish_auth_type" || value != "auto");
+    }
+    machine.fields = Secret::new(fields);
+    if defaults.username.is_some() {
+        (machine.username, machine.password) = (None, None);
     }
 }
 

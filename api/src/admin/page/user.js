@@ -25,9 +25,10 @@ document.getElementById('signout')?.before(label, signIn);
 export const hasRole = (role) => Object.keys(ROLES).indexOf(document.body.dataset.role ?? '') >= Object.keys(ROLES).indexOf(role);
 
 export const showUser = async () => {
-  const { user, role } = await get('/admin/v1/whoami', {});
+  const { user, role, observing = false } = await get('/admin/v1/whoami', {});
   document.body.dataset.role = role;
-  label.replaceChildren(user ? el('b', { title: user }, user) : '', ' ', el('small', {}, ROLES[role]));
+  document.body.toggleAttribute('data-observing', observing);
+  label.replaceChildren(user ? el('b', { title: user }, user) : '', ' ', el('small', {}, observing ? 'observing' : ROLES[role]));
   label.hidden = !user && role === 'admin';
-  signIn.hidden = Boolean(user) || role === 'admin';
+  signIn.hidden = observing || Boolean(user) || role === 'admin';
 };

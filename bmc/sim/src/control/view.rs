@@ -63,6 +63,8 @@ pub(super) fn details(farm: &Shared, machine: u32) -> Option<Value> {
     let destinations = Vec::from_iter(events.destinations());
     view["events"] = json!({"streams": events.streams(), "subscriptions": destinations});
     view["counters"] = json!(bmc.core.counters);
+    let writes = bmc.core.writes.iter();
+    view["writes"] = writes.map(|(user, count)| (&**user, *count)).collect();
     let boot = bmc.redfish().boot.clone();
     view["boot"] = json!({
         "target": boot.target, "enabled": boot.enabled, "mode": boot.mode, "secure": bmc.redfish().secure_boot,

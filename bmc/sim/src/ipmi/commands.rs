@@ -119,6 +119,22 @@ fn cipher_suites(page: u8) -> CommandResponse {
     CommandResponse::data_of(&data)
 }
 
+/// Whether a request only reads, or concerns only its own session. The numbers are those of
+/// appendix G, and not the client's constants, because tests judge the client by this.
+fn is_read(request: &Request<'_>, session: u32) -> bool {
+    match (request.netfn.0, request.command) {
+        // Close Session
+        (0x06, 0x3C) => request.data == session.to_le_bytes(),
+        // Get Chassis Status, Get System Boot Options; Get Sensor Reading
+        (0x00, 0x01 | 0x09) | (0x04, 0x2D) => true,
+        // Get Device ID, Get System GUID, Set Session Privilege Level
+        (0x06, 0x01 | 0x37 | 0x3B) => true,
+        // Get SDR Repository Info, Reserve SDR Repository, Get SDR, Get SEL Info, Get SEL Entry
+        (0x0A, 0x20 | 0x22 | 0x23 | 0x40 | 0x43) => true,
+        _ => false,
+    }
+}
+
 /// Handles a command inside a session.
 pub(super) fn inside(
     core: &mut Core,
@@ -128,6 +144,9 @@ pub(super) fn inside(
     client: &SessionClient,
     boot_flags: &mut [u8; 5],
 ) -> CommandResponse {
+    if !is_read(request, client.session) {
+        *core.writes.entry(Arc::clone(&active.user)).or_default() += 1;
+    }
     if core.faults.busy().is_some() {
         return CommandResponse::code(CompletionCode::NODE_BUSY);
     }

@@ -154,6 +154,9 @@ impl RedfishService {
             Ok(caller) => caller,
             Err(response) => return *response,
         };
+        if !request.method.is_safe() && !self.is_own_logout(request, rest, &caller) {
+            *core.writes.entry(Arc::clone(&caller.user)).or_default() += 1;
+        }
         if core.faults.has(FaultKind::FactoryPassword) && request.method != Method::DELETE {
             return self.with_factory_password(core, request, rest, &caller);
         }
@@ -292,6 +295,13 @@ impl RedfishService {
             }
             _nowhere => RedfishResponse::not_found(request.path),
         }
+    }
+
+    fn is_own_logout(&self, request: &Request<'_>, rest: &str, caller: &Caller) -> bool {
+        let id = rest.strip_prefix(SESSIONS).and_then(|id| id.get(1..));
+        let session = id.and_then(|id| self.sessions.find(id));
+        request.method == Method::DELETE
+            && session.is_some_and(|session| Some(session.id) == caller.session)
     }
 
     fn session(&mut self, core: &mut Core, request: &Request<'_>, id: &str) -> RedfishResponse {

@@ -1,0 +1,139 @@
+//! Records how each BMC responds, and what it says about its machine.
+
+use baton_model::driver::BmcTarget;
+use baton_model::duration::millis;
+use baton_model::endpoint::MachineKey;
+use baton_model::ids::NodeId;
+use baton_model::json::Json;
+use baton_model::machine::{BmcError, BmcIdentity, BootState, Call, CallResponse, Inventory};
+use baton_model::node::power::PowerState;
+use baton_model::port::BoxFuture;
+use baton_model::port::machine::{EventStream, Machines, Service};
+use std::collections::{BTreeMap, HashMap};
+use std::mem::{Discriminant, discriminant};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The latest power state of a machine, with the first and the last of the reads that showed it.
+#[derive(Clone, Copy)]
+pub(super) struct Power {
+    pub(super) state: PowerState,
+    pub(super) first: Instant,
+    pub(super) last: Instant,
+}
+
+/// The results of the calls for one machine. Its size does not grow with the number of calls.
+#[derive(Clone, Default)]
+pub(super) struct Seen {
+    pub(super) calls: u64,
+    /// The number of errors and the last one, by operation and kind.
+    pub(super) errors: HashMap<(&'static str, Discriminant<BmcError>), (u64, BmcError)>,
+    /// The number of power state reads by their milliseconds, cut to two significant digits.
+    pub(super) read_ms: BTreeMap<u64, u64>,
+    pub(super) power: Option<Power>,
+    pub(super) power_changes: u64,
+    pub(super) identity: Option<BmcIdentity>,
+    pub(super) bios: Option<String>,
+    /// The first result, which is as old as Ironic's record that it is compared with.
+    pub(super) boot: Option<BootState>,
+    pub(super) hardware: Inventory,
+}
+
+impl Seen {
+    fn add(&mut self, call: &Call, started: Instant, result: &Result<CallResponse, BmcError>) {
+        self.calls += 1;
+        match result {
+            Ok(CallResponse::Power(read)) => {
+                let ms = millis(started.elapsed()).max(1);
+                let step = 10_u64.pow(ms.ilog10().saturating_sub(1));
+                *self.read_ms.entry(ms / step * step).or_default() += 1;
+                match (PowerState::from_reading(read.power), &mut self.power) {
+                    (Some(state), Some(known)) if known.state == state => known.last = started,
+                    (Some(state), known) => {
+                        self.power_changes += u64::from(known.is_some());
+                        let (first, last) = (started, started);
+                        *known = Some(Power { state, first, last });
+                    }
+                    (None, _) => {}
+                }
+            }
+            Ok(CallResponse::Identity(identity)) => self.identity = Some(identity.clone()),
+            Ok(CallResponse::Boot(state)) => self.boot = self.boot.or(Some(*state)),
+            Ok(CallResponse::Firmware(found)) => {
+                let parts = found.firmware.as_ref().map(Json::to_map);
+                let bios = parts.as_ref().and_then(|parts| parts.get("bios"));
+                self.bios = bios.and_then(|bios| Some(bios["current_version"].as_str()?.into()));
+            }
+            Ok(CallResponse::Inventory(found)) => {
+                self.hardware = Inventory::clone(found);
+                self.hardware.document = Json::EMPTY;
+            }
+            Ok(_) => {}
+            Err(error) => {
+                let key = (call.operation(), discriminant(error));
+                let before = self.errors.get(&key).map_or(0, |(count, _)| *count);
+                self.errors.insert(key, (before + 1, error.clone()));
+            }
+        }
+    }
+}
+
+/// The results for all machines. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Calls(Arc<Mutex<HashMap<Option<MachineKey>, Seen>>>);
+
+impl Calls {
+    pub(super) fn with<T>(&self, target: &BmcTarget, access: impl FnOnce(&mut Seen) -> T) -> T {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = MachineKey::of(NodeId::default(), target);
+        access(all.entry(key).or_default())
+    }
+}
+
+/// Passes calls on, and records their results.
+pub(super) struct Measured {
+    pub(super) inner: Arc<dyn Machines>,
+    pub(super) calls: Calls,
+}
+
+impl Machines for Measured {
+    fn call<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        call: &'a Call,
+        budget: Duration,
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
+        Box::pin(async move {
+            let started = Instant::now();
+            let result = self.inner.call(target, call, budget).await;
+            self.calls
+                .with(target, |seen| seen.add(call, started, &result));
+            result
+        })
+    }
+
+    fn detect<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        budget: Duration,
+    ) -> BoxFuture<'a, Result<Service, BmcError>> {
+        self.inner.detect(target, budget)
+    }
+
+    fn events<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        path: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn EventStream>, Box<str>>> {
+        self.inner.events(target, path)
+    }
+
+    fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {
+        self.inner.forget(target)
+    }
+
+    fn close<'a>(&'a self, budget: Duration) -> BoxFuture<'a, ()> {
+        self.inner.close(budget)
+    }
+}

@@ -1,0 +1,148 @@
+//! The arguments of `baton observe`, and the list of machines that they name.
+
+use super::machine::{Kind, Machine};
+use crate::args::FormatArgs;
+use crate::import::{IronicLogin, IronicReader, secrets};
+use crate::screen::{ask_hidden, password_in};
+use crate::{ClientError, enroll};
+use baton_model::secret::Secret;
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The arguments of `baton observe`.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub struct ObserveArgs {
+    /// The URL of Ironic's API, or a list of machines as for `baton enroll`.
+    source: String,
+    /// The user for all BMCs, in place of the users in the source. A read-only account suffices.
+    /// Without `--password-file`, baton asks for the password on the terminal.
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(super) username: Option<String>,
+    /// A file with the password of that user.
+    #[arg(long, value_name = "FILE", requires = "username")]
+    password_file: Option<PathBuf>,
+    /// Use Ironic's own BMC accounts, from a file as for `baton import`.
+    #[arg(long, value_name = "FILE", conflicts_with = "username")]
+    driver_info: Option<PathBuf>,
+    /// Do not ask, and trust the certificates of all BMCs.
+    #[arg(long, short)]
+    pub(super) yes: bool,
+    /// Stop this long after all machines were first read, such as `30m` or `2d`. Default: at
+    /// Ctrl-C.
+    #[arg(long, value_name = "TIME", value_parser = baton_model::duration::parse)]
+    pub(super) duration: Option<Duration>,
+    /// Interval at which each power state and Ironic's nodes are read. Sensors are read a fifth as
+    /// often.
+    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=3600))]
+    pub interval: u32,
+    /// Report a power state that differs from Ironic's record for this long. It should exceed
+    /// Ironic's `sync_power_state_interval`.
+    #[arg(long, default_value_t = 180, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=86_400))]
+    pub(super) grace: u32,
+    /// Also open an event stream to each Redfish BMC that offers one.
+    #[arg(long)]
+    pub events: bool,
+    /// Port of the dashboard and the APIs on 127.0.0.1; 0 selects a free port.
+    #[arg(long, default_value_t = 6386)]
+    pub port: u16,
+    #[command(flatten)]
+    pub(super) form: FormatArgs,
+    #[command(flatten)]
+    login: IronicLogin,
+}
+
+/// What is to be observed.
+pub(super) struct Source {
+    /// The inventory file.
+    pub(super) file: Secret<Vec<u8>>,
+    pub(super) ironic: Option<IronicReader>,
+    /// All nodes of Ironic. Those with `node` are the entries of `file`, in the same order.
+    pub(super) machines: Vec<Machine>,
+}
+
+impl ObserveArgs {
+    pub(super) fn password(&self) -> Result<Option<Secret<String>>, ClientError> {
+        let password = match (&self.password_file, &self.username) {
+            (Some(file), _) => password_in(file)?,
+            (None, Some(name)) => ask_hidden(&format!("BMC password of {name}:"))
+                .filter(|password| !password.is_empty())
+                .ok_or_else(|| {
+                    ClientError::new(
+                        "--username needs a password; without a terminal, use --password-file",
+                    )
+                })?,
+            (None, None) => return Ok(None),
+        };
+        Ok(Some(Secret::new(password)))
+    }
+
+    pub(super) async fn read(&self) -> Result<Source, ClientError> {
+        if self.source.starts_with("http://") || self.source.starts_with("https://") {
+            return self.read_ironic().await;
+        }
+        if self.driver_info.is_some() {
+            return Err(ClientError::new(
+                "--driver-info needs the URL of Ironic, not a file",
+            ));
+        }
+        let path = Path::new(&self.source);
+        if !path.exists() {
+            let source = &self.source;
+            let text = format!(
+                "there is no file {source}; the URL of Ironic begins with http:// or https://"
+            );
+            return Err(ClientError::new(text));
+        }
+        Ok(Source {
+            file: Secret::new(enroll::read(path)?),
+            ironic: None,
+            machines: Vec::new(),
+        })
+    }
+
+    async fn read_ironic(&self) -> Result<Source, ClientError> {
+        if self.username.is_none() && self.driver_info.is_none() {
+            return Err(ClientError::new(
+                "Ironic hides the passwords of BMCs: name a read-only account with --username, or use --driver-info",
+            ));
+        }
+        let secrets = self.driver_info.as_deref().map(secrets).transpose()?;
+        let ironic = IronicReader::connect(&self.source, &self.login).await?;
+        let (mut machines, mut entries) = (Vec::new(), Vec::new());
+        for node in ironic.nodes().await? {
+            let entry = node.entry(secrets.as_ref());
+            let mut machine = Machine {
+                name: node.name().to_owned(),
+                ironic: Some(node),
+                ..Machine::default()
+            };
+            match entry {
+                Ok(Some(entry)) => {
+                    machine.node = entry["name"].as_str().map(str::to_owned);
+                    entries.push(entry);
+                }
+                Ok(None) => machine
+                    .found
+                    .extend([(Kind::Note, "its driver has no BMC".into())]),
+                Err(cause) => machine.failure = Some(cause),
+            }
+            machines.push(machine);
+        }
+        if entries.is_empty() {
+            let cause = |one: &Machine| Some(format!("; {}: {}", one.name, one.failure.as_ref()?));
+            let (all, cause) = (
+                machines.len(),
+                machines.iter().find_map(cause).unwrap_or_default(),
+            );
+            let text = format!("none of Ironic's {all} nodes has a BMC that baton can read{cause}");
+            return Err(ClientError::new(text));
+        }
+        Ok(Source {
+            file: Secret::new(json!({"nodes": entries}).to_string().into_bytes()),
+            ironic: Some(ironic),
+            machines,
+        })
+    }
+}
