@@ -27,6 +27,7 @@ nav:
           - how-to/from-ironic.md
       - Add machines:
           - how-to/enroll.md
+          - how-to/qualify.md
           - how-to/old-tls.md
           - how-to/adopt.md
           - how-to/inspection.md
@@ -161,3 +162,4 @@ nav:
           - adr/0058-complete-the-config-drive-when-it-is-served.md
           - adr/0059-give-each-user-one-generated-token.md
           - adr/0060-observe-through-one-read-only-gate.md
+          - adr/0061-qualify-in-the-conductor.md

@@ -11,10 +11,10 @@ use crate::ipmi::{self, IpmiClient};
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{BmcError, Call, CallResponse, ErrorClass};
+use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, ErrorClass};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
-use baton_model::port::machine::{EventStream, Machines, Service};
+use baton_model::port::machine::{EventStream, Machines, Recording, Service};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -23,6 +23,7 @@ use tokio::time::Instant;
 #[derive(Clone, Debug)]
 pub struct BmcClient {
     redfish: RedfishClient,
+    redfish_config: Arc<RedfishConfig>,
     ipmi: Arc<IpmiClient>,
     logins: Arc<Logins>,
 }
@@ -32,6 +33,7 @@ impl BmcClient {
     #[must_use]
     pub fn new(redfish: RedfishConfig, ipmi: Arc<IpmiClient>) -> Self {
         Self {
+            redfish_config: Arc::new(redfish.clone()),
             redfish: RedfishClient::new(redfish),
             ipmi,
             logins: Arc::default(),
@@ -86,6 +88,32 @@ impl BmcClient {
             return Err(BmcError::BootDeviceNotShown { bmc, device });
         }
         Ok(response)
+    }
+
+    /// Ends a session of `other`, and returns whether `other` then had to log in again.
+    async fn end_session_of(
+        &self,
+        other: &Self,
+        target: &BmcTarget,
+        budget: Duration,
+    ) -> Result<Option<bool>, BmcError> {
+        let session_of = |response| match response {
+            CallResponse::Power(read) => read.session.filter(|one| *one != BmcSession::Unbound),
+            _ => None,
+        };
+        // A BMC can give a new session the id of the one that has ended.
+        let login = || match target {
+            BmcTarget::Ipmi(target) => (other.ipmi.session_ids(target), 0),
+            _ => (None, other.redfish.stats().logins),
+        };
+        let Some(session) = session_of(other.call(target, &Call::ReadPower, budget).await?) else {
+            return Ok(None);
+        };
+        let first = login();
+        self.call(target, &Call::EndSession(session), budget)
+            .await?;
+        other.call(target, &Call::ReadPower, budget).await?;
+        Ok(Some(login() != first))
     }
 
     /// Passes a call to the client of its protocol.
@@ -188,6 +216,27 @@ impl Machines for BmcClient {
             return Box::pin(async { Err("only Redfish has event streams".into()) });
         };
         Box::pin(self.redfish.events(target, path))
+    }
+
+    fn record(&self, target: &BmcTarget) -> Option<Box<dyn Recording>> {
+        Some(crate::transcript::start(target))
+    }
+
+    fn end_second_session<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        budget: Duration,
+    ) -> BoxFuture<'a, Result<Option<bool>, BmcError>> {
+        Box::pin(async move {
+            let ipmi = self.ipmi.another().map_err(|error| BmcError::Unreachable {
+                bmc: target.host().unwrap_or_default().into(),
+                reason: error.to_string().into(),
+            })?;
+            let other = Self::new((*self.redfish_config).clone(), Arc::new(ipmi));
+            let result = self.end_session_of(&other, target, budget).await;
+            other.close(budget).await;
+            result
+        })
     }
 
     fn forget<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, ()> {

@@ -14,6 +14,7 @@ mod mark;
 pub mod read_only;
 mod reconnect;
 pub mod redfish;
+mod transcript;
 pub mod vendor;
 
 /// Whether this build has serial consoles over SSH: the cargo feature `ssh`.

@@ -10,7 +10,7 @@ use baton_terminal::output;
 use http_body_util::{BodyExt as _, LengthLimitError};
 use hyper::body::Body as _;
 use hyper::{Method, Request};
-use percent_encoding::{CONTROLS, utf8_percent_encode};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use serde::Serialize;
@@ -130,6 +130,9 @@ impl Client {
     }
 
     fn request(&self, method: &Method, path: &str, body: &Value) -> HttpRequest {
+        /// What a mistyped name of a node can have, and a URI cannot.
+        const INVALID: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
+        let path = utf8_percent_encode(path, INVALID);
         let mut request = Request::builder()
             .method(method)
             .uri(format!("{}{path}", self.base))

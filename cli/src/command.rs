@@ -13,6 +13,7 @@ use super::lifecycle::LifecycleCommand;
 use super::login::{LoginArgs, logout};
 use super::password::PasswordCommand;
 use super::power::PowerArgs;
+use super::qualify::QualifyArgs;
 use super::racks::RackCommand;
 use super::rollout::RolloutCommand;
 use super::screen::repeat;
@@ -232,6 +233,19 @@ pub enum FleetCommand {
         #[command(flatten)]
         form: FormatArgs,
     },
+    /// Test one machine for everything that baton relies on. Its settings are restored afterwards,
+    /// also after an interruption. Exits with 1 if a check fails or the test stops early.
+    Qualify {
+        /// The conductor to connect to.
+        #[command(flatten)]
+        admin: AdminArgs,
+        /// The machine and the level.
+        #[command(flatten)]
+        args: QualifyArgs,
+        /// As text or JSON.
+        #[command(flatten)]
+        form: FormatArgs,
+    },
     /// Log in to a site, which other commands then use. The credentials are stored in
     /// `~/.config/baton/login.json`, or in the file that `BATON_LOGIN_FILE` names.
     Login {
@@ -401,7 +415,9 @@ impl FleetCommand {
                         let [node] = nodes.as_slice() else {
                             return Err(ClientError::new("--record takes one node"));
                         };
-                        print(&doctor::record(&operator, node, &folder, warn).await?);
+                        let mut recording = doctor::Recording::new(&folder)?;
+                        recording.read_resources(&operator, node, warn).await?;
+                        print(&recording.write(None)?);
                         return Ok(());
                     }
                     // Otherwise the loaded configuration might not be the conductor's.
@@ -474,6 +490,10 @@ impl FleetCommand {
                 Self::DryRun { admin, args, form } => {
                     let operator = admin.operator()?;
                     return operator.dry_run(&args, form.is_json(), print, warn).await;
+                }
+                Self::Qualify { admin, args, form } => {
+                    let operator = admin.operator()?;
+                    return operator.qualify(&args, form.output(print), warn).await;
                 }
                 Self::Login { args, form } => args.run().await?.whoami(form.is_json()).await?,
                 Self::Logout => logout()?,

@@ -22,6 +22,7 @@ mod nodes;
 mod observe;
 mod password;
 mod power;
+mod qualify;
 mod racks;
 mod render;
 mod rollout;
@@ -45,6 +46,7 @@ pub use lifecycle::{LifecycleCommand, Selection};
 pub use observe::{Observation, ObserveArgs};
 pub use password::{PasswordCommand, RunArgs};
 pub use power::{PowerAction, PowerArgs};
+pub use qualify::QualifyArgs;
 
 use args::FormatArgs;
 use baton_admin_types as wire;

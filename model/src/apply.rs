@@ -228,6 +228,7 @@ impl Entry<'_> {
             | NodeEdit::Pin(_)
             | NodeEdit::Rack(_)
             | NodeEdit::System(_)
+            | NodeEdit::Qualification(_)
             | NodeEdit::TokenGiven => true,
             // Allow enabling the console during work, because the console is needed most while a
             // boot hangs.

@@ -185,6 +185,8 @@ features! {
         MessageKinds,
         /// `apply` checks the precondition of fleet operations, and a rollout can be a deployment.
         Preconditions,
+        /// `baton qualify`, with its saved settings, its command and its step.
+        Qualification,
         /// The leader checks the quorum before it changes the voters.
         QuorumCheck,
         /// Conductors report the power consumption of each rack.

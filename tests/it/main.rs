@@ -54,6 +54,7 @@ mod partitions;
 mod passwords;
 mod previews;
 mod probes;
+mod qualify;
 mod quota;
 mod rack;
 mod readme;

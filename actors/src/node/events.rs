@@ -88,6 +88,7 @@ impl NodeActor {
     }
 
     fn handle_event(&mut self, ctx: &mut Context<Self>) {
+        self.core.count_event();
         let shared = &self.shared;
         let ports = shared.events.get().filter(|_| self.core.wants_event());
         let not_before = ports.and_then(|ports| {

@@ -148,6 +148,7 @@ fn needs_login(request: &Parts, requires_login: bool) -> bool {
         // the password of a BMC knows it.
         requires_login
             || path.starts_with(rollouts::PATH)
+            || path.ends_with("/qualify")
             || enroll::is_enrollment(path)
             || path.starts_with(bulk::passwords::PATH)
     }

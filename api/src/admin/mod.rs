@@ -33,6 +33,7 @@ mod operations;
 pub(crate) mod page;
 mod pins;
 pub(crate) mod power_metrics;
+mod qualify;
 mod racks;
 mod rebalance;
 mod reported;
@@ -177,6 +178,7 @@ struct Admin {
     watchers: Arc<Semaphore>,
     scrapes: Arc<Semaphore>,
     operations: Arc<operations::Running>,
+    qualifications: qualify::Claims,
     login_tests: Semaphore,
     refused_tests: bmcs::RefusedTests,
     detector: Arc<Detector>,
@@ -270,6 +272,7 @@ impl AdminApi {
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
             scrapes: Arc::new(Semaphore::new(machine_metrics::SCRAPES_MAX)),
             operations: Arc::default(),
+            qualifications: qualify::Claims::default(),
             login_tests: Semaphore::new(bmcs::TRIES_MAX),
             refused_tests: bmcs::RefusedTests::default(),
             file_reads: Arc::new(Semaphore::new(enroll::READS_MAX)),
@@ -303,7 +306,8 @@ impl AdminApi {
         }
     }
 
-    /// Returns the future that drives rollouts, with requests to `api`. It never ends.
+    /// Returns the future that drives rollouts and restores the machines of interrupted
+    /// qualifications, with requests to `api`. It never ends.
     pub fn drive_rollouts(&self, api: PublicApi) -> impl Future<Output = ()> + use<> {
         self.drive_audited(api, None)
     }
@@ -317,13 +321,16 @@ impl AdminApi {
             &self.admin.ports,
             caller::Caller::new(&self.admin, api, audit),
         );
+        let restoring = qualify::restore_abandoned(caller.clone().with(Identity::Admin(None)));
         let driver = Driver {
             me: ports.cluster.report().me,
             state: ports.state.clone(),
             proposer: Arc::clone(&ports.proposer),
             backend_of: Arc::new(move |user| Arc::new(caller.clone().with(Identity::Admin(user)))),
         };
-        driver.run()
+        async move {
+            tokio::join!(driver.run(), restoring);
+        }
     }
 
     /// Handles one request. Errors are returned as responses.

@@ -16,6 +16,7 @@ use baton_admin_types as wire;
 use baton_model::command::{Command, EditNode, Reply as Applied};
 use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
+use baton_model::qualification::Saved;
 use baton_model::state::Attribute;
 use std::collections::BTreeMap;
 
@@ -91,6 +92,11 @@ async fn edit(
     node: NodeId,
     pin: Option<Box<str>>,
 ) -> JsonResult<wire::PinResult> {
+    // The pin is how a conductor finds the settings that it has to restore.
+    if Saved::of(&*admin.node(&node.to_string())?).is_some() {
+        let text = "The node is being qualified; try again when its settings are restored.";
+        return Err(AdminError::conflict(text));
+    }
     let command = Command::NodeEdit(EditNode {
         node,
         expect: None,

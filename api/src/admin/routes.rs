@@ -3,8 +3,8 @@
 use super::openapi::{Describe, Document, Signature};
 use super::{
     Admin, attention, auth, baselines, bmcs, bulk, cluster, compute, conductors, corrections,
-    details, dry_run, enroll, fleet, locks, members, nodes, operations, pins, racks, rebalance,
-    rollouts, sensors, staleness, users, watch,
+    details, dry_run, enroll, fleet, locks, members, nodes, operations, pins, qualify, racks,
+    rebalance, rollouts, sensors, staleness, users, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
@@ -69,6 +69,8 @@ fn routes() -> Routes {
             "Reads BIOS settings and firmware versions now, and records them.")
         .add(POST, "/admin/v1/nodes/{node}/dry-run", dry_run::run,
             "What clean or service steps would change on the machine. Changes nothing.")
+        .add(POST, "/admin/v1/nodes/{node}/qualify", qualify::start,
+            "Tests the machine for what baton relies on, and reports each check in a line of JSON.")
         .add(GET, "/admin/v1/summary", cluster::summary,
             "Number of nodes by power state, provision state and fault")
         .add(GET, "/admin/v1/nodes/{node}", nodes::show,

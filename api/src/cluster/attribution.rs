@@ -110,6 +110,8 @@ fn fields(edit: &NodeEdit) -> Vec<&str> {
         NodeEdit::Rack(_) => "rack",
         NodeEdit::Maintenance { .. } => "maintenance",
         NodeEdit::Keep(kept) => return kept.names().filter(|name| !is_internal(name)).collect(),
-        NodeEdit::TokenGiven | NodeEdit::System(_) => return Vec::new(),
+        NodeEdit::TokenGiven | NodeEdit::System(_) | NodeEdit::Qualification(_) => {
+            return Vec::new();
+        }
     }]
 }

@@ -22,8 +22,10 @@ use super::redfish::personality::Personality;
 use super::redfish::quirks::MediaBoot;
 use super::redfish::recorded::Recorded;
 use super::redfish::tree::Tree;
+use super::replay::Replay;
 use baton_model::env::Mono;
 use baton_model::machine::PowerAction;
+use baton_model::qualification::{Check, Verdict};
 use hyper::Method;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -122,6 +124,7 @@ impl Bmc {
                 hardware: crate::hardware::Hardware::PLAIN,
                 log: EventLog::default(),
                 firmware: Firmware::default(),
+                replay: None,
                 rng: SplitMix::new(blueprint.seed, u64::from(number)),
             },
             ipmi: IpmiService::default(),
@@ -131,10 +134,11 @@ impl Bmc {
         }
     }
 
-    /// Makes the BMC replay the recorded Redfish responses in `tree`.
+    /// Makes the BMC replay the recorded responses in `tree`.
     #[must_use]
     pub fn replaying(mut self, tree: Arc<Tree>) -> Self {
-        self.redfish.recorded = Some(Recorded::new(tree).into());
+        self.core.replay = tree.transcript.clone().map(|one| Replay::new(one).into());
+        self.redfish.recorded = (!tree.is_ipmi()).then(|| Recorded::new(tree).into());
         self
     }
 
@@ -198,6 +202,12 @@ impl Bmc {
         self.settle(now);
         let core = &mut self.core;
         core.counters.requests += 1;
+        if core.replay.is_some() {
+            let replayed = self.redfish.replay(core, now, request);
+            return replayed.map_or(Reaction::Silence, |(one, delay)| {
+                Reaction::Respond(one, delay)
+            });
+        }
         if core.faults.is_empty() {
             return Reaction::Respond(self.redfish.handle(core, now, request), Duration::ZERO);
         }
@@ -274,6 +284,24 @@ impl Bmc {
     /// Returns the source of the current boot, or `None` for the disk. Consumes a one-time boot
     /// override.
     pub fn boots_from(&mut self, now: Mono) -> Option<BootSource> {
+        let source = self.boot_source(now);
+        let Some(replay) = &self.core.replay else {
+            return source.filter(|_| !self.core.faults.has(FaultKind::NoBoot));
+        };
+        // The real machine may have followed settings that only its vendor knows.
+        let recorded = self.redfish.recorded.as_mut();
+        let (check, real) = match recorded.and_then(|one| one.boots_from(&self.core).1) {
+            Some(image) => (Check::MediaBoot, BootSource::Media(image.into())),
+            None => (Check::NetworkBoot, BootSource::Network),
+        };
+        match replay.verdict(check) {
+            Some(Verdict::Passed) => Some(real),
+            Some(Verdict::Failed) => None,
+            _ => source,
+        }
+    }
+
+    fn boot_source(&mut self, now: Mono) -> Option<BootSource> {
         let redfish = &mut self.redfish;
         if let Some(recorded) = &mut redfish.recorded {
             return match recorded.boots_from(&self.core) {
@@ -289,7 +317,8 @@ impl Bmc {
         } else {
             boot.target
         };
-        if boot.enabled == "Once" {
+        let keeps = self.core.faults.has(FaultKind::KeepsBootDevice);
+        if boot.enabled == "Once" && !keeps {
             boot.enabled = "Disabled";
         }
         let is_medium = match self.core.personality.quirks.media_boot {
@@ -309,7 +338,7 @@ impl Bmc {
             (_, _, "Pxe") => Some(BootSource::Network),
             _ => self
                 .ipmi
-                .boots_over_network()
+                .boots_over_network(keeps)
                 .then_some(BootSource::Network),
         }
     }

@@ -45,8 +45,8 @@ pub struct BmcSimArgs {
     #[arg(long, value_name = "N", default_value_t = 0)]
     both: u32,
     /// Replay the Redfish responses in this directory, which has the layout of a DMTF mockup
-    /// (`redfish/v1/index.json` and so on). `baton doctor NODE --record` writes such a directory.
-    /// Can be repeated.
+    /// (`redfish/v1/index.json` and so on). `baton doctor NODE --record` writes such a directory,
+    /// and `baton qualify --record` adds a transcript of Redfish or IPMI. Can be repeated.
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["ipmi", "redfish", "both"])]
     tree: Vec<PathBuf>,
     /// Serve all BMCs on this address, each on its own port. Default: each has its own loopback
@@ -200,7 +200,10 @@ fn config(args: BmcSimArgs) -> Result<FarmConfig, FarmError> {
     let trees = trees.collect::<Result<Vec<_>, _>>()?;
     let (ipmi, redfish) = match u32::try_from(trees.len()) {
         Ok(0) | Err(_) => (args.ipmi, args.redfish),
-        Ok(recorded) => (0, recorded),
+        Ok(recorded) => {
+            let ipmi = trees.iter().map(|tree| u32::from(tree.is_ipmi())).sum();
+            (ipmi, recorded - ipmi)
+        }
     };
     let is_rehearsal = args.rehearse.is_some();
     let on_loopback = is_rehearsal.then_some(Ipv4Addr::LOCALHOST.into());

@@ -11,6 +11,7 @@ use super::journal::{Origin, Outcome};
 use super::machine::Machine;
 use super::random::SplitMix;
 use super::redfish::personality::Personality;
+use super::replay::Replay;
 use baton_bmc::vendor::Vendor;
 use baton_model::env::Mono;
 use baton_model::machine::{PowerAction, PowerReading};
@@ -172,6 +173,7 @@ pub struct Core {
     pub(crate) hardware: Hardware,
     pub(crate) log: EventLog,
     pub(crate) firmware: Firmware,
+    pub(crate) replay: Option<Box<Replay>>,
     /// Session limits.
     pub limits: Limits,
     /// Request and session statistics.

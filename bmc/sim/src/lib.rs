@@ -39,6 +39,7 @@ pub mod machine;
 pub mod random;
 pub mod redfish;
 mod rehearsal;
+mod replay;
 pub mod ring;
 mod sensors;
 mod serial;

@@ -123,6 +123,25 @@ impl Conversation<'_> {
             .await
     }
 
+    /// Disables the boot override.
+    pub(super) async fn clear_boot_device(&mut self) -> Result<(), BmcError> {
+        let overrides = self.read_overrides().await?;
+        if let Some(first) = self.first_device(&overrides.system).await? {
+            self.clear_virtual_cd(first).await?;
+        }
+        let mut boot = Map::new();
+        boot.insert("BootSourceOverrideEnabled".to_owned(), "Disabled".into());
+        if self.link.vendor.boot_override == BootOverride::Full
+            && let Some(mode) = overrides.next_mode()
+        {
+            boot.insert("BootSourceOverrideMode".to_owned(), mode.into());
+        }
+        if overrides.allowed().contains(&"None") {
+            boot.insert("BootSourceOverrideTarget".to_owned(), "None".into());
+        }
+        self.change_overrides(overrides, boot).await
+    }
+
     /// Configures UEFI HTTP boot from `image`.
     pub(super) async fn boot_over_http(
         &mut self,

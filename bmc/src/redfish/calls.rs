@@ -142,6 +142,7 @@ impl Conversation<'_> {
             }
             BmcCommand::Power(action) => self.send_power_action(*action).await,
             BmcCommand::SetBootDevice(order) => self.boot_from(*order).await,
+            BmcCommand::ClearBootDevice => self.clear_boot_device().await,
             BmcCommand::SetHttpBoot(boot) => self.boot_over_http(boot.0, &boot.1).await,
             BmcCommand::SetBootMode(mode) => self.set_boot_mode(*mode).await,
             BmcCommand::SetSecureBoot(on) => self.set_secure_boot(*on).await,

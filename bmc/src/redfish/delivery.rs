@@ -90,6 +90,21 @@ impl Conversation<'_> {
         safety: RepeatSafety,
     ) -> Result<HttpResponse, BmcError> {
         Counters::add(&self.shared.counters.requests);
+        let recorded = crate::transcript::redfish(
+            self.target,
+            (method, path),
+            [
+                credentials.as_ref().map(|(_, value)| value),
+                self.if_match.as_ref().filter(|_| *method == Method::PATCH),
+            ],
+            body.as_deref().unwrap_or_default(),
+        );
+        let record = move |response: HttpResponse| {
+            if let Some(recorded) = recorded {
+                recorded.redfish(response.status, &response.headers, &response.body);
+            }
+            response
+        };
         let mut kept = self.link.stream.take().filter(|_| self.may_reuse(safety));
         if let Some(stream) = kept.take_if(|stream| stream.is_usable(Waker::noop())) {
             self.count_attempt_once();
@@ -98,7 +113,7 @@ impl Conversation<'_> {
                 Ok((response, stream)) => {
                     self.link.reuse = Reuse::Works;
                     self.keep(stream);
-                    return Ok(response);
+                    return Ok(record(response));
                 }
                 // The BMC closed the idle connection while we were writing the request.
                 Err(ExchangeError::Closed(_)) if safety == RepeatSafety::Harmless => {
@@ -115,7 +130,7 @@ impl Conversation<'_> {
         match Box::pin(exchange(stream, request, self.body_max)).await {
             Ok((response, stream)) => {
                 self.keep(stream);
-                Ok(response)
+                Ok(record(response))
             }
             Err(error) => Err(self.broken(method, error)),
         }

@@ -77,6 +77,15 @@ impl Conversation<'_> {
         Ok(None)
     }
 
+    /// Returns to the firmware's own order, if the virtual drive is the first boot device.
+    pub(super) async fn clear_virtual_cd(&mut self, first: FirstDevice) -> Result<(), BmcError> {
+        if first.is_persistent().is_none() {
+            return Ok(());
+        }
+        let body = json!({"Attributes": {&*first.names.device[0]: first.names.no_device}});
+        self.change_unread(&first.path, &body).await
+    }
+
     /// Makes the virtual drive the first boot device. Returns `false` if the BMC shows the
     /// attributes but responds to the change with 404.
     pub(super) async fn boot_virtual_cd(

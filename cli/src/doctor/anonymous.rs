@@ -1,12 +1,19 @@
 //! Redacts the values in Redfish resources that identify a machine, its network addresses or its
 //! users. Equal values get the same substitute everywhere, so that references stay consistent.
 
+use baton_model::machine::is_mac;
+use baton_model::transcript::each_text;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Lower-case substrings of the names of sensitive properties, each with the kind of its value.
-const NAMES: [(&str, Kind); 26] = [
+const NAMES: [(&str, Kind); 31] = [
+    ("imagename", Kind::Word),
+    ("authorization", Kind::Word),
+    ("httpheaders", Kind::Word),
+    ("licensekey", Kind::Word),
+    ("encryptionkey", Kind::Word),
     ("password", Kind::Word),
     ("passphrase", Kind::Word),
     ("secret", Kind::Word),
@@ -45,6 +52,16 @@ const STATES: [&str; 8] = [
     "NotInstalled",
     "Static",
     "DHCPv4",
+];
+
+/// Lower-case substrings of the names of properties whose text can contain IP addresses.
+const WITH_HOSTS: [&str; 6] = [
+    "message",
+    "description",
+    "server",
+    "addr",
+    "image",
+    "destination",
 ];
 
 /// Minimum length of a value that is replaced wherever it occurs. A shorter value would also match
@@ -101,8 +118,27 @@ impl Redactor {
                 .iter()
                 .for_each(|(name, value)| self.learn(name, value)),
             Value::Array(items) => items.iter().for_each(|item| self.learn(name, item)),
-            Value::String(text) => self.add_substitute(name, text),
+            Value::String(text) => {
+                self.add_substitute(name, text);
+                self.learn_addresses(name, text);
+            }
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+
+    /// Finds the addresses in free text, such as an error message. Elsewhere, a version can look
+    /// like an IPv4 address.
+    fn learn_addresses(&mut self, name: &str, text: &str) {
+        let name = name.to_lowercase();
+        let has_hosts = WITH_HOSTS.iter().any(|part| name.contains(part));
+        for word in text.split(|c: char| !c.is_ascii_alphanumeric() && c != '.' && c != ':') {
+            let word = word.trim_end_matches(['.', ':']);
+            if is_mac(word) {
+                self.add_substitute("macaddress", word);
+            } else if has_hosts && !name.contains("version") {
+                self.add_substitute("address", word);
+                self.add_substitute("address", word.split(':').next().unwrap_or(word));
+            }
         }
     }
 
@@ -160,31 +196,27 @@ impl Redactor {
 
     /// Replaces all sensitive values in `resource`.
     pub(super) fn redact(&self, resource: &mut Value) {
-        self.redact_property("", resource);
+        each_text("", resource, &mut |name, text| {
+            if Kind::of(name) != Some(Kind::Word) || is_replaced_everywhere(text) {
+                let words = text.split(' ').map(without_url);
+                let shortened = || Vec::from_iter(words).join(" ");
+                let whole = self.substitutes.get(text).cloned();
+                *text = whole.unwrap_or_else(|| self.text(&shortened()));
+            } else if !text.is_empty() && !STATES.contains(&text.as_str()) {
+                "removed".clone_into(text);
+            }
+        });
     }
+}
 
-    fn redact_property(&self, name: &str, value: &mut Value) {
-        match value {
-            Value::Object(fields) => {
-                for (name, value) in fields {
-                    self.redact_property(name, value);
-                }
-            }
-            Value::Array(items) => items
-                .iter_mut()
-                .for_each(|item| self.redact_property(name, item)),
-            Value::String(text)
-                if Kind::of(name) == Some(Kind::Word)
-                    && !text.is_empty()
-                    && !is_replaced_everywhere(text) =>
-            {
-                if !STATES.contains(&text.as_str()) {
-                    "removed".clone_into(text);
-                }
-            }
-            Value::String(text) => *text = self.text(text),
-            Value::Null | Value::Bool(_) | Value::Number(_) => {}
-        }
+/// Replaces a URL, any part of which can be a secret. A link to a Redfish resource keeps its path.
+fn without_url(word: &str) -> String {
+    let Some((scheme, rest)) = word.split_once("://") else {
+        return word.to_owned();
+    };
+    match rest.find('/').map(|at| &rest[at..]) {
+        Some(path) if path.starts_with("/redfish/v1") => path.to_owned(),
+        _ => format!("{scheme}://removed.invalid/"),
     }
 }
 
@@ -237,5 +269,21 @@ mod tests {
         }
         assert_eq!(system["MACAddress"], system["PermanentMACAddress"]);
         assert_eq!(system["SKU"], system["Oem"]["Dell"]["ServiceTag"]);
+    }
+
+    #[test]
+    fn urls_and_the_addresses_in_messages_are_replaced() {
+        let mut drive = json!({
+            "Image": "https://ann:hunter@files.example/a.iso?sig=abc", "FirmwareVersion": "7.10.30.0",
+            "Message": "No route to 10.9.8.7:80 or fd00::17 from aa:bb:cc:00:11:22 for nfs://files/x.",
+            "location": "https://bmc.example/redfish/v1/Tasks/1",
+        });
+        Redactor::of(std::iter::once(&drive)).redact(&mut drive);
+        let expected = json!({
+            "Image": "https://removed.invalid/", "FirmwareVersion": "7.10.30.0",
+            "Message": "No route to 198.18.0.1:80 or 2001:db8::2 from 02:00:00:00:00:03 for nfs://removed.invalid/",
+            "location": "/redfish/v1/Tasks/1",
+        });
+        assert_eq!(drive, expected);
     }
 }

@@ -8,7 +8,7 @@ mod machine;
 mod record;
 
 pub(super) use machine::fetch_with;
-pub(super) use record::record;
+pub(super) use record::Recording;
 
 use super::{AdminClient, ClientError};
 use crate::args::Output;

@@ -1,13 +1,14 @@
 //! `baton doctor NODE --record FOLDER`: saves the Redfish resources of a BMC, for debugging
 //! incompatibilities with baton. The folder has the layout of DMTF's mockups, which other tools can
-//! serve too.
+//! serve too. `baton qualify --record` adds a transcript, with the same pseudonyms.
 
 use super::anonymous::Redactor;
 use crate::{AdminClient, ClientError};
 use baton_model::causes::with_causes;
+use baton_model::transcript::{self, Exchange, Request, Transcript, each_text};
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -35,70 +36,124 @@ const LEFT_OUT: [&str; 9] = [
     "/TaskService/Tasks/",
 ];
 
-/// Reads the resources, writes them to a new folder, and returns a summary.
-///
-/// # Errors
-/// The folder already exists or cannot be written, or the BMC does not respond.
-pub(crate) async fn record(
-    operator: &AdminClient,
-    node: &str,
-    folder: &Path,
-    warn: &dyn Fn(&str),
-) -> Result<String, ClientError> {
-    let cannot = || ClientError::because(format!("could not write to {}", folder.display()));
-    std::fs::create_dir(folder).map_err(cannot())?;
-    let (mut found, mut failed) = (Vec::new(), 0);
-    let mut known = BTreeSet::from([ROOT.to_owned()]);
-    let mut next = VecDeque::from([ROOT.to_owned()]);
-    while let Some(path) = next.pop_front() {
-        let encoded = utf8_percent_encode(&path, NON_ALPHANUMERIC);
-        let request_path = format!("/admin/v1/nodes/{node}/redfish?path={encoded}");
-        let resource = match operator
-            .ask_bmc(Method::GET, &request_path, Value::Null)
-            .await
-        {
-            Ok(resource) => resource,
-            Err(error) if path == ROOT => return Err(error),
-            Err(error) => {
-                warn(&format!("{path}: {}", with_causes(&error)));
-                failed += 1;
-                if failed < FAILURES_MAX {
-                    continue;
-                }
-                warn("the BMC stopped responding; the recording is incomplete");
-                break;
-            }
-        };
-        failed = 0;
-        links(&resource, &mut |link| {
-            if known.len() < RESOURCES_MAX && is_wanted(link) && known.insert(link.to_owned()) {
-                next.push_back(link.to_owned());
-            }
-        });
-        found.push((path, resource));
-    }
-    if known.len() == RESOURCES_MAX {
-        warn(&format!(
-            "the BMC has more than {RESOURCES_MAX} resources; the recording is incomplete"
-        ));
-    }
-    let redactor = Redactor::of(found.iter().map(|(_, resource)| resource));
-    let count = found.len();
-    for (path, mut resource) in found {
-        redactor.redact(&mut resource);
-        let folder = folder.join(resource_folder(&redactor.text(&path)));
-        write(&folder, &resource).map_err(cannot())?;
-    }
-    Ok(format!(
-        "recorded {count} resources in {}, with the serial numbers, addresses, names and passwords that baton recognizes redacted; review \
-         them before you share them. `baton bmc-sim --tree {0}` replays them.",
-        folder.display()
-    ))
+/// The texts of a log entry that stay in a transcript.
+const KEPT_OF_ENTRIES: [&str; 5] = ["Id", "Created", "Severity", "EntryType", "MessageId"];
+
+/// A recording that is not written yet.
+pub(crate) struct Recording<'a> {
+    folder: &'a Path,
+    resources: Vec<(String, Value)>,
 }
 
-fn write(folder: &Path, resource: &Value) -> io::Result<()> {
-    std::fs::create_dir_all(folder)?;
-    std::fs::write(folder.join("index.json"), format!("{resource:#}\n"))
+impl Drop for Recording<'_> {
+    fn drop(&mut self) {
+        // Only an empty folder is removed, so that a command that has failed can be repeated.
+        drop(std::fs::remove_dir(self.folder));
+    }
+}
+
+fn cannot_write(folder: &Path, error: io::Error) -> ClientError {
+    ClientError::because(format!("could not write to {}", folder.display()))(error)
+}
+
+impl<'a> Recording<'a> {
+    /// Creates the folder, which must be new.
+    pub(crate) fn new(folder: &'a Path) -> Result<Self, ClientError> {
+        std::fs::create_dir(folder).map_err(|error| cannot_write(folder, error))?;
+        let resources = Vec::new();
+        Ok(Self { folder, resources })
+    }
+
+    /// Reads the Redfish resources. Fails only if the service root cannot be read.
+    pub(crate) async fn read_resources(
+        &mut self,
+        operator: &AdminClient,
+        node: &str,
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let mut failed = 0;
+        let mut known = BTreeSet::from([ROOT.to_owned()]);
+        let mut next = VecDeque::from([ROOT.to_owned()]);
+        while let Some(path) = next.pop_front() {
+            let encoded = utf8_percent_encode(&path, NON_ALPHANUMERIC);
+            let request_path = format!("/admin/v1/nodes/{node}/redfish?path={encoded}");
+            let resource = match operator
+                .ask_bmc(Method::GET, &request_path, Value::Null)
+                .await
+            {
+                Ok(resource) => resource,
+                Err(error) if path == ROOT => return Err(error),
+                Err(error) => {
+                    warn(&format!("{path}: {}", with_causes(&error)));
+                    failed += 1;
+                    if failed < FAILURES_MAX {
+                        continue;
+                    }
+                    warn("the BMC stopped responding; the recording is incomplete");
+                    break;
+                }
+            };
+            failed = 0;
+            links(&resource, &mut |link| {
+                if known.len() < RESOURCES_MAX && is_wanted(link) && known.insert(link.to_owned()) {
+                    next.push_back(link.to_owned());
+                }
+            });
+            self.resources.push((path, resource));
+        }
+        if known.len() == RESOURCES_MAX {
+            warn(&format!(
+                "the BMC has more than {RESOURCES_MAX} resources; the recording is incomplete"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Redacts and writes everything, and returns a summary.
+    pub(crate) fn write(mut self, transcript: Option<Transcript>) -> Result<String, ClientError> {
+        let mut content = format!("{} resources", self.resources.len());
+        let transcript = transcript.map(|mut transcript| {
+            content += &format!(" and {} requests", transcript.exchanges.len());
+            transcript.exchanges.iter_mut().for_each(remove_log_texts);
+            json!(transcript)
+        });
+        let resources = self.resources.iter().map(|(_, resource)| resource);
+        let redactor = Redactor::of(resources.chain(&transcript));
+        let file = |path: &str| resource_folder(&redactor.text(path)).join("index.json");
+        let files = self
+            .resources
+            .drain(..)
+            .map(|(path, one)| (file(&path), one));
+        for (file, mut value) in files.chain(transcript.map(|one| (transcript::FILE.into(), one))) {
+            redactor.redact(&mut value);
+            let written = write(&self.folder.join(file), &value);
+            written.map_err(|error| cannot_write(self.folder, error))?;
+        }
+        Ok(format!(
+            "recorded {content} in {}, with the serial numbers, addresses, names and passwords that baton recognizes redacted; review \
+             them before you share them. `baton bmc-sim --tree {0}` replays them.",
+            self.folder.display()
+        ))
+    }
+}
+
+/// The entries of a BMC's log name users and their hosts in free text.
+fn remove_log_texts(exchange: &mut Exchange) {
+    if let (Request::Redfish { path, .. }, Some(response)) =
+        (&exchange.request, &mut exchange.response)
+        && path.contains("/Entries")
+    {
+        each_text("", &mut response.body, &mut |name, text| {
+            if !name.contains('@') && !KEPT_OF_ENTRIES.contains(&name) {
+                "removed".clone_into(text);
+            }
+        });
+    }
+}
+
+fn write(file: &Path, value: &Value) -> io::Result<()> {
+    file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    std::fs::write(file, format!("{value:#}\n"))
 }
 
 /// Calls `follow` with the path of each link in a resource.

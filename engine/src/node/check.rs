@@ -15,6 +15,7 @@ use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::{emergency, hold_rules};
 use baton_model::port::node::NodeRequest;
+use baton_model::qualification::Saved;
 
 /// Checks whether the node's record allows the request.
 ///
@@ -87,6 +88,16 @@ fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
         return Err(illegal(node, verb));
     }
     hold_rules::check_verb(node, verb)?;
+    // The three verbs are those that a qualification uses itself.
+    if !matches!(verb, Verb::Clean | Verb::Abort | Verb::Manage)
+        && Saved::of(node).is_some_and(|saved| saved.machine.is_some())
+    {
+        let text = format!(
+            "Node {} is being qualified; try again when its settings are restored.",
+            node.id
+        );
+        return Err(Refused::new(409, text));
+    }
     if !matches!(verb, Verb::Manage | Verb::Adopt) {
         safety::check_not_writing(node, None)?;
     }

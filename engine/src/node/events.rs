@@ -104,6 +104,7 @@ pub(super) struct Events {
     /// Failed attempts in a row.
     failures: u8,
     short_streams: u8,
+    received: u16,
     /// Whether events have worked since baton last gave up.
     has_worked: bool,
     /// When the extra read for the next attempt is due.
@@ -181,6 +182,17 @@ impl NodeCore {
         self.events.as_ref()?.problem.as_deref().map(Into::into)
     }
 
+    /// Counts an event, whether or not it causes a read.
+    pub fn count_event(&mut self) {
+        if let Some(events) = &mut self.events {
+            events.received = events.received.wrapping_add(1);
+        }
+    }
+
+    pub(super) fn events_received(&self) -> u16 {
+        self.events.as_ref().map_or(0, |events| events.received)
+    }
+
     /// Returns the ticket and the path of the stream that the actor has to keep open.
     #[must_use]
     pub fn event_stream(&self) -> Option<(Ticket, &str)> {
@@ -235,6 +247,7 @@ impl NodeCore {
                 token: Uuid::from_u64_pair(high, low),
                 failures: 0,
                 short_streams: 0,
+                received: 0,
                 has_worked: false,
                 retry_at: None,
                 read_at: None,

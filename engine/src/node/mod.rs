@@ -385,6 +385,7 @@ impl NodeCore {
             timeline: self.timeline.entries(),
             coverage: self.coverage(),
             event_problem: self.event_problem(),
+            events_received: self.events_received(),
             boot_problem: self.boot_problem().map(Into::into),
         }
     }

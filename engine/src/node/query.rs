@@ -31,7 +31,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         Call::ReadMedia => only_redfish("get_virtual_media"),
         Call::ReadResource(_) => only_redfish("get_resource"),
         Call::Provision(ProvisionCall::FindVif(_)) => Ok(()),
-        Call::ReadPower | Call::ReadSystemUuid | Call::ReadSensors(_)
+        Call::ReadPower | Call::Identify | Call::ReadSystemUuid | Call::ReadSensors(_)
             if PowerDriver::of(node).has_bmc() =>
         {
             Ok(())

@@ -83,6 +83,9 @@ impl NodeCore {
                 // An older conductor that asks could not decode this.
                 live.boot_problem
                     .take_if(|_| !context.has(Feature::LiveProblems));
+                if !context.has(Feature::Qualification) {
+                    live.events_received = 0;
+                }
                 let response = Ok(NodeResponse::Live(live));
                 out.push(Effect::Respond { caller, response });
             }

@@ -153,7 +153,7 @@ impl NodeCore {
     ) {
         let (topic, priority) = match call {
             Call::ReadSensors(_) | Call::ReadLog(_) => (Topic::Sensors, Priority::Sensors),
-            Call::Identify => (Topic::Vendor, Priority::Sync),
+            Call::Identify if caller.is_none() => (Topic::Vendor, Priority::Sync),
             _ if self.side_reads.is_full() => return,
             Call::ReadBiosRegistry => (Topic::Registry, Priority::Recovery),
             Call::ReadTasks => (Topic::Tasks, Priority::Sync),

@@ -28,6 +28,7 @@ fn check(node: &NodeRecord, command: &BmcCommand) -> Result<(), Refused> {
             boot::check_device(node, order.device)?;
             return boot::manager(node, "set_boot_device").map(drop);
         }
+        BmcCommand::ClearBootDevice => return boot::manager(node, "set_boot_device").map(drop),
         BmcCommand::SetBootMode(_) => return check_boot_settings(node, "set_boot_mode"),
         BmcCommand::SetSecureBoot(_) => return check_boot_settings(node, "set_secure_boot"),
         BmcCommand::SetIndicator(_) => {
@@ -165,6 +166,7 @@ impl WorkKind for OneCommand {
         matches!(
             self.0,
             BmcCommand::SetBootDevice(_)
+                | BmcCommand::ClearBootDevice
                 | BmcCommand::SetIndicator(_)
                 | BmcCommand::Subscribe(_)
                 | BmcCommand::Unsubscribe(_)

@@ -61,6 +61,9 @@ pub enum BmcCommand {
     /// Set the clock of the BMC, and read it back.
     #[serde(serialize_with = "Since::<4>::variant")]
     SetClock(Box<ClockSetting>),
+    /// Remove the boot override, so that the firmware's own order applies.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    ClearBootDevice,
 }
 
 /// The argument of [`BmcCommand::SetClock`].
@@ -117,6 +120,7 @@ impl BmcCommand {
             | Self::ResetBios
             | Self::ClearLog
             | Self::SetClock(_)
+            | Self::ClearBootDevice
             | Self::SetIndicator(_)
             | Self::EjectMedia(_)
             | Self::InsertMedia(_) => true,
@@ -174,6 +178,7 @@ impl BmcCommand {
         match self {
             Self::Power(action) => action.operation(),
             Self::SetBootDevice(_) => "set boot device",
+            Self::ClearBootDevice => "clear boot device",
             Self::SetHttpBoot(_) => "set HTTP boot",
             Self::SetBootMode(_) => "set boot mode",
             Self::SetSecureBoot(_) => "set secure boot",

@@ -63,7 +63,13 @@ pub enum NodeEdit {
     /// Only a deployment and the report of its system make this edit.
     #[serde(serialize_with = "Since::<4>::variant")]
     System(Option<Box<InstalledSystem>>),
+    /// Sets or removes what a qualification has to restore.
+    #[serde(serialize_with = "Since::<4>::variant")]
+    Qualification(Option<Json>),
 }
+
+/// The key of [`NodeEdit::Qualification`] in `driver_internal_info`.
+pub(crate) const QUALIFICATION: &str = "qualification";
 
 /// The refusals that callers treat differently from others with the same status. Sent between
 /// conductors; append variants only.
@@ -318,6 +324,12 @@ impl NodeEdit {
             Self::Pin(v) => node.pin = v,
             Self::Rack(v) => node.rack_name = v,
             Self::System(v) => node.system = v,
+            Self::Qualification(saved) => {
+                let mut info = node.driver_internal_info.to_map();
+                info.remove(QUALIFICATION);
+                info.extend(saved.map(|saved| (QUALIFICATION.to_owned(), saved.to_map().into())));
+                node.driver_internal_info = Json::from_map(&info);
+            }
             Self::TokenGiven => {
                 if let Some(ramdisk) = Ramdisk::of(node) {
                     node.driver_internal_info = ramdisk.after_lookup(node);

@@ -41,6 +41,13 @@ pub trait EventStream: Send {
     fn next(&mut self) -> BoxFuture<'_, Result<(), Box<str>>>;
 }
 
+/// A running recording of the requests to one BMC. Dropping it ends it.
+pub trait Recording: Send + Sync {
+    /// Returns each [`Exchange`](crate::transcript::Exchange) as JSON without baton's secrets, and
+    /// whether there was room for all of them.
+    fn finish(self: Box<Self>) -> (Vec<serde_json::Value>, bool);
+}
+
 /// Access to all machines. Implementations keep a bounded number of BMC sessions and connections
 /// open for reuse, for a bounded time. One call never talks to a BMC over several connections or
 /// sessions at once.
@@ -99,6 +106,22 @@ pub trait Machines: Send + Sync {
         _path: &'a str,
     ) -> BoxFuture<'a, Result<Box<dyn EventStream>, Box<str>>> {
         Box::pin(async { Err("the BMC has no event stream".into()) })
+    }
+
+    /// Begins to record the requests to this BMC, if this implementation can.
+    fn record(&self, _: &BmcTarget) -> Option<Box<dyn Recording>> {
+        None
+    }
+
+    /// Logs in as another conductor would, and ends that session from this conductor's own, as in
+    /// a takeover. Returns whether it has really ended, or `None` if there are no sessions. Each of
+    /// the three calls gets `budget`.
+    fn end_second_session<'a>(
+        &'a self,
+        _: &'a BmcTarget,
+        _budget: Duration,
+    ) -> BoxFuture<'a, Result<Option<bool>, BmcError>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// Ends baton's event subscription and the open session with this BMC, if there are any, and

@@ -173,6 +173,9 @@ pub struct NodeLive {
     /// Why the owner gets no events from the BMC, although it has tried.
     #[serde(with = "Since::<3>")]
     pub event_problem: Option<Box<str>>,
+    /// The number of events that have arrived from the BMC. It wraps around.
+    #[serde(with = "Since::<4>")]
+    pub events_received: u16,
 }
 
 /// In an error, the text before the last timeline entry. What follows it differs between machines

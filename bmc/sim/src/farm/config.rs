@@ -113,7 +113,7 @@ pub struct FarmConfig {
     pub personalities: Vec<&'static Personality>,
     /// Each machine has the ports and disks of a real server of its vendor.
     pub vendor_hardware: bool,
-    /// Recorded Redfish responses of real BMCs, assigned round-robin to the Redfish machines. If
+    /// Recordings of real BMCs, assigned round-robin to the machines with their protocol. If
     /// empty, each BMC generates its responses according to its entry of `personalities`.
     pub trees: Vec<Arc<Tree>>,
     /// Session limits of every BMC.

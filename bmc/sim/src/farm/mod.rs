@@ -309,13 +309,15 @@ fn build(config: &FarmConfig, counts: MachineCounts) -> Box<[Mutex<Bmc>]> {
         journal_capacity: config.journal_capacity,
         seed: config.seed,
     };
+    let (of_ipmi, of_redfish): (Vec<_>, _) = config.trees.iter().partition(|one| one.is_ipmi());
     (0..counts.total())
         .zip(config.personalities.iter().cycle())
         .map(|(number, personality)| {
-            let ordinal = counts
-                .redfish_ordinal(number)
-                .and_then(|one| usize::try_from(one).ok());
-            let trees = &config.trees;
+            let (ordinal, trees) = match counts.redfish_ordinal(number) {
+                None => (number, &of_ipmi),
+                Some(ordinal) => (ordinal, &of_redfish),
+            };
+            let ordinal = usize::try_from(ordinal).ok();
             let tree = ordinal.and_then(|one| trees.get(one.checked_rem(trees.len())?));
             blueprint.personality = personality;
             blueprint.on = match config.initial {

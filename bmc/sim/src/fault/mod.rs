@@ -258,6 +258,10 @@ pub enum Fault {
     FactoryPassword,
     /// The BMC accepts a boot device, and forgets it.
     IgnoresBootDevice,
+    /// A boot device for one boot stays for all boots.
+    KeepsBootDevice,
+    /// The machine boots from its disk, whatever its boot device is.
+    NoBoot,
 }
 
 const fn always() -> f64 {
@@ -305,6 +309,8 @@ pub enum FaultKind {
     Broken,
     FactoryPassword,
     IgnoresBootDevice,
+    KeepsBootDevice,
+    NoBoot,
 }
 
 /// An invalid parameter of a fault.
@@ -378,6 +384,8 @@ impl Fault {
             Self::Broken { .. } => FaultKind::Broken,
             Self::FactoryPassword => FaultKind::FactoryPassword,
             Self::IgnoresBootDevice => FaultKind::IgnoresBootDevice,
+            Self::KeepsBootDevice => FaultKind::KeepsBootDevice,
+            Self::NoBoot => FaultKind::NoBoot,
         }
     }
 
@@ -445,6 +453,8 @@ impl Fault {
             | Self::Broken { .. }
             | Self::FactoryPassword
             | Self::IgnoresBootDevice
+            | Self::KeepsBootDevice
+            | Self::NoBoot
             | Self::NoSerial => Ok(()),
         }
     }

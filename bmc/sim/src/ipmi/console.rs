@@ -9,6 +9,7 @@ use baton_bmc::ipmi::wire::console::ConsolePacket;
 use baton_bmc::ipmi::wire::message::{NetFn, Request};
 use baton_bmc::ipmi::wire::packet::PayloadType;
 use baton_bmc::ipmi::wire::raw::RawCommand;
+use baton_model::qualification::Check;
 
 /// Maximum number of typed characters that the BMC accepts from one packet. The limit is small,
 /// like a UART's buffer, so that clients have to resend the remaining characters.
@@ -72,6 +73,13 @@ impl Serial {
         for key in typed.text.iter().take(KEYS_MAX) {
             accepted += 1;
             text.extend_from_slice(echo_of(key));
+        }
+        if core
+            .replay
+            .as_ref()
+            .is_some_and(|one| one.has_failed(Check::Console))
+        {
+            text.clear();
         }
         let echo = ConsolePacket {
             number: typed.number,

@@ -25,6 +25,7 @@ use baton_bmc::ipmi::wire::message::Request;
 use baton_bmc::ipmi::wire::packet::{self, AuthType, Packet, Packet15, Packet20, PayloadType};
 use baton_model::driver::ipmi::CipherSuite;
 use baton_model::env::Mono;
+use baton_model::transcript;
 use session::{Active, Phase, Session, Sessions};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -95,14 +96,14 @@ impl IpmiService {
     }
 
     /// Whether the boot flags select PXE (IPMI 2.0 table 28-14, parameter 5). Clears the flags
-    /// unless they are persistent.
-    pub(crate) fn boots_over_network(&mut self) -> bool {
+    /// unless they are persistent, or a fault `keeps` them.
+    pub(crate) fn boots_over_network(&mut self, keeps: bool) -> bool {
         const VALID: u8 = 0x80;
         const PERSISTENT: u8 = 0x40;
         const DEVICE: u8 = 0x3c;
         const PXE: u8 = 0x04;
         let [flags, device, ..] = self.boot_flags;
-        if flags & PERSISTENT == 0 {
+        if flags & PERSISTENT == 0 && !keeps {
             self.boot_flags = [0; 5];
         }
         flags & VALID != 0 && device & DEVICE == PXE
@@ -210,7 +211,7 @@ impl IpmiService {
         *last_seen = now;
         active.opening = None; // the client has received RAKP 4, so it will not resend RAKP 3
         let (id, console_id) = (*id, *console_id);
-        let (work, repeated) = core.faults.command_time();
+        let (mut work, repeated) = core.faults.command_time();
         let key = (request.sequence, request.command);
         active.in_progress.retain(|(_, _, until)| *until > now);
         if repeated == Repeated::Refused
@@ -230,12 +231,39 @@ impl IpmiService {
             session: id,
             remote: exchange.remote,
         };
-        let mut reply = match self.serial.command(id, &request) {
+        let replayed = core.replay.as_mut().and_then(|replay| {
+            let (netfn, command, data) = (request.netfn.0, request.command, request.data.to_vec());
+            replay.exchange(
+                now,
+                transcript::Request::Ipmi {
+                    netfn,
+                    command,
+                    data,
+                },
+            )
+        });
+        let mut simulate = || match self.serial.command(id, &request) {
             Some(outcome) => outcome.map_or_else(
                 commands::CommandResponse::code,
                 commands::CommandResponse::data_of,
             ),
             None => commands::inside(core, now, &request, active, &client, &mut self.boot_flags),
+        };
+        let mut reply = match replayed {
+            None => simulate(),
+            Some(replayed) => {
+                if crate::replay::has_effect(&replayed) {
+                    simulate();
+                }
+                let Some(response) = replayed.response else {
+                    return Duration::ZERO;
+                };
+                work = Duration::from_millis(response.after_ms);
+                let data: Vec<u8> = serde_json::from_value(response.body).unwrap_or_default();
+                let mut reply = commands::CommandResponse::data_of(&data);
+                reply.code = CompletionCode(u8::try_from(response.status).unwrap_or(u8::MAX));
+                reply
+            }
         };
         if let Some(closing) = reply.closes
             && self.sessions.find_mut(closing).is_none()

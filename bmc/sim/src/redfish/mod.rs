@@ -21,6 +21,7 @@ pub mod quirks;
 mod raid;
 pub mod recorded;
 mod registry;
+mod replayed;
 mod resets;
 mod resource;
 mod sensors;

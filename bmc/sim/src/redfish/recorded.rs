@@ -49,7 +49,7 @@ impl Recorded {
         }
     }
 
-    fn get(&self, path: &str) -> Option<&Value> {
+    pub(super) fn get(&self, path: &str) -> Option<&Value> {
         let changed = self.changed.get(key(path));
         changed.or_else(|| self.tree.get(path))
     }

@@ -50,7 +50,7 @@ pub struct EventSubscriptions {
     /// Streams that the BMC has forgotten without closing them.
     dead: Vec<Sender<Bytes>>,
     /// `ServiceEnabled`, if a client has changed it.
-    is_enabled: Option<bool>,
+    pub(super) is_enabled: Option<bool>,
     last: u32,
     last_event: u64,
     /// The last entry of the machine's journal that was looked at.
@@ -214,7 +214,7 @@ impl EventSubscriptions {
     }
 
     /// Accepts a stream. One too many gets the same response, which then ends at once.
-    fn stream(&mut self) -> RedfishResponse {
+    pub(super) fn stream(&mut self) -> RedfishResponse {
         let streams = self.open().filter(|one| one.is_stream).count();
         if streams < STREAMS_MAX && self.subscriptions.len() < SUBSCRIPTIONS_MAX {
             let shown = Map::from_iter([("SubscriptionType".to_owned(), "SSE".into())]);

@@ -1,11 +1,14 @@
 //! A recording of a real BMC's Redfish resources. It is read from a folder that has the layout of
-//! DMTF's mockups: `redfish/v1/…/index.json`.
+//! DMTF's mockups: `redfish/v1/…/index.json`. The folder can also have a transcript, and for
+//! IPMI has only that.
 
 use super::ROOT;
+use baton_model::transcript::{self, Request, Transcript};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Maximum total size of all resources of one recording. The largest of about fifty recordings of
 /// real machines has 6 MB.
@@ -40,6 +43,15 @@ pub enum TreeError {
         /// What is wrong with it.
         reason: String,
     },
+    /// The transcript is invalid.
+    #[error("{} is no transcript", path.display())]
+    Transcript {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        #[source]
+        source: serde_json::Error,
+    },
     /// There is no service root, or no system below it.
     #[error(
         "{} has no {missing}; give the folder in which `redfish/v1/index.json` is",
@@ -67,6 +79,7 @@ pub struct Tree {
     pub(super) systems: Vec<Box<str>>,
     /// The path of the sessions collection.
     pub(super) sessions: Box<str>,
+    pub(crate) transcript: Option<Arc<Transcript>>,
 }
 
 /// Normalizes a path for lookup: removes the query, the fragment and trailing slashes.
@@ -92,6 +105,7 @@ impl Tree {
         let mut tree = Self {
             resources: BTreeMap::new(),
             systems: Vec::new(),
+            transcript: read_transcript(folder)?.map(Arc::new),
             sessions: format!("{ROOT}/SessionService/Sessions").into(),
         };
         let start = folder.join("redfish/v1");
@@ -107,7 +121,10 @@ impl Tree {
             folder: folder.to_owned(),
             missing,
         };
-        let root = tree.get(ROOT);
+        // The BMC of a transcript may have failed before it showed anything.
+        let root = tree
+            .get(ROOT)
+            .or(tree.transcript.as_ref().map(|_| &Value::Null));
         let root = root.ok_or_else(|| incomplete("Redfish service root"))?;
         let sessions = link(root, "/Links/Sessions").map(Into::into);
         let systems = link(root, "/Systems").and_then(|path| tree.get(path));
@@ -119,7 +136,7 @@ impl Tree {
             .map(Into::into)
             .collect();
         tree.sessions = sessions.unwrap_or(tree.sessions);
-        if tree.systems.is_empty() {
+        if tree.systems.is_empty() && tree.transcript.is_none() {
             return Err(incomplete("system"));
         }
         Ok(tree)
@@ -181,12 +198,36 @@ impl Tree {
             .map(|(path, resource)| (&**path, resource))
     }
 
+    /// Whether the BMC was recorded over IPMI.
+    #[must_use]
+    pub fn is_ipmi(&self) -> bool {
+        let mut exchanges = self.transcript.iter().flat_map(|one| &one.exchanges);
+        self.resources.is_empty()
+            && exchanges.all(|one| matches!(one.request, Request::Ipmi { .. }))
+    }
+
     /// Whether the machine was on when it was recorded.
     #[must_use]
     pub fn is_on(&self) -> bool {
         let mut systems = self.systems.iter().filter_map(|path| self.get(path));
         systems.any(|system| system["PowerState"] == "On")
     }
+}
+
+fn read_transcript(folder: &Path) -> Result<Option<Transcript>, TreeError> {
+    let (path, mut bytes) = (folder.join(transcript::FILE), Vec::new());
+    let file = std::fs::File::open(&path);
+    match file.and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(source) => return Err(TreeError::Read { path, source }),
+        Ok(_) => {}
+    }
+    let parsed = serde_json::from_slice::<Transcript>(&bytes);
+    let mut transcript = parsed.map_err(|source| TreeError::Transcript { path, source })?;
+    for exchange in &mut transcript.exchanges {
+        crate::replay::normalize(&mut exchange.request);
+    }
+    Ok(Some(transcript))
 }
 
 fn parse(bytes: &[u8]) -> Result<Value, String> {

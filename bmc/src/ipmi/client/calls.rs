@@ -3,6 +3,7 @@
 use super::IpmiClient;
 use super::sensors::SensorCall;
 use crate::ipmi::session::{Job, errors::ErrorBuilder};
+use crate::ipmi::wire::boot::BootOption;
 use crate::ipmi::wire::command::ChassisStatus;
 use crate::ipmi::wire::raw::RawCommand;
 use baton_model::driver::ipmi::IpmiTarget;
@@ -134,6 +135,10 @@ impl IpmiClient {
             }
             BmcCommand::SetBootDevice(order) => {
                 return self.boot_from(target, *order, session, budget).await;
+            }
+            BmcCommand::ClearBootDevice => {
+                let clear = Job::SetBoot(BootOption::Flags([0, 0]), Some(session));
+                return self.run(target, clear, budget).await.map(drop);
             }
             BmcCommand::ClearLog => {
                 return Box::pin(SensorCall::new(self, target, budget).clear_log(session)).await;

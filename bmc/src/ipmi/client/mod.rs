@@ -143,13 +143,24 @@ impl IpmiClient {
     /// # Errors
     /// No IPv4 socket could be made.
     pub fn start(settings: &IpmiSettings, entropy: &dyn Entropy) -> io::Result<Self> {
+        Self::with_generators(settings, &|| generator(entropy))
+    }
+
+    /// Starts a client that shares no socket and no session with this one.
+    pub(crate) fn another(&self) -> io::Result<Self> {
+        let settings = IpmiSettings {
+            sockets: 1,
+            ..IpmiSettings::default()
+        };
+        Self::with_generators(&settings, &|| self.rng())
+    }
+
+    fn with_generators(settings: &IpmiSettings, rng: &dyn Fn() -> StdRng) -> io::Result<Self> {
         let count = settings.sockets.max(1);
         let warm_max = settings.warm_sessions_max / count;
         let bind = |ip: IpAddr| -> io::Result<Vec<Arc<Shard>>> {
             (0..count)
-                .map(|_| {
-                    Shard::bind(SocketAddr::new(ip, 0), generator(entropy), warm_max).map(Arc::new)
-                })
+                .map(|_| Shard::bind(SocketAddr::new(ip, 0), rng(), warm_max).map(Arc::new))
                 .collect()
         };
         let v4 = bind(Ipv4Addr::UNSPECIFIED.into())?;
@@ -169,7 +180,7 @@ impl IpmiClient {
             hasher: RandomState::new(),
             closing: AtomicBool::new(false),
             keep_boot: settings.keep_boot,
-            rng: Mutex::new(generator(entropy)),
+            rng: Mutex::new(rng()),
             _tasks: tasks,
         })
     }

@@ -67,6 +67,11 @@ impl Conversation {
                 io.out.extend_from_slice(frozen);
             } else {
                 let command = Self::stage_command(&self.target, link, running);
+                if (running.sends_here == 0 || running.recorded.is_none())
+                    && !running.job.may_have_secret()
+                {
+                    running.recorded = crate::transcript::ipmi(&self.target, &command);
+                }
                 link.send(&command, bridge::for_command(&self.target, &command), io);
                 if running.stage == JobStage::Command && running.job.at_most_once() {
                     running.frozen = Some(io.out.as_slice().into());
@@ -93,6 +98,11 @@ impl Conversation {
         let errors = ErrorBuilder::new(&self.target, job);
         if code == CompletionCode::DUPLICATE {
             return Ok(self.handle_duplicate(now));
+        }
+        if (route.is_none() || !is_confirmation(&response) || code != CompletionCode::OK)
+            && let Some(recorded) = running.recorded.take()
+        {
+            recorded.ipmi(&command, code.0, response.data);
         }
         if stage == JobStage::Privilege {
             let level = decode_privilege(response.data);

@@ -113,6 +113,14 @@ impl Job {
         }
     }
 
+    /// Whether its request or response can contain a secret, and so stays out of transcripts.
+    pub(super) const fn may_have_secret(self) -> bool {
+        match self {
+            Self::Raw(RawCommand::ACTIVATE_CONSOLE | RawCommand::DEACTIVATE_CONSOLE, _) => false,
+            _ => matches!(self, Self::Raw(..) | Self::Users(..)),
+        }
+    }
+
     /// Returns the BMC-side id of the only session in which the job may run, if it is restricted to
     /// one.
     pub(super) const fn bound_to(self) -> Option<u32> {

@@ -122,6 +122,8 @@ struct Running {
     raised: bool,
     /// The exact datagram of a command that must not run twice, kept for retransmission.
     frozen: Option<Box<[u8]>>,
+    /// The current request in a transcript.
+    recorded: Option<Box<crate::transcript::Pending>>,
     /// Datagrams sent for the job in all.
     sends: u32,
     /// Datagrams sent for the message that is currently waiting for its response.
@@ -246,6 +248,7 @@ impl Conversation {
             opened_here: false,
             raised: false,
             frozen: None,
+            recorded: None,
             sends: 0,
             sends_here: 0,
             logins: 0,

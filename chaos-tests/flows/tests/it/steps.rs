@@ -48,6 +48,7 @@ fn arguments(name: &str, implementation: &str) -> Option<Value> {
             | "power.power_off"
             | "power.reboot"
             | "deploy.hold"
+            | "deploy.boot_agent"
             | "bios.factory_reset"
             | "raid.create_configuration"
             | "raid.delete_configuration"

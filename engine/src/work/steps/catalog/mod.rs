@@ -48,6 +48,7 @@ pub(super) static ALL: &[StepDefinition] = &[
     deploy_row("deploy.tear_down_agent", 40, RamdiskRole::ShutDown, &deploy::TearDownAgent),
     deploy_row("deploy.boot_instance", 20, RamdiskRole::Unused, &power::BootInstance),
     row("deploy.deploy", RAMDISK, &[Deploy], &deploy::BootLive).priority(100).ramdisk(RamdiskRole::Replace),
+    row("deploy.boot_agent", CUSTOM_AGENT, &[Clean], &deploy::BootRamdisk).ramdisk(RamdiskRole::Boot).needs(Feature::Qualification),
 
     row("bios.apply_configuration", REDFISH, ANY_FLOW, &ChangeBios::Apply).not_abortable(),
     row("bios.factory_reset", REDFISH, ANY_FLOW, &ChangeBios::FactoryReset).not_abortable(),

@@ -1,0 +1,190 @@
+//! Restores what a qualification has saved. It needs only the node's record and can be repeated,
+//! so any conductor can do it after any interruption.
+
+use super::read::describe;
+use super::run::{CALL_LIMIT, Outcome, failed, not_tried};
+use super::subject::{POLL, Subject, WORK_LIMIT, failure};
+use crate::admin::caller::Caller;
+use baton_fleet::backend::Request;
+use baton_model::hardware::{PowerDriver, Slot};
+use baton_model::machine::{BmcCommand, BootOrder, BootState};
+use baton_model::node::boot::{remembered, wanted_mode};
+use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::power::PowerRequest;
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::record::{Fault, NodeRecord};
+use baton_model::qualification::{Saved, SavedMachine};
+use baton_model::state::Attribute;
+use serde_json::Map;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How often a conductor looks at its pinned nodes, which are few.
+const SCAN_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after a failed restoration. A BMC needs longer to restart.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Restores the nodes of this conductor whose qualification no longer runs. It never ends.
+pub(in crate::admin) async fn restore_abandoned(caller: Caller) {
+    let ports = &caller.admin.ports;
+    let me = ports.cluster.report().me;
+    loop {
+        sleep(SCAN_INTERVAL).await;
+        let state = ports.state.copy();
+        for node in state.nodes_with(Attribute::Pinned) {
+            if state.owner(node) == Some(me)
+                && let Some(saved) = Saved::of(node)
+                && let Ok(subject) = Subject::claim(caller.clone(), node.id, saved.since)
+            {
+                tokio::spawn(Box::pin(async move {
+                    drop(restore(&subject).await);
+                    if subject.node().is_ok_and(|node| Saved::of(&node).is_some()) {
+                        sleep(RETRY_INTERVAL).await;
+                    }
+                }));
+            }
+        }
+    }
+}
+
+/// Restores the machine and the node. The saved settings stay while the BMC or the cluster does not
+/// respond. What a responding BMC refuses is reported, and not tried again.
+pub(super) async fn restore(subject: &Subject) -> Outcome {
+    let cause = match attempt(subject).await {
+        Ok(None) => return Err(not_tried("nothing was changed")),
+        Ok(Some(left)) if left.is_empty() => {
+            return Ok("the BMC shows the former power state and boot settings".into());
+        }
+        Ok(Some(left)) => format!("restore by hand: {}", left.join("; ")),
+        Err(refused) => format!("the node's conductor keeps trying: {refused}"),
+    };
+    tracing::warn!(node = %subject.id, cause, "could not restore a machine after its qualification");
+    Err(failed(cause))
+}
+
+/// Returns what could not be restored; `None` if the machine was not changed.
+async fn attempt(subject: &Subject) -> Result<Option<Vec<String>>, Refused> {
+    let Some(saved) = Saved::of(&*subject.node()?).filter(|one| one.since == subject.since) else {
+        return Ok(None);
+    };
+    let mut left = None;
+    if let Some(machine) = &saved.machine {
+        end_cleaning(subject).await?;
+        left = Some(restore_machine(subject, machine).await?);
+    }
+    let edits = |node: &NodeRecord| {
+        let pin = NodeEdit::Pin(saved.pin.clone());
+        let mut edits = vec![pin, NodeEdit::Qualification(None)];
+        if let Some(machine) = &saved.machine {
+            edits.push(NodeEdit::ConsoleEnabled(machine.console_enabled));
+            let mut interfaces = node.interfaces.clone();
+            Slot::Boot.set(&mut interfaces, machine.boot_interface.clone());
+            if interfaces != node.interfaces {
+                edits.push(NodeEdit::Interfaces(Box::new(interfaces)));
+            }
+        }
+        edits
+    };
+    subject.edit_when_idle(edits).await?;
+    Ok(left)
+}
+
+/// Aborts the qualification's cleaning if it runs, and makes the node `manageable` again.
+pub(super) async fn end_cleaning(subject: &Subject) -> Result<(), Refused> {
+    let (began, mut is_aborted) = (Instant::now(), false);
+    let verb = |verb| Request::Provision(verb, Map::new());
+    while began.elapsed() < WORK_LIMIT {
+        let node = subject.node()?;
+        match node.provision_state {
+            // A step that cannot be aborted ends first.
+            ProvisionState::CleanWait if !is_aborted => {
+                let sent = subject.send(verb(Verb::Abort)).await;
+                is_aborted = sent.is_ok();
+                if subject.node()?.provision_state == ProvisionState::CleanWait {
+                    sent?;
+                }
+            }
+            ProvisionState::Cleaning | ProvisionState::CleanWait => {}
+            _ if node.is_locked() => {}
+            _ if subject.check_undisturbed(&node).is_err() => return Ok(()),
+            _ if node.fault == Some(Fault::Clean) => subject.send(Request::EndMaintenance).await?,
+            ProvisionState::CleanFailed => subject.send(verb(Verb::Manage)).await?,
+            _ => return Ok(()),
+        }
+        sleep(POLL).await;
+    }
+    Err(failure("the cleaning does not end; see `baton lock list`"))
+}
+
+async fn restore_machine(subject: &Subject, saved: &SavedMachine) -> Result<Vec<String>, Refused> {
+    subject.power().await?;
+    // Some BMCs refuse boot settings during the self-test. `switch` leaves the power to anybody who
+    // has intervened.
+    let mut power = subject.switch(PowerRequest::Off).await;
+    let mut left = Vec::new();
+    if saved.has_empty_drives && subject.drives().await?.contains(&true) {
+        let eject = BmcCommand::EjectMedia(Some("cd,dvd".into()));
+        subject.command(eject).await?;
+        let began = Instant::now();
+        while left.is_empty() && subject.drives().await?.contains(&true) {
+            sleep(SCAN_INTERVAL).await;
+            if began.elapsed() > CALL_LIMIT {
+                left.push("a virtual drive still has a medium".to_owned());
+            }
+        }
+    }
+    if let Some(boot) = saved.boot {
+        left.extend(restore_boot(subject, boot).await?);
+    }
+    if saved.is_on {
+        power = subject.switch(PowerRequest::On).await;
+    }
+    if let Err(refused) = power {
+        if !matches!(refused.status, 400 | 412 | 500) {
+            return Err(refused);
+        }
+        subject.power().await?;
+        let former = if saved.is_on { "on" } else { "off" };
+        left.push(format!("the machine was {former} ({refused})"));
+    }
+    Ok(left)
+}
+
+/// Returns the difference that remains.
+async fn restore_boot(subject: &Subject, saved: BootState) -> Result<Option<String>, Refused> {
+    let (node, now) = (subject.node()?, subject.boot().await?);
+    let device = |boot: BootState| boot.device.zip(boot.persistent);
+    // It is sent in any case, because some BMCs do not show the override that they have.
+    let mut commands = vec![match device(saved) {
+        Some((device, persistent)) => BmcCommand::SetBootDevice(BootOrder {
+            device,
+            persistent,
+            mode: saved.mode.unwrap_or_else(|| wanted_mode(&node)),
+        }),
+        None => BmcCommand::ClearBootDevice,
+    }];
+    if PowerDriver::of(&node) == PowerDriver::Redfish {
+        let mode = saved.mode.filter(|_| saved.mode != now.mode);
+        commands.extend(mode.map(BmcCommand::SetBootMode));
+        let secure = saved.secure_boot.filter(|on| Some(*on) != now.secure_boot);
+        commands.extend(secure.map(BmcCommand::SetSecureBoot));
+    }
+    let mut cause = String::new();
+    for command in commands {
+        match subject.command(command).await {
+            Err(refused) if matches!(refused.status, 400 | 500) => cause = format!(" ({refused})"),
+            result => result?,
+        }
+    }
+    let mut now = subject.boot().await?;
+    if remembered(&*subject.node()?).is_some() {
+        now.persistent = Some(true);
+    }
+    if now.secure_boot != saved.secure_boot {
+        cause += ", and secure boot has changed";
+    } else if device(now) == device(saved) && saved.mode.is_none_or(|_| now.mode == saved.mode) {
+        return Ok(None);
+    }
+    let (former, now) = (describe(saved), describe(now));
+    Ok(Some(format!("it had {former}, and has {now}{cause}")))
+}

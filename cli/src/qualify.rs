@@ -1,0 +1,173 @@
+//! `baton qualify`: asks for consent, and follows the qualification that a conductor runs.
+
+use super::args::{Output, names};
+use super::doctor::Recording;
+use super::screen::ask;
+use super::{AdminClient, ClientError, parse};
+use baton_admin_types as wire;
+use baton_model::causes::with_causes;
+use baton_model::qualification::Verdict;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use clap_complete::engine::ArgValueCompleter;
+use serde_json::{Map, Value, json};
+use std::path::PathBuf;
+
+const RESTORED: &str = "the node's conductor restores what was changed";
+
+/// Arguments of `baton qualify`.
+#[derive(Clone, Debug, Args)]
+pub struct QualifyArgs {
+    /// Name, UUID, BMC address or MAC address of the node.
+    #[arg(add = ArgValueCompleter::new(names), value_parser = NonEmptyStringValueParser::new())]
+    node: String,
+    /// `read` does not change the machine. `boot` also switches it and boots the deploy agent.
+    /// `erase` also erases all its disks.
+    #[arg(long, default_value = "read", value_parser = ["read", "boot", "erase"])]
+    level: String,
+    /// Do not ask before switching or erasing.
+    #[arg(long, short)]
+    yes: bool,
+    /// Leave out these checks, such as `network-boot` at a site without DHCP.
+    #[arg(long, value_name = "CHECK", value_delimiter = ',')]
+    skip: Vec<String>,
+    /// How long to wait for the console and for each boot. Default: 900.
+    #[arg(long, value_name = "SECONDS")]
+    timeout: Option<u32>,
+    /// Write what `baton doctor --record` writes to this new directory, and a transcript of all
+    /// requests and responses. `baton bmc-sim --tree` replays it.
+    #[arg(long, value_name = "FOLDER")]
+    record: Option<PathBuf>,
+}
+
+impl QualifyArgs {
+    fn get_consent(&self, name: &str) -> Result<(), ClientError> {
+        let effect = match &*self.level {
+            _ if self.yes => return Ok(()),
+            "read" => return Ok(()),
+            "boot" => format!("switches {name} off and on several times"),
+            _ => format!("switches {name} off and on, and ERASES ALL ITS DISKS"),
+        };
+        match ask(&format!("This {effect}. Continue?")) {
+            Some(true) => Ok(()),
+            Some(false) => Err(ClientError::new("nothing was changed")),
+            None => Err(ClientError::new(format!(
+                "this {effect}; without a terminal, it needs --yes"
+            ))),
+        }
+    }
+}
+
+impl AdminClient {
+    pub(super) async fn qualify(
+        &self,
+        args: &QualifyArgs,
+        out: Output<'_>,
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let node: wire::Node = self
+            .fetch(&format!("/admin/v1/nodes/{}", args.node))
+            .await?;
+        let uuid = node.uuid.to_string();
+        args.get_consent(node.name.as_deref().unwrap_or(&uuid))?;
+        tokio::select! {
+            biased;
+            Ok(()) = tokio::signal::ctrl_c() => Err(ClientError::new(format!("interrupted; {RESTORED}"))),
+            result = Box::pin(self.run_qualification(&uuid, args, out, warn)) => result,
+        }
+    }
+
+    async fn run_qualification(
+        &self,
+        uuid: &str,
+        args: &QualifyArgs,
+        out: Output<'_>,
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let recording = args.record.as_deref().map(Recording::new).transpose()?;
+        let (report, exchanges) = self.follow_checks(uuid, args, out.print).await?;
+        out.result(&report);
+        (out.print)(&summary(&report));
+        if let Some(mut recording) = recording {
+            let is_redfish = exchanges
+                .iter()
+                .any(|one| one["request"]["protocol"] == "redfish");
+            // The first check is the login, which must not be repeated after a refusal.
+            let login = report.checks.first();
+            if is_redfish
+                && login.is_some_and(|login| has(login, Verdict::Passed))
+                && let Err(error) = recording.read_resources(self, uuid, warn).await
+            {
+                warn(&with_causes(&error));
+            }
+            let checks = report.checks.iter();
+            let verdicts =
+                Map::from_iter(checks.map(|one| (one.check.clone(), json!(one.verdict))));
+            let whole =
+                json!({"level": report.level, "verdicts": verdicts, "exchanges": exchanges});
+            (out.print)(&recording.write(Some(parse(&whole)?))?);
+        }
+        let failed = report.checks.iter().filter(|one| has(one, Verdict::Failed));
+        let failed = Vec::from_iter(failed.map(|one| &*one.check)).join(", ");
+        match report.stopped {
+            _ if !failed.is_empty() => Err(ClientError::new(format!("failed: {failed}"))),
+            Some(cause) => Err(ClientError::new(format!("stopped early: {cause}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Prints each check, and returns the report and the exchanges of the transcript.
+    async fn follow_checks(
+        &self,
+        uuid: &str,
+        args: &QualifyArgs,
+        print: &dyn Fn(&str),
+    ) -> Result<(wire::Qualification, Vec<Value>), ClientError> {
+        let request = wire::QualifyRequest {
+            level: args.level.clone(),
+            skip: args.skip.clone(),
+            timeout_s: args.timeout,
+            record: args.record.is_some(),
+        };
+        let (mut report, mut exchanges) = (None, Vec::new());
+        let on_line = |line| match line {
+            wire::QualifyLine::Check(one) => {
+                print(&format!(
+                    "{:<16}{:<13}{}",
+                    one.check, one.verdict, one.detail
+                ));
+            }
+            wire::QualifyLine::Progress { progress } => print(&format!("{:<29}{progress}", "...")),
+            wire::QualifyLine::Exchange { exchange } => exchanges.push(exchange.into()),
+            wire::QualifyLine::Report(last) => report = Some(last),
+            wire::QualifyLine::Other(_) => {}
+        };
+        let path = format!("/admin/v1/nodes/{uuid}/qualify");
+        let response = self.client.post_for_lines(&path, &request, on_line).await;
+        let lost = format!("lost the conductor; {RESTORED}");
+        let (status, refusal) = response.map_err(ClientError::because(lost.clone()))?;
+        self.checked(status, refusal)?;
+        Ok((report.ok_or_else(|| ClientError::new(lost))?, exchanges))
+    }
+}
+
+fn has(check: &wire::CheckResult, verdict: Verdict) -> bool {
+    json!(verdict) == check.verdict
+}
+
+fn summary(report: &wire::Qualification) -> String {
+    use Verdict::{Failed, NotOffered, NotTried, Passed};
+    let count = |verdict| report.checks.iter().filter(|one| has(one, verdict)).count();
+    let [passed, failed, absent, untried] = [Passed, Failed, NotOffered, NotTried].map(count);
+    let key = [
+        &report.vendor,
+        &report.model,
+        &report.bmc_firmware,
+        &report.bios_version,
+    ];
+    let [vendor, model, bmc, bios] = key.map(|one| one.as_deref().unwrap_or("unknown"));
+    format!(
+        "\nvendor {vendor}, model {model}, BMC firmware {bmc}, BIOS {bios}\n\
+         {passed} passed, {failed} failed, {absent} not offered, {untried} not tried"
+    )
+}

@@ -1,0 +1,108 @@
+//! Qualification tests one machine for what baton relies on (ADR 61). This module has its checks,
+//! and what it saves in the node record before it changes anything.
+
+use crate::ids::WallMs;
+use crate::json::Json;
+use crate::machine::BootState;
+use crate::node::edit::{NodeEdit, QUALIFICATION};
+use crate::node::record::NodeRecord;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// How much a qualification may change. Each level includes the earlier ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Level {
+    /// Nothing.
+    Read,
+    /// The power and the boot settings.
+    Boot,
+    /// The disks.
+    Erase,
+}
+
+/// The checks, in the order in which they run.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "the manual describes them")]
+pub enum Check {
+    Login,
+    PowerState,
+    Identity,
+    Firmware,
+    Inventory,
+    BootSettings,
+    VirtualDrives,
+    Sensors,
+    EventLog,
+    BootDevice,
+    PowerOn,
+    Console,
+    Events,
+    OneTimeBoot,
+    Reboot,
+    PowerOff,
+    EndSession,
+    NetworkBoot,
+    MediaBoot,
+    Erase,
+    Restore,
+}
+
+/// The result of a check.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Verdict {
+    /// baton has seen it work.
+    #[serde(rename = "passed")]
+    Passed,
+    /// baton has tried it, and has not seen it work.
+    #[serde(rename = "failed")]
+    Failed,
+    /// The BMC or its protocol lacks it.
+    #[serde(rename = "not offered")]
+    NotOffered,
+    /// Nothing is known.
+    #[serde(rename = "not tried")]
+    NotTried,
+}
+
+/// What has to be restored. It is JSON in `driver_internal_info`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Saved {
+    /// When the qualification began, which also identifies it.
+    pub since: WallMs,
+    /// The operator's pin. A qualification pins the node to the conductor that runs it.
+    pub pin: Option<Box<str>>,
+    /// Set before the first change of the machine.
+    pub machine: Option<SavedMachine>,
+}
+
+/// The settings that the level `Boot` changes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SavedMachine {
+    /// Whether the machine was on.
+    pub is_on: bool,
+    /// `None` if the settings could not be read, and are therefore left alone.
+    pub boot: Option<BootState>,
+    /// Whether there are virtual drives, which were all empty.
+    pub has_empty_drives: bool,
+    /// Of the node.
+    pub boot_interface: Box<str>,
+    /// Of the node.
+    pub console_enabled: bool,
+}
+
+impl Saved {
+    /// Returns what a running or interrupted qualification has saved.
+    #[must_use]
+    pub fn of(node: &NodeRecord) -> Option<Self> {
+        let saved = node.driver_internal_info.to_map().remove(QUALIFICATION)?;
+        serde_json::from_value(saved).ok()
+    }
+
+    /// Returns the edit that stores it.
+    #[must_use]
+    pub fn edit(&self) -> NodeEdit {
+        NodeEdit::Qualification(json!(self).as_object().map(Json::from_map))
+    }
+}
