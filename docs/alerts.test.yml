@@ -140,7 +140,7 @@ tests:
       - {series: 'baton_cluster_lag_entries', values: "3x9 500x30"}
       - {series: 'baton_cluster_round_trip_seconds{peer="c2"}', values: "0.016x9 0.07x30"}
       - {series: 'baton_clock_offset_seconds', values: "0x9 -7200x30"}
-      - {series: 'baton_store_size_bytes', values: "1e9x9 9e9x30"}
+      - {series: 'baton_store_unreserved_bytes', values: "1e9x9 9e9x30"}
       - {series: 'baton_disk_available_bytes', values: "4e9x40"}
       - {series: 'baton_memory_bytes', values: "1e9x9 3.8e9x30"}
       - {series: 'baton_memory_limit_bytes', values: "4e9x40"}

@@ -193,11 +193,11 @@ groups:
           summary: The clock of this host differs from the other conductors' clocks.
           runbook: docs/how-to/half-broken-conductors.md
       - alert: BatonStoreTooLarge
-        expr: baton_store_size_bytes > baton_disk_available_bytes
+        expr: baton_store_unreserved_bytes > baton_disk_available_bytes
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: This conductor could not start again, because a start needs as much free space as its store has.
+          summary: This conductor could not start again, because its disk has no room for the copy that a start makes.
           runbook: docs/reference/capacity.md
       - alert: BatonMemoryFills
         expr: baton_memory_bytes / baton_memory_limit_bytes > 0.85

@@ -163,3 +163,4 @@ nav:
           - adr/0059-give-each-user-one-generated-token.md
           - adr/0060-observe-through-one-read-only-gate.md
           - adr/0061-qualify-in-the-conductor.md
+          - adr/0062-keep-large-fields-in-a-value-file.md

@@ -18,6 +18,7 @@ use crate::peer_service::{AppliedGuard, PeerService};
 use crate::raft::core::Raft;
 use crate::raft::log_limit::{LimitedHandler, LogLimit};
 use crate::raft::log_store::LogStore;
+use crate::raft::maintenance;
 use crate::raft::network::{INSTALL_LIMIT, Peers};
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Member, RaftId, Runtime};
@@ -176,7 +177,7 @@ pub(crate) async fn assemble(
     let book = SessionBook::new(sessions, lease, env.clone(), view.clone(), applied.clone());
     let health = Health::new(clock, store.clone(), applied.clone(), timing.election_max);
     let answers = Arc::new(PeerService::new(
-        (local, host_name.clone()),
+        (local, host_name.clone(), store.clone()),
         identity.founders.clone(),
         peers.clone(),
         Arc::new(book),
@@ -230,6 +231,16 @@ pub(crate) async fn assemble(
         .clone()
         .compact(raft.clone(), usage.clone(), applied.clone());
     tasks.spawn(stop.clone().run_until_cancelled_owned(compacting));
+    let storage = Arc::downgrade(&vault);
+    let unreserved = move || Some(storage.upgrade()?.unreserved_bytes());
+    let maintaining = maintenance::run(
+        raft.clone(),
+        store.clone(),
+        log.clone(),
+        usage.clone(),
+        unreserved,
+    );
+    tasks.spawn(stop.clone().run_until_cancelled_owned(maintaining));
     let cluster = Cluster::new(
         Inner {
             raft,

@@ -18,7 +18,9 @@ use crate::codec::{HEADER_LEN, Schema, decode, encode, payload_len};
 use crate::error::{BackupError, ClusterError};
 use crate::handle::Cluster;
 use crate::keys::Keys;
+use crate::kv::writer::Opening;
 use crate::options::{FOUNDING_ID_MAX, Options};
+use crate::raft::records::offload;
 use crate::raft::snapshot::Snapshot;
 use crate::raft::types::{LogId, Member, RaftId};
 use crate::storage::{Base, LockedStorage, NewIdentity, blocking};
@@ -36,6 +38,9 @@ use uuid::Uuid;
 /// Bytes of records in one `Part` frame, unless a single record is larger. Encoding this many bytes
 /// takes about a millisecond.
 const PART_BYTES: usize = 256 << 10;
+
+/// A restore holds the large fields of this many parts in memory: about 16 MiB.
+const PARTS_PER_FLUSH: u64 = 64;
 
 /// A frame of a backup.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -209,8 +214,32 @@ fn frame(from: &mut impl Read) -> Result<BackupRec, BackupError> {
     Ok(decode(Schema::BACKUP, &bytes)?)
 }
 
-fn read(mut from: impl Read, keys: &Keys, rules: &dyn WorkRules) -> Result<Content, BackupError> {
-    let damaged = |text: &str| Err(BackupError::Damaged(text.to_owned()));
+/// Returns what the new cluster gets for a record of the backup.
+fn restored(record: Stored, rules: &dyn WorkRules) -> Option<Stored> {
+    match record {
+        // The new cluster has other conductors, and the power events for Nova are out of date.
+        Stored::Conductor(..) | Stored::Drained(_) | Stored::Outbox(_) => None,
+        Stored::Node(mut node) => {
+            leave_backup(Arc::make_mut(&mut node), rules);
+            Some(Stored::Node(node))
+        }
+        Stored::Rollout(rollout) => Some(Stored::Rollout(rollout.after_restore())),
+        Stored::RolloutMachine(machine) => Some(Stored::RolloutMachine(machine.after_restore())),
+        other => Some(other),
+    }
+}
+
+/// Reads a backup, and writes its large fields to the value file of `opening`.
+fn read(
+    mut from: impl Read,
+    vault: &LockedStorage,
+    opening: &mut Opening,
+    rules: &dyn WorkRules,
+) -> Result<Content, ClusterError> {
+    let damaged = |text: &str| Err(BackupError::Damaged(text.to_owned()).into());
+    let open = |bytes: &[u8]| -> Result<Stored, BackupError> {
+        Ok(decode_stored(&vault.keys().open(BACKUP_AAD, bytes)?)?)
+    };
     let BackupRec::Head {
         cluster,
         last_applied: Some(last_applied),
@@ -220,24 +249,35 @@ fn read(mut from: impl Read, keys: &Keys, rules: &dyn WorkRules) -> Result<Conte
     else {
         return damaged("it does not begin as one that holds anything");
     };
-    let mut records = Vec::new();
-    let mut parts = 0;
+    let mut state = ClusterState::default();
+    let (mut parts, mut records) = (0, 0);
     let mut crc = crc32fast::Hasher::new();
     loop {
         match frame(&mut from)? {
             BackupRec::Part(part) => {
                 parts += 1;
                 for record in part {
+                    records += 1;
                     crc.update(&record.0);
-                    records.push(decode_stored(&keys.open(BACKUP_AAD, &record.0)?)?);
+                    if let Some(record) = restored(open(&record.0)?, rules) {
+                        state.load(offload(&state, &opening.values, &record).unwrap_or(record));
+                    }
+                }
+                if parts % PARTS_PER_FLUSH == 0 {
+                    opening
+                        .flush_values()
+                        .map_err(|error| vault.failed(error))?;
                 }
             }
-            BackupRec::End {
-                parts: written,
-                records: count,
-                crc: expected,
-            } => {
-                if (written, count, expected) != (parts, records.len() as u64, crc.finalize()) {
+            end @ BackupRec::End { .. } => {
+                let crc = crc.finalize();
+                if end
+                    != (BackupRec::End {
+                        parts,
+                        records,
+                        crc,
+                    })
+                {
                     return damaged("its end does not fit what came before");
                 }
                 break;
@@ -249,24 +289,11 @@ fn read(mut from: impl Read, keys: &Keys, rules: &dyn WorkRules) -> Result<Conte
     if from.read(&mut rest).map_err(BackupError::Read)? != 0 {
         return damaged("something follows its end");
     }
-    // Drop the records about the old cluster's conductors, including their drain marks, because the
-    // new cluster has other conductors. Also drop the power events that were not yet sent to Nova
-    // (`Outbox`), because they are out of date.
-    let records = records.into_iter().filter_map(|record| match record {
-        Stored::Conductor(..) | Stored::Drained(_) | Stored::Outbox(_) => None,
-        Stored::Node(mut node) => {
-            leave_backup(Arc::make_mut(&mut node), rules);
-            Some(Stored::Node(node))
-        }
-        Stored::Rollout(rollout) => Some(Stored::Rollout(rollout.after_restore())),
-        Stored::RolloutMachine(machine) => Some(Stored::RolloutMachine(machine.after_restore())),
-        other => Some(other),
-    });
     Ok(Content {
         of: cluster,
         last_applied: last_applied.into(),
         host,
-        state: ClusterState::restore(records),
+        state,
     })
 }
 
@@ -285,29 +312,39 @@ impl Cluster {
         let vault = LockedStorage::lock(&options).await?;
         vault.check_empty()?;
         let member = options.member()?;
-        let keys = vault.keys().clone();
-        let found = blocking(move || Ok(read(from, &keys, rules)?)).await?;
-        let conductor = ConductorId(found.last_applied.index + FOUNDING_ID_MAX + 1);
-        let newcomer = NewIdentity {
-            cluster: crate::lineage::successor(found.of, env.entropy.next_u64()),
-            conductor,
-            founders: BTreeMap::new(),
-        };
-        let restored = Restored {
-            cluster: newcomer.cluster,
-            conductor,
-            of: found.of,
-            index: LogIndex(found.last_applied.index),
-            nodes: found.state.node_count() as u64,
-            by: found.host,
-        };
-        let members: BTreeMap<RaftId, Member> = [(conductor.0, member)].into();
-        let base = Base {
-            last_applied: found.last_applied,
-            members,
-            state: found.state,
-        };
-        vault.make(newcomer, base, options.host_name, env).await?;
-        Ok(restored)
+        blocking(move || {
+            vault.make(&options.host_name, &env, |opening| {
+                Ok(new_cluster(
+                    read(from, &vault, opening, rules)?,
+                    member,
+                    &env,
+                ))
+            })
+        })
+        .await
     }
+}
+
+fn new_cluster(found: Content, member: Member, env: &Env) -> (NewIdentity, Base, Restored) {
+    let conductor = ConductorId(found.last_applied.index + FOUNDING_ID_MAX + 1);
+    let newcomer = NewIdentity {
+        cluster: crate::lineage::successor(found.of, env.entropy.next_u64()),
+        conductor,
+        founders: BTreeMap::new(),
+    };
+    let restored = Restored {
+        cluster: newcomer.cluster,
+        conductor,
+        of: found.of,
+        index: LogIndex(found.last_applied.index),
+        nodes: found.state.node_count() as u64,
+        by: found.host,
+    };
+    let members: BTreeMap<RaftId, Member> = [(conductor.0, member)].into();
+    let base = Base {
+        last_applied: found.last_applied,
+        members,
+        state: found.state,
+    };
+    (newcomer, base, restored)
 }

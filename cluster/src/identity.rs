@@ -19,7 +19,7 @@
 //! aside, and the conductor joins as a new member.
 
 use crate::codec::peer::Founder;
-use crate::kv::sled::sync_dir;
+use crate::kv::safety_copy::sync_dir;
 use crate::raft::types::RaftId;
 use baton_model::ids::{ConductorId, StartCount, WallMs};
 use serde::{Deserialize, Serialize};
@@ -51,6 +51,8 @@ const STORE_DIR: &str = "store";
 /// The copy is left behind if the process is killed during that start; see
 /// [`crate::kv::safety_copy`].
 const COPY_DIR: &str = "store.before";
+/// See [`crate::kv::values`].
+const VALUES_FILE: &str = "values";
 const SEAT_FILE: &str = "seat.json";
 const PEERS_FILE: &str = "peers.json";
 /// The file that keeps a conductor without an identity from joining or founding a cluster at its
@@ -218,6 +220,10 @@ impl DataDir {
         self.dir.join(STORE_DIR)
     }
 
+    pub(crate) fn values(&self) -> PathBuf {
+        self.dir.join(VALUES_FILE)
+    }
+
     fn io(&self, attempt: &'static str) -> impl FnOnce(io::Error) -> IdentityError + '_ {
         move |source| IdentityError::Io {
             attempt,
@@ -371,7 +377,7 @@ impl DataDir {
         // Move the safety copy (`COPY_DIR`) first. Otherwise, if the process died between two
         // moves, the copy could stay behind, and the next start would restore the old store from
         // it.
-        for name in [COPY_DIR, IDENTITY_FILE, STORE_DIR, SEAT_FILE]
+        for name in [COPY_DIR, IDENTITY_FILE, STORE_DIR, VALUES_FILE, SEAT_FILE]
             .into_iter()
             .chain(also)
         {

@@ -22,6 +22,8 @@ const MAGIC: [u8; 4] = *b"\0bk1";
 const ID_LEN: usize = 4;
 const NONCE_LEN: usize = 24;
 const KEY_LEN: usize = 32;
+/// The bytes that encryption adds to a value, including the authentication tag.
+pub(crate) const OVERHEAD: usize = MAGIC.len() + ID_LEN + NONCE_LEN + 16;
 /// Spare capacity in the buffer of an encrypted value. The store splits values into chunks and
 /// appends a two-byte chunk count, which then needs no reallocation.
 const SPARE: usize = 2;
@@ -176,6 +178,11 @@ impl Keys {
     pub fn open_sealed(&self, aad: &[u8], bytes: &[u8]) -> Result<Vec<u8>, KeyError> {
         bytes.strip_prefix(&MAGIC).ok_or(KeyError::Changed)?;
         self.open(aad, bytes).map(Cow::into_owned)
+    }
+
+    /// Returns the id of the key that [`Keys::seal`] uses.
+    pub(crate) fn current_id(&self) -> Option<[u8; ID_LEN]> {
+        self.0.first().map(|key| key.id)
     }
 
     /// Whether the value is encrypted with the first key, or is unencrypted if there are no keys.

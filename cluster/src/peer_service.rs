@@ -8,6 +8,7 @@ use crate::codec::peer::{
 use crate::codec::state::{decode_proposals, encode_replies_of};
 use crate::health::Health;
 use crate::identity::Retired;
+use crate::kv::Store;
 use crate::lease::LeaderLease;
 use crate::membership;
 use crate::peer::Local;
@@ -51,6 +52,7 @@ pub(crate) struct PeerService {
     lease: Arc<LeaderLease>,
     /// Snapshots that are being received.
     pub(crate) snapshots: SnapshotReceiver,
+    store: Store,
     /// Tracks which process of each peer is accepted, so that a duplicate or outdated process is
     /// refused.
     pub(crate) processes: Arc<PeerProcesses>,
@@ -108,7 +110,7 @@ fn failed(error: impl ToString) -> Response {
 
 impl PeerService {
     pub(crate) fn new(
-        (local, host): (Local, String),
+        (local, host, store): (Local, String, Store),
         founders: BTreeMap<RaftId, Founder>,
         peers: Peers,
         sessions: Arc<SessionBook>,
@@ -127,7 +129,8 @@ impl PeerService {
             files: OnceLock::new(),
             sessions,
             health,
-            snapshots: SnapshotReceiver::default(),
+            snapshots: SnapshotReceiver::new(store.values().clone()),
+            store,
             processes,
             confirmed,
             foreign_caller: Mutex::default(),
@@ -224,10 +227,15 @@ impl PeerService {
                 transfer,
                 number,
                 records,
-            } => self
-                .snapshots
-                .part(caller.id, transfer, number, &records)
-                .map_or_else(Response::Failed, |()| Response::SnapshotGoOn),
+            } => match self.snapshots.part(caller.id, transfer, number, &records) {
+                // This waits while the disk is behind, so that large fields do not fill the memory.
+                Ok(()) => self
+                    .store
+                    .write_records(Vec::new(), Vec::new())
+                    .await
+                    .map_or_else(failed, |()| Response::SnapshotGoOn),
+                Err(reason) => Response::Failed(reason),
+            },
             Request::SnapshotEnd {
                 transfer,
                 parts,

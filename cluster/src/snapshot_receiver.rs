@@ -2,12 +2,13 @@
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
+use crate::kv::values::ValueFile;
 use crate::raft::network::PART_LIMIT;
 use crate::raft::snapshot::{IncomingSnapshot, Snapshot};
 use crate::raft::types::RaftId;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -20,8 +21,10 @@ const STALLED_AFTER: Duration = PART_LIMIT.saturating_mul(3);
 const UNKNOWN: &str = "that snapshot is not being sent; begin again";
 
 /// The incomplete snapshots, by sender.
-#[derive(Default)]
-pub(crate) struct SnapshotReceiver(Mutex<BTreeMap<RaftId, Arrival>>);
+pub(crate) struct SnapshotReceiver {
+    arrivals: Mutex<BTreeMap<RaftId, Arrival>>,
+    values: Arc<ValueFile>,
+}
 
 struct Arrival {
     snapshot: IncomingSnapshot,
@@ -29,8 +32,15 @@ struct Arrival {
 }
 
 impl SnapshotReceiver {
+    pub(crate) fn new(values: Arc<ValueFile>) -> Self {
+        Self {
+            arrivals: Mutex::default(),
+            values,
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<RaftId, Arrival>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts receiving a snapshot, and drops any earlier snapshot from the same sender.
@@ -56,7 +66,7 @@ impl SnapshotReceiver {
             .filter(|arrival| arrival.snapshot.transfer() == transfer)
             .ok_or(UNKNOWN)?;
         arrival.last_part_at = Instant::now();
-        let taken = arrival.snapshot.part(number, records);
+        let taken = arrival.snapshot.part(number, records, &self.values);
         if taken.is_err() {
             snapshots.remove(&from);
         }
@@ -91,6 +101,13 @@ mod tests {
     use super::*;
     use crate::raft::types::{StoredMembership, Vote};
 
+    fn receiver() -> SnapshotReceiver {
+        SnapshotReceiver::new(ValueFile::new(
+            crate::kv::mem::MemDisk::default().device(),
+            Default::default(),
+        ))
+    }
+
     fn head(transfer: u64) -> SnapshotHead {
         SnapshotHead {
             vote: Vote::new(1, 1).into(),
@@ -102,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_late_end_leaves_the_next_transfer_alone() {
-        let snapshots = SnapshotReceiver::default();
+        let snapshots = receiver();
         snapshots.begin(1, head(7));
         snapshots.begin(1, head(8));
         assert!(snapshots.finish(1, 7, 0, 0).is_err());
@@ -111,7 +128,7 @@ mod tests {
 
     #[test]
     fn what_a_dead_leader_had_begun_to_send_is_dropped() {
-        let snapshots = SnapshotReceiver::default();
+        let snapshots = receiver();
         snapshots.begin(1, head(7));
         snapshots.drop_stalled(Instant::now() + PART_LIMIT * 2);
         assert_eq!(snapshots.part(1, 7, 0, &[]), Ok(()), "slow, but alive");

@@ -130,6 +130,7 @@ impl ClusterStatus for Cluster {
                 })
                 .collect(),
             disk_bytes: Some(self.store().disk_bytes()),
+            unreserved_bytes: self.inner().vault.unreserved_bytes(),
             intruder: self.intruder(),
             sessions_lost: self.session_book().sessions_lost.load(Ordering::Relaxed),
             heartbeat_ms: self.raft().config().heartbeat_interval,

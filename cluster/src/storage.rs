@@ -6,14 +6,15 @@ use crate::codec::peer::Founder;
 use crate::error::ClusterError;
 use crate::identity::{DataDir, Identity, IdentityError, KnownPeers, Retired};
 use crate::keys::Keys;
+use crate::kv::device::FileDevice;
 use crate::kv::mem::MemDisk;
 use crate::kv::safety_copy::SafetyCopy;
 use crate::kv::sled::SledEngine;
 use crate::kv::writer::{FatalSender, Opening};
-use crate::kv::{Engine, KvError, Store};
+use crate::kv::{KvError, Store};
 use crate::options::{Options, Storage};
 use crate::raft::types::{LogId, Member, Membership, RaftId, StoredMembership};
-use crate::raft::{log_store, state_machine};
+use crate::raft::{log_store, records};
 use baton_model::env::Env;
 use baton_model::ids::ConductorId;
 use baton_model::state::ClusterState;
@@ -39,7 +40,7 @@ pub(crate) struct NewIdentity {
     pub(crate) founders: BTreeMap<RaftId, Founder>,
 }
 
-type Loaded = (Opening, log_store::LoadedLog, state_machine::LoadedState);
+type Loaded = (Opening, log_store::LoadedLog, records::LoadedState);
 
 /// A member's storage, locked exclusively by this process until this value is dropped.
 pub(crate) struct LockedStorage {
@@ -56,7 +57,7 @@ enum StorageBackend {
 pub(crate) struct Opened {
     pub(crate) identity: Identity,
     pub(crate) log: log_store::LoadedLog,
-    pub(crate) state: state_machine::LoadedState,
+    pub(crate) state: records::LoadedState,
     opening: Opening,
     pub(crate) vault: Arc<LockedStorage>,
 }
@@ -87,11 +88,23 @@ impl LockedStorage {
         matches!(self.backend, StorageBackend::Memory(_))
     }
 
+    /// Returns the free disk space that the next start needs.
+    pub(crate) fn unreserved_bytes(&self) -> u64 {
+        match &self.backend {
+            StorageBackend::Directory(data) => SafetyCopy::of(&data.store()).unreserved_bytes(),
+            StorageBackend::Memory(_) => 0,
+        }
+    }
+
     /// Moves the store and the identity aside. Used when the conductor rejoins as a new member or
     /// has left the cluster.
     pub(crate) fn set_aside(&self, prefix: &str, env: &Env) -> Result<PathBuf, IdentityError> {
         match &self.backend {
-            StorageBackend::Directory(data) => data.set_aside(prefix, env.clock.wall()),
+            StorageBackend::Directory(data) => {
+                // Free the reserved space. After a failure, the next start does that.
+                drop(SafetyCopy::of(&data.store()).begin());
+                data.set_aside(prefix, env.clock.wall())
+            }
             StorageBackend::Memory(disk) => {
                 disk.clear();
                 Ok(self.dir())
@@ -162,33 +175,49 @@ impl LockedStorage {
         }
     }
 
-    /// Creates a store with the content `base`, for a member that has not started yet.
-    pub(crate) async fn make(
-        self,
-        newcomer: NewIdentity,
-        base: Base,
-        host_name: String,
-        env: Env,
-    ) -> Result<(), ClusterError> {
-        blocking(move || {
-            let (mut opening, _, _) = self.read(None).map_err(|error| self.failed(error))?;
-            let written = write_base(&mut opening, &base).and_then(|()| {
-                let anchor = env.entropy.next_u64();
-                log_store::write_anchor(&mut opening, anchor)?;
-                Ok(anchor)
-            });
-            let anchor = written.map_err(|error| self.failed(error))?;
-            // Write the identity last. After a crash, a store without an identity is recognised as
-            // unfinished and is moved aside.
-            self.set_identity(&Identity::new(
-                newcomer.cluster,
-                newcomer.conductor,
-                &host_name,
-                anchor,
-            ))?;
-            Ok(())
-        })
-        .await
+    /// Creates a store for a member that has not started yet. `content` writes large fields to the
+    /// store as it reads them; if it fails, the store is removed. This function blocks.
+    pub(crate) fn make<T>(
+        &self,
+        host_name: &str,
+        env: &Env,
+        content: impl FnOnce(&mut Opening) -> Result<(NewIdentity, Base, T), ClusterError>,
+    ) -> Result<T, ClusterError> {
+        self.set_unfinished_aside(env)?;
+        let (mut opening, _, _) = self.read(None).map_err(|error| self.failed(error))?;
+        let (newcomer, base, outcome) = content(&mut opening).inspect_err(|_| {
+            if let StorageBackend::Directory(data) = &self.backend {
+                drop(std::fs::remove_file(data.values()));
+                drop(std::fs::remove_dir_all(data.store()));
+            }
+        })?;
+        let anchor = env.entropy.next_u64();
+        write_base(&mut opening, &base)
+            .and_then(|()| log_store::write_anchor(&mut opening, anchor))
+            .map_err(|error| self.failed(error))?;
+        // Write the identity last. After a crash, a store without an identity is recognised as
+        // unfinished and is moved aside.
+        self.set_identity(&Identity::new(
+            newcomer.cluster,
+            newcomer.conductor,
+            host_name,
+            anchor,
+        ))?;
+        Ok(outcome)
+    }
+
+    /// Moves the store aside, if there is one. The storage must have no identity.
+    fn set_unfinished_aside(&self, env: &Env) -> Result<(), IdentityError> {
+        if let StorageBackend::Directory(data) = &self.backend
+            && data.has_store()?
+        {
+            let moved_to = data.set_aside("unfinished", env.clock.wall())?;
+            tracing::warn!(
+                moved_to = %moved_to.display(),
+                "moved aside a store without an identity"
+            );
+        }
+        Ok(())
     }
 
     /// Loads the storage and increments the stored count of the conductor's starts. If the storage
@@ -213,14 +242,8 @@ impl LockedStorage {
         env: &Env,
     ) -> Result<Opened, ClusterError> {
         let known = self.identity()?;
-        if let (None, StorageBackend::Directory(data)) = (&known, &self.backend)
-            && data.has_store()?
-        {
-            let moved_to = data.set_aside("unfinished", env.clock.wall())?;
-            tracing::warn!(
-                moved_to = %moved_to.display(),
-                "moved aside a store without an identity"
-            );
+        if known.is_none() {
+            self.set_unfinished_aside(env)?;
         }
         if known.is_none() && newcomer.is_none() {
             return Err(ClusterError::NotAMember);
@@ -237,9 +260,14 @@ impl LockedStorage {
             Some(Retired::Overruled) => return Err(ClusterError::Overruled { dir: self.dir() }),
             None => {}
         }
-        let (opening, log, state) = self
-            .read(known.as_ref())
-            .map_err(|error| self.failed(error))?;
+        let failed = |error| self.failed(error);
+        let (mut opening, log, mut state) = self.read(known.as_ref()).map_err(failed)?;
+        let had_old_keys = opening.reencrypt().map_err(failed)?;
+        if state.reencrypt(&mut opening).map_err(failed)? || had_old_keys {
+            tracing::info!(
+                "the data of this conductor is now encrypted with the first encryption key"
+            );
+        }
         self.identify(known, newcomer, host_name, env, opening, log, state)
     }
 
@@ -271,7 +299,8 @@ impl LockedStorage {
     }
 
     fn read_once(&self, known: Option<&Identity>) -> Result<Loaded, KvError> {
-        let engine: Box<dyn Engine> = match &self.backend {
+        let keys = self.keys.clone();
+        let mut opening = match &self.backend {
             StorageBackend::Directory(data) => {
                 let found = data.store().try_exists().map_err(|source| KvError::Io {
                     attempt: "be looked for",
@@ -282,14 +311,16 @@ impl LockedStorage {
                         "it is missing, though this conductor has an identity",
                     ));
                 }
-                Box::new(SledEngine::open(&data.store())?)
+                // First, because opening the engine syncs the data directory.
+                let device = Box::new(FileDevice::open(&data.values())?);
+                Opening::new(Box::new(SledEngine::open(&data.store())?), device, keys)
             }
-            StorageBackend::Memory(disk) => Box::new(disk.attach()),
+            StorageBackend::Memory(disk) => {
+                Opening::new(Box::new(disk.attach()), disk.device(), keys)
+            }
         };
-        let mut opening = Opening::new(engine, self.keys.clone());
         let log = log_store::load(&mut opening)?;
-        let state = state_machine::load(&mut opening)?;
-        opening.reencrypt()?;
+        let state = records::load(&mut opening)?;
         if let Some(identity) = known
             && log.anchor != Some(identity.anchor)
         {
@@ -312,7 +343,7 @@ impl LockedStorage {
         env: &Env,
         mut opening: Opening,
         log: log_store::LoadedLog,
-        state: state_machine::LoadedState,
+        state: records::LoadedState,
     ) -> Result<Opened, ClusterError> {
         let mut identity = match (known, newcomer) {
             (Some(known), _) => known,
@@ -347,7 +378,7 @@ impl LockedStorage {
 
     /// Converts a storage error. A damaged store is not moved aside here. That is safe only after
     /// the other members have shown that they can supply the data again.
-    fn failed(&self, error: KvError) -> ClusterError {
+    pub(crate) fn failed(&self, error: KvError) -> ClusterError {
         let dir = self.dir();
         match error {
             KvError::Damaged { detail } => ClusterError::Unusable { dir, detail },
@@ -363,10 +394,7 @@ fn write_base(opening: &mut Opening, base: &Base) -> Result<(), KvError> {
             detail: error.to_string(),
         })?;
     let membership = StoredMembership::new(Some(base.last_applied), membership);
-    let states = state_machine::first_ops(&base.state, base.last_applied, membership);
-    for batch in states.map_err(log_store::unreadable)? {
-        opening.clean(batch)?;
-    }
+    records::write_first(opening, &base.state, base.last_applied, membership)?;
     opening.clean(log_store::first_ops(base.last_applied).map_err(log_store::unreadable)?)
 }
 
@@ -412,7 +440,7 @@ impl Opened {
 type Started = (
     Store,
     log_store::LoadedLog,
-    state_machine::LoadedState,
+    records::LoadedState,
     Arc<LockedStorage>,
 );
 

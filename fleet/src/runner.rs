@@ -158,7 +158,7 @@ impl Runner {
         since: Instant,
         response: Option<Response>,
     ) -> Next<K::Stage> {
-        let state = self.backend.state().read();
+        let state = self.backend.state().copy();
         let mut view = View {
             state: &state,
             node: state.node(node).ok_or(DELETED)?,

@@ -175,6 +175,8 @@ features! {
         EjectSeveralMedia,
         /// An emergency power-off is marked as such, and can be committed afterwards.
         EmergencyOff,
+        /// The older rows of a node history are stored in pages.
+        HistoryPages,
         /// Conductors copy images from each other, and check each other's boot files.
         ImageCopies,
         /// Sensor reports include leak detectors.
@@ -203,6 +205,8 @@ features! {
         UpdateWait,
         /// The records have users, and the node history has a row for each change by a user.
         Users,
+        /// Stored records refer to their large fields in the value file.
+        ValueFile,
     }
 }
 

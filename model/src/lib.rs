@@ -26,6 +26,7 @@ pub mod image_facts;
 pub mod inspection;
 pub mod inspection_rules;
 pub mod json;
+pub mod large;
 pub mod level;
 pub mod machine;
 pub mod mask;

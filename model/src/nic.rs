@@ -31,7 +31,8 @@ fn interfaces(inventory: &Value) -> impl Iterator<Item = &Value> {
     inventory["interfaces"].as_array().into_iter().flatten()
 }
 
-/// Returns the inventory of the last inspection, or null.
+/// Returns the inventory of the last inspection, or null. This can read the disk, so `state`
+/// should be a copy.
 #[must_use]
 pub fn stored_inventory(state: &ClusterState, node: NodeId) -> Value {
     let stored = state.objects().get(Kind::Inventory, node.0);
@@ -42,12 +43,12 @@ pub fn stored_inventory(state: &ClusterState, node: NodeId) -> Value {
 fn host_interfaces(state: &ClusterState, node: NodeId) -> Vec<String> {
     let mut macs = vec![SHARED_MAC.to_owned()];
     let stored = state.objects().get(Kind::Inventory, node.0);
-    let text = stored.map_or("", |stored| stored.body.as_str());
+    let text = stored.map_or("", |stored| stored.body.summary());
     // Requests without a login get here, so an inventory is parsed only if it can have one.
     let mut signs = USB_DRIVERS.into_iter().chain([HOST_INTERFACE, REDFISH_ID]);
     if signs.any(|sign| text.contains(sign)) {
-        let inventory = stored_inventory(state, node);
-        let found = interfaces(&inventory).filter(|one| is_host_interface(one));
+        let summary: Value = serde_json::from_str(text).unwrap_or_default();
+        let found = interfaces(&summary["inventory"]).filter(|one| is_host_interface(one));
         macs.extend(found.filter_map(mac_of));
     }
     macs

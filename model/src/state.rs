@@ -483,7 +483,8 @@ impl ClusterState {
         }
     }
 
-    /// Every stored record as it is now, in key order.
+    /// Every stored record as it is now. The feature level is first, because it decides how a
+    /// receiver stores the others. They follow in key order.
     pub fn all_stored(&self) -> impl Iterator<Item = Stored> + use<> {
         let conductors = self.conductors.clone().into_iter();
         let conductors = conductors.map(|(id, record)| Stored::Conductor(id, record));
@@ -492,13 +493,14 @@ impl ClusterState {
         let replies = self.replies.cloned_values().map(Stored::Reply);
         let objects = self.objects.cloned().map(Stored::Object);
         let rollouts: Vec<_> = self.rollouts.iter().cloned().map(Stored::Rollout).collect();
-        nodes
+        self.stored(Change::Level)
+            .into_iter()
+            .chain(nodes)
             .chain(conductors)
             .chain(outbox)
             .chain(replies)
             .chain(objects)
             .chain(self.stored(Change::Drained))
-            .chain(self.stored(Change::Level))
             .chain(self.stored(Change::Corrections))
             .chain(rollouts)
             .chain(self.rollouts.cloned_machines().map(Stored::RolloutMachine))

@@ -138,6 +138,7 @@ impl Deployments {
         };
         let store = Store::open(store, env.clock.clone())
             .map_err(|error| format!("image store {}: {error}", path.display()))?;
+        runtime.spawn(Store::keep_clean(Arc::downgrade(&store)));
         let allowed = &config.conductor.file_url_allowed_paths;
         let allowed: Vec<PathBuf> = allowed.iter().map(PathBuf::from).collect();
         let formats = &config.conductor.permitted_image_formats;
@@ -411,7 +412,7 @@ impl Inner {
     ) -> Result<(), ProvisionError> {
         let attempt = attempt.map_err(ProvisionError::permanent)?;
         let (image, parameters) = (&attempt.image, &attempt.parameters);
-        let inventory = nic::stored_inventory(&self.records.state.read(), node.id);
+        let inventory = nic::stored_inventory(&self.records.state.copy(), node.id);
         let prepared = async {
             self.boots
                 .prepare(image, parameters, BootMethod::of(node))
@@ -440,7 +441,7 @@ impl Inner {
                 Ok(CallResponse::Inventory(Box::new(found)))
             }
             AgentCall::Rescue => {
-                let info = node.instance_info.to_map();
+                let info = node.instance_info.summary_map();
                 let hash = info.get(HASHED_PASSWORD).and_then(Value::as_str);
                 let hash = hash
                     .ok_or_else(|| ProvisionError::permanent("the node has no rescue password"))?;

@@ -253,17 +253,18 @@ fn drains(rack: &mut Rack) {
 }
 
 /// A disk of its own for a conductor, small enough to be filled.
-struct SmallDisk(PathBuf);
+struct SmallDisk(PathBuf, u64);
 
+/// Too small for a conductor to reserve the space for its next start.
 const SMALL_MIB: u64 = 48;
 
 impl SmallDisk {
-    fn mount(at: PathBuf) -> Self {
+    fn mount(at: PathBuf, mib: u64) -> Self {
         std::fs::create_dir_all(&at).expect("made");
         let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", &format!("size={SMALL_MIB}m")]);
+        mount.args(["-t", "tmpfs", "-o", &format!("size={mib}m")]);
         succeeds(mount.arg("baton-test").arg(&at));
-        Self(at)
+        Self(at, mib)
     }
 
     fn filler(&self) -> PathBuf {
@@ -273,7 +274,7 @@ impl SmallDisk {
     /// Fills the remaining space, down to the last page.
     fn fill(&self) {
         let filler = self.filler();
-        let mut size = SMALL_MIB << 20;
+        let mut size = self.1 << 20;
         while size >= 4096 {
             let from = std::fs::metadata(&filler).map_or(0, |file| file.len());
             let filled = Command::new("fallocate")
@@ -302,8 +303,8 @@ impl Drop for SmallDisk {
 #[ignore = "needs root"]
 fn full_disks_end_conductors_and_cost_nothing() {
     let dir = tempfile::tempdir().expect("a directory");
-    let disks =
-        [1, 2, 3].map(|number| SmallDisk::mount(dir.path().join(format!("c{number}/data"))));
+    let disks = [1, 2, 3]
+        .map(|number| SmallDisk::mount(dir.path().join(format!("c{number}/data")), SMALL_MIB));
     let places: Vec<Endpoint> = (0..3).map(|_| Endpoint::loopback()).collect();
     let mut rack = Rack::configure(dir.path(), &places, None);
     rack.start_all();
@@ -342,5 +343,24 @@ fn full_disks_end_conductors_and_cost_nothing() {
     rack.write(1);
     let after: Vec<_> = (1..=3).map(|number| rack.at(number).id()).collect();
     assert_eq!(after, ids, "a full disk cost a conductor its place");
+    rack.stop_all();
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_conductor_starts_again_on_a_disk_that_has_filled_up() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let disk = SmallDisk::mount(dir.path().join("c1/data"), 256);
+    let mut rack = Rack::configure(dir.path(), &[Endpoint::loopback()], None);
+    rack.start_all();
+    rack.write(1);
+    let reserve = disk.0.join("store.copying/reserve");
+    eventually("the reserved space", || {
+        (std::os::unix::fs::MetadataExt::blocks(&reserve.metadata().ok()?) > 0).then_some(())
+    });
+    rack.at_mut(1).kill();
+    disk.fill();
+    rack.start_all();
+    rack.write(1);
     rack.stop_all();
 }

@@ -4,6 +4,7 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
+mod large;
 mod work;
 
 use crate::support::{BATON, Dev, eventually};

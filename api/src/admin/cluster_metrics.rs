@@ -100,6 +100,12 @@ fn write_member(out: &mut Scrape<'_>, report: &ClusterReport) -> fmt::Result {
     out.optional_gauge("baton_clock_offset_seconds", help, Some(offset_s))?;
     let help = "Duration of the last write to the store, or of the one in progress";
     out.optional_gauge("baton_store_sync_seconds", help, Some(sync_s))?;
+    let help = "Free disk space that the next start needs, beyond what the conductor has reserved";
+    out.gauge(
+        "baton_store_unreserved_bytes",
+        help,
+        report.unreserved_bytes,
+    )?;
     let help = "Size of the store on disk";
     out.optional_gauge("baton_store_size_bytes", help, report.disk_bytes)
 }

@@ -75,7 +75,7 @@ fn details(
     stored: Option<&Object>,
     found: &[Finding<'_>],
 ) -> wire::Details {
-    let stored = stored.and_then(|stored| serde_json::from_str(stored.body.as_str()).ok());
+    let stored = stored.and_then(|stored| serde_json::from_str(&stored.body.text()).ok());
     let StoredInventory { inventory } = stored.unwrap_or_default();
     let properties = Value::Object(node.properties.to_map());
     let vendor = &inventory.system_vendor;
@@ -92,7 +92,7 @@ fn details(
     if disk_bytes.is_empty() {
         disk_bytes.extend(number(&properties["local_gb"]).map(|gb| gb.saturating_mul(1 << 30)));
     }
-    let instance = Value::Object(node.instance_info.to_map());
+    let instance = Value::Object(node.instance_info.summary_map());
     let source = instance["image_source"].as_str();
     let source = source.or_else(|| instance["boot_iso"].as_str());
     let (bmc, system_id) = match bmc_target(node) {

@@ -179,7 +179,7 @@ impl ChangeSink for Notifications {
 /// Returns the size of the fields that users can make large.
 fn free_form_bytes(subject: &Subject) -> usize {
     match subject {
-        Subject::Object(object) => object.body.as_str().len(),
+        Subject::Object(object) => object.body.len(),
         Subject::Node(node) => {
             let own = [
                 &node.driver_info,
@@ -191,9 +191,8 @@ fn free_form_bytes(subject: &Subject) -> usize {
             let kept =
                 ["extra", "network_data"].map(|name| node.kept.get(name).unwrap_or_default());
             own.iter()
-                .map(|json| json.as_str())
-                .chain(kept)
-                .map(str::len)
+                .map(|json| json.summary().len())
+                .chain(kept.map(str::len))
                 .sum()
         }
     }

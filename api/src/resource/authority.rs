@@ -22,7 +22,8 @@ pub(super) fn authorize(
     change: &mut Change,
 ) -> Result<(), ApiError> {
     let project = call.access.project()?;
-    let state = cluster.state();
+    // Without the lock, because removing a config drive reads the disk.
+    let state = cluster.copy();
     let node = change.nodes.last().and_then(|id| state.node(*id));
     let of = node.map_or_else(
         || ResourceOwnership::made_by(project),

@@ -45,6 +45,14 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
     /// Whether the pagination parameter `marker` of a list has to be a UUID.
     const MARKED_BY_UUID: bool = true;
 
+    /// Returns a copy of the state that has the records of `source`.
+    fn state(cluster: &Cluster, _: &Self::Source) -> ClusterState {
+        cluster.copy()
+    }
+
+    /// Narrows `source` to an index that has all the records that the caller sees.
+    fn narrow(_: &mut Self::Source, _: &Access) {}
+
     /// Returns the records in creation order, each with its serial (its position in that order). If
     /// `after` is given, starts after the record with that serial.
     fn records<'a>(

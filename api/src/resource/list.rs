@@ -44,8 +44,9 @@ pub(crate) async fn list<T: Item>(
     let sort = sort_field(call, resource)?;
     cluster.fresh().await?;
     let _permit = cluster.lists.acquire().await;
-    let state = &cluster.copy();
+    let state = &T::state(cluster, &filters.source);
     filters.read(state, call, resource.filters)?;
+    T::narrow(&mut filters.source, &call.access);
     let marker = call.query.get("marker");
     let marker = marker
         .map(|marker| marked(state, call, resource, marker))

@@ -60,7 +60,7 @@ const LOOKUP_KEYS: [&str; 4] = [
 ];
 
 fn for_lookup(field: &Json) -> Value {
-    let mut map = field.to_map();
+    let mut map = field.summary_map();
     map.retain(|key, _| LOOKUP_KEYS.contains(&key.as_str()));
     let mut shown = Value::Object(map);
     mask(&mut shown, Audience::Reader);
@@ -429,7 +429,7 @@ async fn discover(cluster: &Cluster, found: &Inventory, call: &Call) -> Result<N
     let Some(port) = found.ports.first() else {
         return Err(ApiError::bad("The inventory names no network card."));
     };
-    if found.document.as_str().len() > DISCOVERED_BYTES_MAX {
+    if found.document.len() > DISCOVERED_BYTES_MAX {
         let text = format!("The inventory has more than {DISCOVERED_BYTES_MAX} bytes.");
         return Err(ApiError::bad(text));
     }

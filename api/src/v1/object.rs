@@ -20,9 +20,9 @@ use baton_model::json::{Json, members};
 use baton_model::node::intent::Rewiring;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::vif::vif_of;
-use baton_model::object::{Kind, Object, ObjectCommand};
+use baton_model::object::{Kind, Object, ObjectCommand, history};
 use baton_model::port::node::NodeRequest;
-use baton_model::state::ClusterState;
+use baton_model::state::{ClusterState, Stored};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -102,7 +102,7 @@ impl From<Arc<Object>> for ObjectItem {
         Self {
             // `members` needs a JSON object. Every constructor of `body` has checked that it is
             // one.
-            texts: members(object.body.as_str())
+            texts: members(&object.body.text())
                 .map(|(key, text)| (key, text.into()))
                 .collect(),
             object,
@@ -141,6 +141,18 @@ impl Item for ObjectItem {
     type Record = Arc<Object>;
     type Source = Source;
     type Draft = Draft;
+
+    /// Most rows of a history are in pages, so it gets a state with only its node and its rows.
+    fn state(cluster: &Cluster, source: &Source) -> ClusterState {
+        let state = cluster.copy();
+        let Some(node) = source.node.filter(|_| source.kind == Kind::History) else {
+            return state;
+        };
+        let rows = history::of_node(&state, node)
+            .into_iter()
+            .map(Stored::Object);
+        ClusterState::restore(rows.chain(state.node(node).cloned().map(Stored::Node)))
+    }
 
     fn records<'a>(
         state: &'a ClusterState,

@@ -169,6 +169,7 @@ impl ClusterStatus for SingleMemberCluster {
                 is_calling: false,
             }],
             disk_bytes: Some(4096),
+            unreserved_bytes: 0,
             sessions_lost: 0,
             heartbeat_ms: 80,
             intruder: None,

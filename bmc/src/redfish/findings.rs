@@ -100,6 +100,6 @@ mod tests {
             .map(|n| (format!("{n:0>200}"), json!("y".repeat(n % 2000))))
             .collect();
         let kept = settings(&json!({ "Attributes": many })).expect("settings");
-        assert!(kept.as_str().len() <= baton_model::object::BODY_BYTES_MAX);
+        assert!(kept.len() <= baton_model::object::BODY_BYTES_MAX);
     }
 }

@@ -33,7 +33,7 @@ fn change_in_baton(script: &mut Script<'_>, nodes: &Nodes) -> Result<(), String>
         ClientRequest::Edit(NodeEdit::DriverInfo(Json::parse(&info).unwrap_or_default()))
     };
     script.request_until(nodes, edit, |node| {
-        node.driver_info.as_str().contains(NEW_PASSWORD)
+        node.driver_info.text().contains(NEW_PASSWORD)
     })
 }
 

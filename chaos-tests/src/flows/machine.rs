@@ -70,7 +70,7 @@ impl Observed {
     /// Whether the node had this image in its `instance_info`.
     #[must_use]
     pub fn has_image(&self, image: &str) -> bool {
-        self.node.instance_info.as_str().contains(image)
+        self.node.instance_info.text().contains(image)
     }
 }
 

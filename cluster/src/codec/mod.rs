@@ -403,7 +403,7 @@ mod tests {
         let bytes = encode(Schema::COMMAND, &Json::parse(text).unwrap()).unwrap();
         assert_eq!(level_of(&bytes), 2);
         assert_eq!(
-            decode::<Json>(Schema::COMMAND, &bytes).unwrap().as_str(),
+            decode::<Json>(Schema::COMMAND, &bytes).unwrap().text(),
             text
         );
     }

@@ -1,11 +1,14 @@
 //! Commands, replies and the records of the replicated state as bytes.
 
 use super::raft::{LogIdRec, StoredMembershipRec};
-use super::{CodecError, PAYLOAD_MAX, Schema, decode, decode_run, encode, options};
+use super::{CodecError, HEADER_LEN, PAYLOAD_MAX, Schema, decode, decode_run, encode, options};
+use crate::kv::values::Location;
 use crate::raft::types::{LogId, StoredMembership};
 use baton_model::command::{Proposal, Reply};
 use baton_model::ids::{ConductorId, Position};
-use baton_model::level::{LEVEL, in_frame};
+use baton_model::json::Json;
+use baton_model::large;
+use baton_model::level::{LEVEL, Since, in_frame};
 use baton_model::object::Kind;
 use baton_model::state::{Change, ClusterState, Replied, Stored};
 use bincode::Options as _;
@@ -59,12 +62,75 @@ pub fn decode_meta(bytes: &[u8]) -> Result<StateMeta, CodecError> {
     })
 }
 
-/// Encodes a record of the replicated state.
+/// Encodes a whole record of the replicated state. An offloaded field is read from disk.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].
 pub fn encode_stored(record: &Stored) -> Result<Vec<u8>, CodecError> {
-    encode(Schema::STATE_RECORD, record)
+    match large::field(record).and_then(Json::as_offloaded) {
+        // Encoding passes over a value several times.
+        Some(_) => encode(
+            Schema::STATE_RECORD,
+            &large::map_field(record.clone(), Json::loaded),
+        ),
+        None => encode(Schema::STATE_RECORD, record),
+    }
+}
+
+/// Stands where a whole record has the number of its variant.
+const SPLIT_TAG: u32 = 1 << 31;
+
+/// A record in the state tree whose large field is in the value file. It is never sent. Its schema
+/// is that of whole records, so that older versions report newer data instead of damage.
+#[derive(Serialize, Deserialize)]
+struct SplitRec {
+    #[serde(serialize_with = "Since::<4>::variant")]
+    tag: u32,
+    location: Location,
+    /// With the summary in place of the field.
+    record: Stored,
+}
+
+/// Returns what a record has in memory, and the size of its offloaded field.
+pub(crate) fn split(record: &Stored) -> (Stored, usize) {
+    match large::field(record).and_then(Json::as_offloaded) {
+        Some((summary, text)) => (
+            large::map_field(record.clone(), |_| summary.clone()),
+            text.size(),
+        ),
+        None => (record.clone(), 0),
+    }
+}
+
+/// Encodes a record whose offloaded field is at `location`.
+///
+/// # Errors
+/// [`CodecError::TooLarge`].
+pub fn encode_split(record: &Stored, location: Location) -> Result<Vec<u8>, CodecError> {
+    let (tag, record) = (SPLIT_TAG, split(record).0);
+    encode(
+        Schema::STATE_RECORD,
+        &SplitRec {
+            tag,
+            location,
+            record,
+        },
+    )
+}
+
+/// Reads a record from the state tree. If it has a location, its large field is only the summary.
+///
+/// # Errors
+/// Any [`CodecError`].
+pub fn decode_local(bytes: &[u8]) -> Result<(Stored, Option<Location>), CodecError> {
+    if bytes
+        .get(HEADER_LEN..)
+        .is_some_and(|payload| payload.starts_with(&SPLIT_TAG.to_le_bytes()))
+    {
+        let split: SplitRec = decode(Schema::STATE_RECORD, bytes)?;
+        return Ok((split.record, Some(split.location)));
+    }
+    Ok((decode_stored(bytes)?, None))
 }
 
 /// Returns the size of a record or a part of it in the newest layout, without encoding it.
@@ -147,6 +213,7 @@ const fn kind_byte(kind: Kind) -> u8 {
         Kind::Report => 14,
         Kind::BiosRegistry => 15,
         Kind::User => 16,
+        Kind::HistoryPage => 17,
     }
 }
 

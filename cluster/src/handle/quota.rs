@@ -5,7 +5,7 @@
 
 use crate::budget::SMALL_BYTES_MAX;
 use crate::codec::PAYLOAD_MAX;
-use crate::codec::state::encoded_len;
+use crate::codec::state::{encoded_len, split};
 use baton_model::command::{Command, NodeChange};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::provision::Verb;
@@ -23,7 +23,7 @@ const RECORD_BYTES_MAX: usize = PAYLOAD_MAX / 2;
 const OPERATING_EDIT_BYTES_MAX: usize = 1024;
 
 /// Checks `command` while the records take `used` of `quota` bytes. Returns the size of the record
-/// that it changes.
+/// that it changes, as far as it is in memory.
 pub(super) fn check(
     view: &StateView,
     command: &Command,
@@ -32,7 +32,9 @@ pub(super) fn check(
 ) -> Result<usize, Refused> {
     let command = command.inner();
     let record = target(command).and_then(|key| view.read().stored(key));
-    let bytes = record.as_ref().map_or(0, encoded_len);
+    let bytes = record
+        .as_ref()
+        .map_or(0, |record| encoded_len(&split(record).0));
     if (used < quota && bytes < RECORD_BYTES_MAX) || !adds_data(command, record.as_ref()) {
         Ok(bytes)
     } else if used < quota {
@@ -74,7 +76,7 @@ fn adds_data(command: &Command, target: Option<&Stored>) -> bool {
             _,
         ) => true,
         (Command::Object(ObjectCommand::Replace { object, .. }), Some(Stored::Object(old))) => {
-            object.body.as_str().len() > old.body.as_str().len()
+            object.body.len() > old.body.len()
         }
         (Command::NodeEdit(edit), Some(Stored::Node(node))) => edits_add_data(&edit.edits, node),
         (Command::NodeAct(act), Some(Stored::Node(node))) => work_adds_data(&act.changes, node),
@@ -97,7 +99,10 @@ fn edits_add_data(edits: &[NodeEdit], node: &NodeRecord) -> bool {
             edit.clone().apply(&mut edited);
         }
     }
-    encoded_len(&edited) > encoded_len(node)
+    // Encoding `instance_info` could read the disk.
+    let size =
+        |mut node: NodeRecord| std::mem::take(&mut node.instance_info).len() + encoded_len(&node);
+    size(edited) > size(node.clone())
 }
 
 /// Whether `changes` start an inspection, or work with large arguments such as a config drive.
@@ -110,8 +115,8 @@ fn work_adds_data(changes: &[NodeChange], node: &NodeRecord) -> bool {
                 verb: Verb::Inspect,
                 ..
             } => is_inspection = true,
-            NodeChange::InternalInfo(_) => replaced += node.driver_internal_info.as_str().len(),
-            NodeChange::InstanceInfo(_) => replaced += node.instance_info.as_str().len(),
+            NodeChange::InternalInfo(_) => replaced += node.driver_internal_info.len(),
+            NodeChange::InstanceInfo(_) => replaced += node.instance_info.len(),
             _ => {}
         }
     }

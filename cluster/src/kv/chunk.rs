@@ -172,6 +172,10 @@ impl<E: Engine> Engine for Chunked<E> {
         self.engine.write(expanded, durability)
     }
 
+    fn maintain(&mut self, live_bytes: u64) -> Result<bool, KvError> {
+        self.engine.maintain(live_bytes)
+    }
+
     fn gauge(&self) -> Gauge {
         self.engine.gauge()
     }

@@ -1,10 +1,12 @@
 //! An in-memory disk for simulation, with fault injection. A simulated power cut loses unsynced
 //! writes.
 
+use super::device::Device;
 use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use crate::identity::Identity;
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -14,6 +16,9 @@ const DELAY_CHECK: Duration = Duration::from_millis(10);
 
 type Pairs = BTreeMap<(Tree, Vec<u8>), Vec<u8>>;
 
+/// The extents of a value file, by offset.
+type Extents = BTreeMap<u64, Arc<[u8]>>;
+
 /// A disk that outlives the processes that attach to it. Clones are the same disk.
 #[derive(Clone, Default)]
 pub struct MemDisk(Arc<Mutex<Content>>);
@@ -21,6 +26,8 @@ pub struct MemDisk(Arc<Mutex<Content>>);
 #[derive(Default)]
 struct Content {
     synced: Pairs,
+    synced_values: Extents,
+    value_reads: u64,
     /// What is readable: `synced` with the buffered writes on top.
     current: Pairs,
     /// Buffered writes, oldest first.
@@ -30,6 +37,7 @@ struct Content {
     attachment: u64,
     fail_sync: bool,
     full: bool,
+    available_bytes: Option<u64>,
     sync_delay: Duration,
     /// Only every n-th sync takes effect, though all report success. Zero disables this fault.
     sync_only_every: u64,
@@ -73,6 +81,23 @@ impl MemDisk {
         }
     }
 
+    /// Opens the value file, for the engine that was attached last.
+    #[must_use]
+    pub fn device(&self) -> Box<dyn Device> {
+        let content = self.content();
+        Box::new(MemDevice {
+            disk: self.clone(),
+            attachment: content.attachment,
+            cache: Mutex::new(content.synced_values.clone()),
+        })
+    }
+
+    /// How often the value file was read.
+    #[must_use]
+    pub fn value_reads(&self) -> u64 {
+        self.content().value_reads
+    }
+
     /// Simulates a power cut: the attached engine can no longer write, and only the `kept` oldest
     /// buffered writes survive.
     pub fn cut_power(&self, kept: usize) {
@@ -113,6 +138,11 @@ impl MemDisk {
         self.content().full = full;
     }
 
+    /// Sets the free space that the disk reports.
+    pub fn set_available_bytes(&self, bytes: u64) {
+        self.content().available_bytes = Some(bytes);
+    }
+
     /// Makes only one in `every` syncs take effect, though all report success. The chaos tests
     /// inject this fault to show that they would detect a member that acknowledges Raft log entries
     /// before they are on disk.
@@ -143,6 +173,7 @@ impl MemDisk {
     pub(crate) fn clear(&self) {
         let mut content = self.content();
         content.synced.clear();
+        content.synced_values.clear();
         content.current.clear();
         content.buffered.clear();
         content.identity = None;
@@ -201,6 +232,10 @@ impl Engine for MemEngine {
         Ok(())
     }
 
+    fn maintain(&mut self, _: u64) -> Result<bool, KvError> {
+        Ok(false)
+    }
+
     fn gauge(&self) -> Gauge {
         let disk = self.disk.clone();
         Arc::new(move || {
@@ -211,5 +246,72 @@ impl Engine for MemEngine {
                 .map(|((_, key), value)| key.len() + value.len());
             sizes.sum::<usize>() as u64
         })
+    }
+}
+
+/// The worst case of a file: a write is durable only after a sync, but a discard at once.
+struct MemDevice {
+    disk: MemDisk,
+    attachment: u64,
+    cache: Mutex<Extents>,
+}
+
+impl MemDevice {
+    fn cache(&self) -> MutexGuard<'_, Extents> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Device for MemDevice {
+    fn read(&self, offset: u64, _: usize) -> io::Result<Vec<u8>> {
+        self.disk.content().value_reads += 1;
+        Ok(self
+            .cache()
+            .get(&offset)
+            .map_or(Vec::new(), |bytes| bytes.to_vec()))
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.discard(offset..offset + bytes.len() as u64);
+        self.cache().insert(offset, bytes.into());
+        Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let mut content = self.disk.content();
+        if content.attachment != self.attachment {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        }
+        if content.full {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        content.synced_values = self.cache().clone();
+        Ok(())
+    }
+
+    fn discard(&self, range: Range<u64>) {
+        let is_outside = |start: &u64, bytes: &mut Arc<[u8]>| {
+            *start >= range.end || start + bytes.len() as u64 <= range.start
+        };
+        self.cache().retain(is_outside);
+        let mut content = self.disk.content();
+        if content.attachment == self.attachment {
+            content.synced_values.retain(is_outside);
+        }
+    }
+
+    fn end(&self) -> io::Result<u64> {
+        Ok(self
+            .cache()
+            .last_key_value()
+            .map_or(0, |(start, bytes)| start + bytes.len() as u64))
+    }
+
+    fn disk_bytes(&self) -> u64 {
+        self.cache().values().map(|bytes| bytes.len() as u64).sum()
+    }
+
+    fn available_bytes(&self) -> u64 {
+        self.disk.content().available_bytes.unwrap_or(u64::MAX)
     }
 }

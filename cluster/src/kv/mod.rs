@@ -4,15 +4,19 @@
 //! [`sled`] implements it with files, and [`mem`] in memory with fault injection; a write-ahead log
 //! or another database could implement it too. [`Store`] owns an engine on one thread and combines
 //! queued writes into one write and one sync. [`Chunked`] splits large values, and `sealed`
-//! encrypts values. All these layers treat values as opaque bytes.
+//! encrypts values. All these layers treat values as opaque bytes. The large fields of records
+//! are not in the trees, but in the file of [`values`].
 
 pub mod chunk;
+pub mod device;
+mod free_list;
 mod journal;
 pub mod mem;
 pub(crate) mod safety_copy;
 mod sealed;
 pub mod sled;
 mod sync_timer;
+pub mod values;
 pub mod writer;
 
 pub use chunk::Chunked;
@@ -146,6 +150,10 @@ impl KvError {
     }
 }
 
+fn failed(attempt: &'static str) -> impl FnOnce(io::Error) -> KvError {
+    move |source| KvError::Io { attempt, source }
+}
+
 impl From<KvError> for io::Error {
     fn from(error: KvError) -> Self {
         Self::other(error)
@@ -171,6 +179,13 @@ pub trait Engine: Send {
     /// Any `KvError`. After an error the engine must not be used again.
     fn write(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError>;
 
+    /// Takes one short step to give back or to reserve disk space, and returns whether there is
+    /// more to do. The keys and values of both trees have about `live_bytes`.
+    ///
+    /// # Errors
+    /// As [`Engine::write`].
+    fn maintain(&mut self, live_bytes: u64) -> Result<bool, KvError>;
+
     /// Returns a function that measures the disk usage in bytes. The function can be called from
     /// any thread.
     fn gauge(&self) -> Gauge;
@@ -186,6 +201,10 @@ impl Engine for Box<dyn Engine> {
 
     fn write(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError> {
         (**self).write(ops, durability)
+    }
+
+    fn maintain(&mut self, live_bytes: u64) -> Result<bool, KvError> {
+        (**self).maintain(live_bytes)
     }
 
     fn gauge(&self) -> Gauge {

@@ -6,18 +6,24 @@
 //! killed, the next process restores the copy. The copy is removed when the whole store has been
 //! read.
 //!
-//! - `<data>/store.copying/`: a copy that is incomplete or no longer needed
+//! - `<data>/store.copying/`: a copy that is incomplete or no longer needed, or the file `reserve`,
+//!   which holds the space for the next copy. Every version removes it before it copies.
 //! - `<data>/store.before/`: the complete copy, which remains until the store has been read
 
-use super::KvError;
-use super::sled::sync_dir;
+use super::device::{STAT_BLOCK, available_bytes};
+use super::{KvError, failed};
+use rustix::fs::FallocateFlags;
 use std::fs::{self, File, OpenOptions};
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-fn failed(attempt: &'static str) -> impl FnOnce(io::Error) -> KvError {
-    move |source| KvError::Io { attempt, source }
-}
+/// What a start writes besides the copy: two segments of sled. An eighth of the store is added, for
+/// sled's index and for the growth between two calls of [`SafetyCopy::reserve`].
+const START_BYTES: u64 = 16 << 20;
+
+/// The free space that a reservation or a compaction leaves: several batches of the largest size.
+pub(super) const FREE_BYTES_MIN: u64 = 64 << 20;
 
 /// Manages the safety copy of the store at one path.
 pub(crate) struct SafetyCopy {
@@ -26,6 +32,20 @@ pub(crate) struct SafetyCopy {
 
 fn beside(store: &Path, extension: &str) -> PathBuf {
     store.with_extension(extension)
+}
+
+/// Fsyncs a directory, so that the creation, renaming and removal of its files survive a power cut.
+pub(crate) fn sync_dir(dir: &Path) -> Result<(), KvError> {
+    // Callers pass the result of `Path::parent`. For a relative path with one component that is the
+    // empty path, which means the current directory.
+    let dir = if dir.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        dir
+    };
+    File::open(dir)
+        .and_then(|dir| dir.sync_all())
+        .map_err(failed("sync a directory"))
 }
 
 fn remove(dir: &Path) -> io::Result<()> {
@@ -62,18 +82,85 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 impl SafetyCopy {
+    pub(crate) fn of(store: &Path) -> Self {
+        Self {
+            store: store.to_owned(),
+        }
+    }
+
+    /// Frees the space for a new copy, and returns its path.
+    pub(crate) fn begin(&self) -> Result<PathBuf, KvError> {
+        let copying = beside(&self.store, "copying");
+        remove(&copying).map_err(failed("remove an old copy of it"))?;
+        Ok(copying)
+    }
+
+    /// Makes the complete and synced copy from [`Self::begin`] the store. After the first rename,
+    /// the next start would complete that.
+    pub(super) fn replace_store(&self) -> Result<(), KvError> {
+        fs::rename(
+            beside(&self.store, "copying"),
+            beside(&self.store, "before"),
+        )
+        .map_err(failed("be replaced by its copy"))?;
+        self.sync()?;
+        self.put_back()
+    }
+
+    /// Returns the length of sled's data file.
+    pub(super) fn store_bytes(&self) -> u64 {
+        fs::metadata(self.store.join("db")).map_or(0, |file| file.len())
+    }
+
+    fn needed_bytes(&self) -> u64 {
+        self.store_bytes() / 8 * 9 + START_BYTES
+    }
+
+    /// Returns the space that [`Self::begin`] frees.
+    pub(super) fn reserved_bytes(&self) -> u64 {
+        let files = fs::read_dir(beside(&self.store, "copying"))
+            .into_iter()
+            .flatten();
+        files
+            .filter_map(|file| Some(file.ok()?.metadata().ok()?.blocks() * STAT_BLOCK))
+            .sum()
+    }
+
+    /// Returns the free space that a start needs in addition.
+    pub(crate) fn unreserved_bytes(&self) -> u64 {
+        self.needed_bytes().saturating_sub(self.reserved_bytes())
+    }
+
+    /// Reserves the space for the next start, if the disk has it.
+    pub(super) fn reserve(&self) -> io::Result<()> {
+        let missing = self.unreserved_bytes();
+        if missing == 0 || available_bytes(&self.store) < missing + FREE_BYTES_MIN {
+            return Ok(());
+        }
+        let dir = beside(&self.store, "copying");
+        fs::create_dir_all(&dir)?;
+        let file = OpenOptions::new()
+            .append(true)
+            .create(true)
+            .open(dir.join("reserve"))?;
+        // The file stays empty, so that a copy of the data directory does not grow by it.
+        Ok(rustix::fs::fallocate(
+            file,
+            FallocateFlags::KEEP_SIZE,
+            0,
+            self.needed_bytes(),
+        )?)
+    }
+
     /// Restores the copy left by an earlier process, if any, and makes a new copy.
     pub(crate) fn make(store: &Path) -> Result<Self, KvError> {
-        let made = Self {
-            store: store.to_owned(),
-        };
+        let made = Self::of(store);
         made.put_back()?;
         if store
             .try_exists()
             .map_err(failed("look for its directory"))?
         {
-            let copying = beside(store, "copying");
-            remove(&copying).map_err(failed("remove an old copy of it"))?;
+            let copying = made.begin()?;
             copy(store, &copying)
                 .and_then(|()| fs::rename(&copying, beside(store, "before")))
                 .map_err(failed(

@@ -31,9 +31,10 @@ impl<E: Engine> Sealed<E> {
 
     /// Re-encrypts all values that do not use the first (newest) encryption key, so that older
     /// encryption keys can be removed. The log tree and the state tree must both have been loaded.
-    pub(crate) fn reencrypt(&mut self) -> Result<(), KvError> {
+    /// Returns whether there were any.
+    pub(crate) fn reencrypt(&mut self) -> Result<bool, KvError> {
         if !std::mem::take(&mut self.is_outdated) {
-            return Ok(());
+            return Ok(false);
         }
         for tree in [Tree::Log, Tree::State] {
             let (mut old, keys) = (Vec::new(), &self.keys);
@@ -49,8 +50,7 @@ impl<E: Engine> Sealed<E> {
                 self.write(batch, Durability::Synced)?;
             }
         }
-        tracing::info!("the data of this conductor is now encrypted with the first encryption key");
-        Ok(())
+        Ok(true)
     }
 }
 
@@ -75,6 +75,10 @@ impl<E: Engine> Engine for Sealed<E> {
         };
         let ops = ops.into_iter().map(seal).collect::<Result<_, KvError>>()?;
         self.engine.write(ops, durability)
+    }
+
+    fn maintain(&mut self, live_bytes: u64) -> Result<bool, KvError> {
+        self.engine.maintain(live_bytes)
     }
 
     fn gauge(&self) -> Gauge {

@@ -18,14 +18,19 @@
 //! - If the write of a batch's marker fails, sled does not wake the thread that waits in `flush()`.
 //! - sled frees replaced pages only now and then, and a limited number each time. With large
 //!   batches it falls behind by gigabytes, so each write frees what the earlier ones left.
+//! - sled's file does not shrink, so `compaction` replaces it.
 //! - Only baton's writer thread flushes; sled's periodic flush is off.
 //! - If the end of sled's data is damaged or cut off, sled silently drops the writes that were
 //!   there. To detect this, every synced write increments a counter in the store. After the sync,
 //!   the counter is also written to the `MARK` file, without syncing that file. If a store opens
 //!   with a lower counter than `MARK` has, the store has lost acknowledged writes.
 
+mod compaction;
+
+use super::device::STAT_BLOCK;
 use super::journal::{Journal, Position};
-use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
+use super::safety_copy::sync_dir;
+use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit, failed};
 use rustix::fs::Dir;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -50,9 +55,6 @@ const CACHE_BYTES: u64 = 64 << 20;
 /// The number of syncs between two checks that the `blobs` directory is empty. Under light load,
 /// 1024 syncs take about a minute.
 const BLOB_CHECK_EVERY: u32 = if cfg!(debug_assertions) { 1 } else { 1024 };
-
-/// The unit of `st_blocks` in bytes, regardless of the file system's block size (`stat(2)`).
-const BLOCK: u64 = 512;
 
 /// The number of attempts to take sled's file lock. With `LOCK_PAUSE` between them, they take ten
 /// seconds. The threads of a just-closed sled instance need only a fraction of that time to end and
@@ -91,6 +93,7 @@ pub struct SledEngine {
     /// Kept open, so that a write never needs a new file descriptor.
     blobs: Dir,
     until_blob_check: u32,
+    compaction: compaction::Compaction,
     /// See [`watch_errors`].
     watchdog: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
 }
@@ -109,10 +112,6 @@ fn watch_errors(db: ::sled::Db) -> io::Result<(mpsc::Sender<()>, JoinHandle<()>)
     };
     let thread = std::thread::Builder::new().name("baton-watchdog".to_owned());
     Ok((sender, thread.spawn(watch)?))
-}
-
-fn failed(attempt: &'static str) -> impl FnOnce(io::Error) -> KvError {
-    move |source| KvError::Io { attempt, source }
 }
 
 fn from_sled(attempt: &'static str) -> impl FnOnce(::sled::Error) -> KvError {
@@ -199,6 +198,7 @@ impl SledEngine {
             mark,
             file,
             until_blob_check: 0,
+            compaction: compaction::Compaction::default(),
         };
         engine.check_mark()?;
         guarded_write(|| engine.replay())?;
@@ -426,20 +426,6 @@ fn prepare(dir: &Path) -> Result<(), KvError> {
     }
 }
 
-/// Fsyncs a directory, so that the creation, renaming and removal of its files survive a power cut.
-pub(crate) fn sync_dir(dir: &Path) -> Result<(), KvError> {
-    // Callers pass the result of `Path::parent`. For a relative path with one component that is the
-    // empty path, which means the current directory.
-    let dir = if dir.as_os_str().is_empty() {
-        Path::new(".")
-    } else {
-        dir
-    };
-    File::open(dir)
-        .and_then(|dir| dir.sync_all())
-        .map_err(failed("sync a directory"))
-}
-
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
     panic
         .downcast_ref::<String>()
@@ -490,8 +476,13 @@ impl Engine for SledEngine {
     }
 
     fn write(&mut self, ops: Vec<Op>, durability: Durability) -> Result<(), KvError> {
+        self.write_to_copy(&ops);
         let written = guarded_write(|| self.write_inner(ops, durability));
         written.inspect_err(|_| drop(self.journal.sync()))
+    }
+
+    fn maintain(&mut self, live_bytes: u64) -> Result<bool, KvError> {
+        self.compact(live_bytes)
     }
 
     fn gauge(&self) -> Gauge {
@@ -504,7 +495,7 @@ impl Engine for SledEngine {
                 .flatten()
                 .filter_map(Result::ok)
                 .filter_map(|entry| entry.metadata().ok())
-                .map(|metadata| metadata.blocks() * BLOCK)
+                .map(|metadata| metadata.blocks() * STAT_BLOCK)
                 .sum()
         })
     }

@@ -6,13 +6,16 @@
 //! [`Fatal`], every later submission fails, and the process is expected to exit. Nothing is
 //! retried, because a retried fsync can report success although the data was lost.
 
+use super::device::Device;
 use super::mem::MemDisk;
 use super::sealed::Sealed;
 use super::sync_timer::SyncTimer;
+use super::values::{Extent, ValueFile};
 use super::{Chunked, Durability, Engine, Gauge, KvError, Op, Tree, Visit};
 use crate::budget::{ByteBudget, Reservation};
 use crate::keys::Keys;
 use crate::watch;
+use baton_model::causes::with_causes;
 use baton_model::planted::planted;
 use std::io;
 use std::sync::Arc;
@@ -105,9 +108,19 @@ enum SyncMode {
     Close,
 }
 
+/// What the writer does for a job besides its operations.
+enum Also {
+    Nothing,
+    /// Flushes the value file first, and holds these extents until the operations are synced.
+    Values(Vec<Arc<Extent>>),
+    /// See [`Store::maintain`].
+    Maintain(u64, oneshot::Sender<bool>),
+}
+
 /// One queued write request.
 struct Job {
     ops: Vec<Op>,
+    also: Also,
     sync: SyncMode,
     done: Option<Done>,
     reservation: Reservation,
@@ -123,27 +136,34 @@ struct Shared {
     timer: Arc<SyncTimer>,
     fatal: FatalSender,
     gauge: Gauge,
+    values: Arc<ValueFile>,
 }
 
 type Owned = Sealed<Chunked<Box<dyn Engine>>>;
 
 /// A store that is being opened: its trees can be loaded, and its writer has not started yet.
-pub struct Opening(Owned);
+pub struct Opening {
+    engine: Owned,
+    pub(crate) values: Arc<ValueFile>,
+}
 
 impl Opening {
-    /// Wraps an engine that was just opened. Its values will be encrypted with the first of `keys`.
+    /// Wraps an engine and a value file that were just opened. The first of `keys` encrypts both.
     #[must_use]
-    pub fn new(engine: Box<dyn Engine>, keys: Keys) -> Self {
-        Self(Sealed::new(Chunked::new(engine), keys))
+    pub fn new(engine: Box<dyn Engine>, device: Box<dyn Device>, keys: Keys) -> Self {
+        Self {
+            engine: Sealed::new(Chunked::new(engine), keys.clone()),
+            values: ValueFile::new(device, keys),
+        }
     }
 
     /// Re-encrypts all values that do not use the first (newest) encryption key. Both trees must
-    /// have been loaded.
+    /// have been loaded. Returns whether there were any.
     ///
     /// # Errors
     /// As [`Engine::write`].
-    pub fn reencrypt(&mut self) -> Result<(), KvError> {
-        self.0.reencrypt()
+    pub fn reencrypt(&mut self) -> Result<bool, KvError> {
+        self.engine.reencrypt()
     }
 
     /// Calls `visit` for every key and value of `tree`. Both trees must have been loaded before
@@ -152,7 +172,7 @@ impl Opening {
     /// # Errors
     /// As [`Engine::load`].
     pub fn load(&mut self, tree: Tree, visit: &mut Visit<'_>) -> Result<(), KvError> {
-        self.0.load(tree, visit)
+        self.engine.load(tree, visit)
     }
 
     /// Writes `ops` durably before the writer starts, for example to remove leftovers found while
@@ -164,7 +184,17 @@ impl Opening {
         if ops.is_empty() {
             return Ok(());
         }
-        self.0.write(ops, Durability::Synced)
+        self.flush_values()?;
+        self.engine.write(ops, Durability::Synced)
+    }
+
+    pub(crate) fn flush_values(&mut self) -> Result<(), KvError> {
+        self.values.flush()
+    }
+
+    /// Frees the unused extents. A safety copy of the store could still need them.
+    pub(crate) fn discard_values(&mut self) {
+        while self.values.discard_some() {}
     }
 
     /// Starts the writer thread.
@@ -190,15 +220,22 @@ impl Opening {
 
     fn split(self, fatal: FatalSender) -> (Store, Worker) {
         let (queue, jobs) = mpsc::channel(QUEUE_MAX);
+        let sender = fatal.clone();
+        self.values
+            .on_failure
+            .get_or_init(|| Box::new(move |what| sender.report(what)));
         let shared = Shared {
             queue,
             budget: ByteBudget::new(QUEUE_BYTES_MAX),
             timer: Arc::default(),
             fatal: fatal.clone(),
-            gauge: self.0.gauge(),
+            gauge: self.engine.gauge(),
+            values: self.values.clone(),
         };
         let worker = Worker {
-            engine: self.0,
+            engine: self.engine,
+            values: self.values,
+            replaced: Vec::new(),
             jobs,
             next: None,
             unsynced_bytes: 0,
@@ -224,7 +261,36 @@ impl Store {
     /// # Errors
     /// If the store failed or was closed.
     pub async fn write(&self, ops: Vec<Op>) -> io::Result<()> {
-        self.submit(ops, SyncMode::Never, None).await
+        self.submit(ops, Also::Nothing, SyncMode::Never, None).await
+    }
+
+    /// Like [`Self::write`], for records that can refer to new extents. `replaced` has the extents
+    /// that their former versions referred to.
+    pub(crate) async fn write_records(
+        &self,
+        ops: Vec<Op>,
+        replaced: Vec<Arc<Extent>>,
+    ) -> io::Result<()> {
+        self.submit(ops, Also::Values(replaced), SyncMode::Never, None)
+            .await
+    }
+
+    pub(crate) fn values(&self) -> &Arc<ValueFile> {
+        &self.0.values
+    }
+
+    /// Takes one step of [`Engine::maintain`], and frees some extents. Returns whether there is
+    /// more to do.
+    pub(crate) async fn maintain(&self, live_bytes: u64) -> io::Result<bool> {
+        let (sender, has_more) = oneshot::channel();
+        self.submit(
+            Vec::new(),
+            Also::Maintain(live_bytes, sender),
+            SyncMode::Never,
+            None,
+        )
+        .await?;
+        has_more.await.map_err(|_| stopped())
     }
 
     /// Queues a write that is made only after all earlier writes are durable.
@@ -232,7 +298,8 @@ impl Store {
     /// # Errors
     /// If the store failed or was closed.
     pub async fn write_after_sync(&self, ops: Vec<Op>) -> io::Result<()> {
-        self.submit(ops, SyncMode::Before, None).await
+        self.submit(ops, Also::Nothing, SyncMode::Before, None)
+            .await
     }
 
     /// Queues a write and calls `done` once it is durable, or has failed.
@@ -240,7 +307,8 @@ impl Store {
     /// # Errors
     /// If the store failed or was closed; `done` is then called with an error or dropped.
     pub async fn write_then(&self, ops: Vec<Op>, done: Done) -> io::Result<()> {
-        self.submit(ops, SyncMode::After, Some(done)).await
+        self.submit(ops, Also::Nothing, SyncMode::After, Some(done))
+            .await
     }
 
     /// Writes `ops` and waits until they are durable.
@@ -257,15 +325,25 @@ impl Store {
             // The caller may have stopped waiting; the write has happened regardless.
             drop(send.send(outcome));
         });
-        self.submit(ops, sync, Some(done)).await?;
+        self.submit(ops, Also::Nothing, sync, Some(done)).await?;
         receive.await.unwrap_or_else(|_| Err(stopped()))
     }
 
-    async fn submit(&self, ops: Vec<Op>, sync: SyncMode, done: Option<Done>) -> io::Result<()> {
-        let bytes = ops.iter().map(Op::bytes).sum();
+    async fn submit(
+        &self,
+        ops: Vec<Op>,
+        also: Also,
+        sync: SyncMode,
+        done: Option<Done>,
+    ) -> io::Result<()> {
+        let mut bytes: usize = ops.iter().map(Op::bytes).sum();
+        if let Also::Values(_) = also {
+            bytes += self.0.values.take_added_bytes();
+        }
         let reservation = self.0.budget.reserve(bytes).await;
         let job = Job {
             ops,
+            also,
             sync,
             done,
             reservation,
@@ -289,7 +367,7 @@ impl Store {
     /// files.
     #[must_use]
     pub fn disk_bytes(&self) -> u64 {
-        (self.0.gauge)()
+        (self.0.gauge)() + self.0.values.device.disk_bytes()
     }
 
     /// Waits until everything queued so far has been written, though not necessarily synced.
@@ -307,7 +385,10 @@ impl Store {
     /// Makes everything durable and closes the engine. Later submissions fail.
     pub async fn close(&self) {
         // An error means that the writer has stopped already.
-        drop(self.submit(Vec::new(), SyncMode::Close, None).await);
+        drop(
+            self.submit(Vec::new(), Also::Nothing, SyncMode::Close, None)
+                .await,
+        );
         self.0.queue.closed().await;
     }
 }
@@ -315,6 +396,9 @@ impl Store {
 /// What the writer owns.
 struct Worker {
     engine: Owned,
+    values: Arc<ValueFile>,
+    /// The extents that records would refer to again if the unsynced writes were lost.
+    replaced: Vec<Arc<Extent>>,
     /// Dropped after `engine`, which tells `Store::close` that the engine is closed.
     jobs: mpsc::Receiver<Job>,
     /// A job that was received, but has to be the first of its group.
@@ -331,6 +415,8 @@ struct Worker {
 struct Group {
     ops: Vec<Op>,
     bytes: usize,
+    has_values: bool,
+    maintain: Option<(u64, oneshot::Sender<bool>)>,
     sync_before: bool,
     sync_after: bool,
     dones: Vec<Done>,
@@ -393,6 +479,17 @@ impl Worker {
                 SyncMode::After => group.sync_after = !planted("ack-before-sync"),
                 SyncMode::Close => self.closed = true,
             }
+            match job.also {
+                Also::Nothing => {}
+                Also::Values(replaced) => {
+                    group.has_values = true;
+                    self.replaced.extend(replaced);
+                }
+                Also::Maintain(live_bytes, has_more) => {
+                    group.maintain = Some((live_bytes, has_more));
+                    group.sync_after |= !self.replaced.is_empty();
+                }
+            }
             group.bytes += job.ops.iter().map(Op::bytes).sum::<usize>();
             group.ops.extend(job.ops);
             group.dones.extend(job.done);
@@ -412,7 +509,7 @@ impl Worker {
         let outcome = if self.failed {
             Err(stopped().to_string())
         } else {
-            self.write(&mut group).map_err(chain)
+            self.write(&mut group).map_err(|error| with_causes(&error))
         };
         self.timer.stop(group.syncs());
         if let Err(error) = &outcome {
@@ -429,27 +526,26 @@ impl Worker {
             self.engine.write(Vec::new(), Durability::Synced)?;
             self.unsynced_bytes = 0;
         }
+        if group.has_values {
+            self.values.flush()?;
+        }
         let ops = std::mem::take(&mut group.ops);
         if group.sync_after {
             self.engine.write(ops, Durability::Synced)?;
+            self.replaced.clear();
             self.unsynced_bytes = 0;
         } else if !ops.is_empty() {
             self.engine.write(ops, Durability::Buffered)?;
             self.unsynced_bytes += group.bytes;
         }
+        if let Some((live_bytes, has_more)) = group.maintain.take() {
+            let has_extents = self.values.discard_some();
+            has_more
+                .send(self.engine.maintain(live_bytes)? || has_extents)
+                .ok();
+        }
         Ok(())
     }
-}
-
-/// The text of an error and of its causes.
-fn chain(error: KvError) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(&error);
-    while let Some(error) = source {
-        text = format!("{text}: {error}");
-        source = error.source();
-    }
-    text
 }
 
 #[cfg(test)]
@@ -479,14 +575,14 @@ mod tests {
     }
 
     fn open(disk: &MemDisk) -> Store {
-        let mut opening = Opening::new(Box::new(disk.attach()), Keys::default());
+        let mut opening = Opening::new(Box::new(disk.attach()), disk.device(), Keys::default());
         opening.load(Tree::Log, &mut |_, _| Ok(())).unwrap();
         opening.load(Tree::State, &mut |_, _| Ok(())).unwrap();
         opening.start(FatalSender::new()).unwrap()
     }
 
     fn simulated(disk: &MemDisk) -> Store {
-        Opening::new(Box::new(disk.attach()), Keys::default())
+        Opening::new(Box::new(disk.attach()), disk.device(), Keys::default())
             .start_simulated(FatalSender::new(), disk.clone())
     }
 

@@ -4,7 +4,9 @@
 pub mod core;
 pub(crate) mod log_limit;
 pub mod log_store;
+pub(crate) mod maintenance;
 pub mod network;
+pub mod records;
 pub mod runtime;
 pub mod snapshot;
 pub mod state_machine;

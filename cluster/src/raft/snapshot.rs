@@ -1,12 +1,15 @@
-//! Raft snapshots, which are taken from the in-memory state and never from disk, and their
-//! reassembly on the receiver.
+//! Raft snapshots, which are copies of the state in memory, and their reassembly on the receiver.
+//! Large fields go from one value file to the other, a part at a time.
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
 use crate::codec::state::decode_stored;
+use crate::kv::values::ValueFile;
+use crate::raft::records::offload;
 use crate::raft::types::{SnapshotMeta, StoredMembership, TypeConfig};
 use baton_model::state::ClusterState;
 use openraft::alias::SnapshotOf;
+use std::sync::Arc;
 
 /// A frozen copy of the replicated state at one log index. The records are shared with the live
 /// state, so making an `Image` takes microseconds.
@@ -47,7 +50,12 @@ impl IncomingSnapshot {
     ///
     /// # Errors
     /// A message for the sender's log, if the part is out of order or cannot be decoded.
-    pub fn part(&mut self, number: u64, records: &[Blob]) -> Result<(), String> {
+    pub fn part(
+        &mut self,
+        number: u64,
+        records: &[Blob],
+        values: &Arc<ValueFile>,
+    ) -> Result<(), String> {
         if number != self.parts {
             return Err(format!(
                 "part {number} of the snapshot came where part {} was expected",
@@ -55,8 +63,9 @@ impl IncomingSnapshot {
             ));
         }
         for record in records {
+            let record = decode_stored(&record.0).map_err(|error| error.to_string())?;
             self.state
-                .load(decode_stored(&record.0).map_err(|error| error.to_string())?);
+                .load(offload(&self.state, values, &record).unwrap_or(record));
             self.records += 1;
         }
         self.parts += 1;

@@ -8,27 +8,23 @@
 //! the dirty records can be rebuilt from the log, because the log is never purged beyond the last
 //! applied entry that is on disk.
 
-use crate::codec::CodecError;
 use crate::codec::blob::Blob;
-use crate::codec::state::{
-    REPLIES_KIND, StateMeta, decode_meta, decode_proposals, decode_replies, decode_stored,
-    encode_meta, encode_replies, encode_stored, record_key,
-};
-use crate::kv::writer::{FatalSender, Opening};
-use crate::kv::{BATCH_BYTES_MAX, KvError, Op, Store, Tree, batches};
-use crate::raft::log_store::unreadable;
+use crate::codec::state::{StateMeta, decode_proposals};
+use crate::kv::writer::FatalSender;
+use crate::kv::{BATCH_BYTES_MAX, Store};
+use crate::raft::records::{LoadedState, Records, check_level, offload};
 use crate::raft::snapshot::{Image, Snapshot};
 use crate::raft::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
-use crate::raft::usage::{RecordSizes, Usage};
+use crate::raft::usage::Usage;
 use crate::watch;
 use baton_model::apply::apply;
 use baton_model::command::{Proposal, Refusal, Reply};
 use baton_model::ids::{ConductorId, LogIndex, Position, StartCount};
-use baton_model::level::LEVEL;
+use baton_model::level::Feature;
 use baton_model::notification::apply_with_notifications;
 use baton_model::planted::planted;
 use baton_model::port::cluster::ChangeSink;
-use baton_model::state::{Change, ClusterState, StateView, Stored};
+use baton_model::state::{Change, ClusterState, StateView};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -38,186 +34,22 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
-const META_KEY: &[u8] = &[0x00];
-const RECORD_PREFIX: u8 = 0x01;
-
 /// The number of dirty records at which they are written. Delaying the write saves work, because a
 /// record that changes several times is written only once. But new log entries wait behind that
 /// write. With 30,000 nodes, a limit of 6000 doubled the longest wait, and a limit of 64 lowered
 /// the rate of writes by a tenth.
 const DIRTY_MAX: usize = 256;
 
-fn stored_key(generation: u32, change: Change) -> Vec<u8> {
-    let mut key = vec![RECORD_PREFIX];
-    key.extend_from_slice(&generation.to_be_bytes());
-    key.extend(record_key(change));
-    key
-}
-
-/// Turns changed records into write operations.
-///
-/// The state also keeps the reply to each recent proposal, so that a retried proposal is not
-/// applied twice. These replies are stored in groups, with one storage key per group. The changes
-/// must be passed in key order, so that the replies of one group are adjacent.
-struct RecordWriter<'a> {
-    state: &'a ClusterState,
-    generation: u32,
-    /// The storage key of the group of replies that was written last.
-    group: Vec<u8>,
-}
-
-impl<'a> RecordWriter<'a> {
-    const fn new(state: &'a ClusterState, generation: u32) -> Self {
-        Self {
-            state,
-            generation,
-            group: Vec::new(),
-        }
-    }
-
-    /// Returns the write for `change`, or `None` if `change` is a reply whose group has just been
-    /// written.
-    fn op(&mut self, change: Change) -> Result<Option<Op>, CodecError> {
-        let key = stored_key(self.generation, change);
-        let value = if let Change::Reply(conductor, slot) = change {
-            if key == self.group {
-                return Ok(None);
-            }
-            self.group.clone_from(&key);
-            encode_replies(self.state, conductor, slot)?
-        } else {
-            self.state
-                .stored(change)
-                .map(|record| encode_stored(&record))
-                .transpose()?
-        };
-        Ok(Some(match value {
-            Some(value) => put(key, value),
-            None => remove(key),
-        }))
-    }
-}
-
-/// Returns the writes of all records of `state`, in batches, and notes their sizes.
-fn all_batches<'a>(
-    state: &'a ClusterState,
-    generation: u32,
-    sizes: &'a mut RecordSizes,
-) -> impl Iterator<Item = Result<Vec<Op>, CodecError>> + Send + 'a {
-    let mut writing = RecordWriter::new(state, generation);
-    let ops = state.all_stored().filter_map(move |record| {
-        let bytes = sizes.update(record.key(), Some(&record));
-        Some((writing.op(record.key()).transpose()?, bytes))
-    });
-    batches(ops).map(|batch| batch.into_iter().collect())
-}
-
-/// The content of the state tree, loaded at startup.
-pub struct LoadedState {
-    meta: StateMeta,
-    state: ClusterState,
-    sizes: RecordSizes,
-}
-
-impl LoadedState {
-    /// The last entry that was applied.
-    #[must_use]
-    pub const fn applied(&self) -> Option<LogId> {
-        self.meta.last_applied
-    }
-}
-
-/// Reads the state tree, and removes the records that an interrupted installation of a snapshot
-/// left behind.
-///
-/// # Errors
-/// [`KvError::Damaged`] if a record is unreadable.
-pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
-    let mut meta: Option<StateMeta> = None;
-    let mut state = ClusterState::default();
-    let mut sizes = RecordSizes::default();
-    let mut left_over = Vec::new();
-    // The metadata has the smallest key, so it is visited first.
-    opening.load(Tree::State, &mut |key, value| {
-        match key {
-            [0x00] => meta = Some(decode_meta(value).map_err(unreadable)?),
-            [RECORD_PREFIX, g0, g1, g2, g3, kind, ..] => {
-                let generation = u32::from_be_bytes([*g0, *g1, *g2, *g3]);
-                if meta
-                    .as_ref()
-                    .is_some_and(|meta| meta.generation == generation)
-                {
-                    if *kind == REPLIES_KIND {
-                        let group = decode_replies(value).map_err(unreadable)?;
-                        group
-                            .into_iter()
-                            .for_each(|one| state.load(Stored::Reply(one)));
-                    } else {
-                        let record = decode_stored(value).map_err(unreadable)?;
-                        sizes.update(record.key(), Some(&record));
-                        state.load(record);
-                    }
-                } else {
-                    left_over.push((remove(key.to_vec()), value.len()));
-                }
-            }
-            _ => {
-                return Err(KvError::damaged(
-                    "the state holds a key that is not baton's",
-                ));
-            }
-        }
-        Ok(())
-    })?;
-    check_level(&state)?;
-    batches(left_over).try_for_each(|batch| opening.clean(batch))?;
-    Ok(LoadedState {
-        meta: meta.unwrap_or_default(),
-        state,
-        sizes,
-    })
-}
-
-/// Fails if the cluster's feature level (the version of its data format) is higher than this baton
-/// supports.
-fn check_level(state: &ClusterState) -> Result<(), KvError> {
-    let level = state.level();
-    if level <= LEVEL {
-        return Ok(());
-    }
-    Err(KvError::Newer {
-        detail: format!("the cluster uses feature level {level}, this version has {LEVEL}"),
-    })
-}
-
-/// Returns the batches of writes that initialize the state tree of a new store.
-///
-/// # Errors
-/// [`CodecError::TooLarge`].
-pub fn first_ops(
-    state: &ClusterState,
-    last_applied: LogId,
-    membership: StoredMembership,
-) -> Result<Vec<Vec<Op>>, CodecError> {
-    let meta = StateMeta {
-        last_applied: Some(last_applied),
-        membership,
-        generation: 0,
-    };
-    let mut batches = all_batches(state, meta.generation, &mut RecordSizes::default())
-        .collect::<Result<Vec<_>, _>>()?;
-    batches.push(vec![put(META_KEY.to_vec(), encode_meta(&meta)?)]);
-    Ok(batches)
-}
+/// The bytes that one step of the migration moves. It delays `apply` by about 10 ms.
+const MIGRATION_STEP_BYTES: usize = 1 << 20;
 
 /// openraft's view of the replicated state.
 pub struct StateMachine {
     view: StateView,
-    meta: StateMeta,
+    records: Records,
     /// The records that are not written yet, each with its largest size since the last write.
     dirty: BTreeMap<Change, usize>,
     dirty_bytes: usize,
-    sizes: RecordSizes,
     usage: Arc<Usage>,
     /// Whether entries were applied since the last `persist`.
     behind: bool,
@@ -239,14 +71,13 @@ impl StateMachine {
         let applied = loaded.applied().map_or(0, |id| id.index);
         Self {
             view: StateView::new(loaded.state),
-            meta: loaded.meta,
             dirty: BTreeMap::new(),
             dirty_bytes: 0,
             usage: Arc::new(Usage {
-                total: loaded.sizes.total.into(),
+                total: loaded.records.sizes.total.into(),
                 changed: 0.into(),
             }),
-            sizes: loaded.sizes,
+            records: loaded.records,
             behind: false,
             fatal: store.fatal(),
             store,
@@ -290,18 +121,49 @@ impl StateMachine {
         if !self.behind {
             return Ok(());
         }
-        let mut ops = Vec::with_capacity(self.dirty.len() + 1);
-        {
-            let state = self.view.read();
-            let mut writing = RecordWriter::new(&state, self.meta.generation);
-            for change in std::mem::take(&mut self.dirty).into_keys() {
-                ops.extend(writing.op(change)?);
-            }
-        }
-        ops.push(put(META_KEY.to_vec(), encode_meta(&self.meta)?));
+        let dirty = std::mem::take(&mut self.dirty).into_keys();
+        let mut ops = self.records.writes(&self.view.read(), dirty)?;
+        ops.push(self.records.meta_write()?);
         self.dirty_bytes = 0;
         self.behind = false;
-        self.store.write(ops).await
+        let replaced = std::mem::take(&mut self.records.replaced);
+        self.store.write_records(ops, replaced).await
+    }
+
+    /// Moves the large fields of these records to the value file. That changes no value.
+    fn offload(&self, state: &mut ClusterState, changes: &[Change]) {
+        for change in changes {
+            if let Some(record) = state
+                .stored(*change)
+                .and_then(|one| offload(state, self.store.values(), &one))
+            {
+                state.load(record);
+            }
+        }
+    }
+
+    /// Returns the size of the large fields that [`Self::migrate_some`] can move.
+    pub(super) fn unmigrated_bytes(&self) -> u64 {
+        let is_allowed = self.view.read().has(Feature::ValueFile);
+        let sizes = self.records.unmigrated.values().take_while(|_| is_allowed);
+        sizes.sum::<usize>() as u64
+    }
+
+    /// Rewrites some records that were stored with their large field. Returns whether more remain.
+    pub(super) async fn migrate_some(&mut self) -> io::Result<bool> {
+        let (mut changes, mut bytes) = (Vec::new(), 0);
+        while bytes < MIGRATION_STEP_BYTES
+            && let Some((change, size)) = self.records.unmigrated.pop_first()
+        {
+            self.offload(&mut self.view.write(), &[change]);
+            changes.push(change);
+            bytes += size;
+        }
+        self.mark_dirty(changes);
+        self.behind = true;
+        let outcome = self.persist().await;
+        self.fatal_on_error("move records to the value file", outcome)?;
+        Ok(!self.records.unmigrated.is_empty())
     }
 
     /// Applies the proposals of an entry. If any of them cannot be decoded, none is applied.
@@ -330,11 +192,14 @@ impl StateMachine {
         }
         let applied = catch_unwind(AssertUnwindSafe(|| {
             let state = &mut self.view.write();
-            if self.notifies == Some((proposal.id.conductor, proposal.id.starts)) {
+            let outcome = if self.notifies == Some((proposal.id.conductor, proposal.id.starts)) {
                 apply_with_notifications(state, position, proposal)
             } else {
                 (apply(state, position, proposal), Vec::new())
-            }
+            };
+            // Under the same lock, because a reader could keep the large field in memory for long.
+            self.offload(state, &outcome.0.changes);
+            outcome
         }));
         let Ok((applied, notifications)) = applied else {
             tracing::error!(
@@ -349,21 +214,25 @@ impl StateMachine {
             sink.applied(index, &applied.changes);
             notifications.iter().for_each(|one| sink.notify(one));
         }
-        self.mark_dirty(applied.changes);
+        let bytes = self.mark_dirty(applied.changes);
+        self.usage.changed.fetch_add(bytes, Relaxed);
         applied.reply
     }
 
-    fn mark_dirty(&mut self, changes: Vec<Change>) {
-        let state = self.view.read();
+    /// Returns by how much the dirty records have grown.
+    fn mark_dirty(&mut self, changes: Vec<Change>) -> usize {
+        let (state, before) = (self.view.read(), self.dirty_bytes);
         for change in changes {
-            let bytes = self.sizes.update(change, state.stored(change).as_ref());
+            let bytes = self
+                .records
+                .note_change(change, state.stored(change).as_ref());
             let counted = self.dirty.entry(change).or_default();
             let more = bytes.saturating_sub(*counted);
             *counted += more;
             self.dirty_bytes += more;
-            self.usage.changed.fetch_add(more, Relaxed);
         }
-        self.usage.total.store(self.sizes.total, Relaxed);
+        self.usage.total.store(self.records.sizes.total, Relaxed);
+        self.dirty_bytes - before
     }
 
     async fn apply_entry(
@@ -374,12 +243,12 @@ impl StateMachine {
             EntryPayload::Blank => Vec::new(),
             EntryPayload::Normal(bytes) => self.apply_all(entry.log_id.index, bytes)?,
             EntryPayload::Membership(membership) => {
-                self.meta.membership =
+                self.records.meta.membership =
                     StoredMembership::new(Some(entry.log_id), membership.clone());
                 Vec::new()
             }
         };
-        self.meta.last_applied = Some(entry.log_id);
+        self.records.meta.last_applied = Some(entry.log_id);
         self.behind = true;
         if self.dirty.len() >= DIRTY_MAX || self.dirty_bytes >= BATCH_BYTES_MAX {
             self.persist().await?;
@@ -401,45 +270,38 @@ impl StateMachine {
     pub fn image(&self) -> Snapshot {
         Snapshot {
             meta: SnapshotMeta {
-                last_log_id: self.meta.last_applied,
-                last_membership: self.meta.membership.clone(),
+                last_log_id: self.records.meta.last_applied,
+                last_membership: self.records.meta.membership.clone(),
             },
             snapshot: Image(self.view.copy()),
         }
     }
 
     async fn install(&mut self, meta: &SnapshotMeta, image: &Image) -> io::Result<()> {
-        let generation = self.meta.generation.wrapping_add(1);
         // After this, the disk has the same records as the old state in memory.
         self.persist().await?;
-        let mut sizes = RecordSizes::default();
-        for batch in all_batches(&image.0, generation, &mut sizes) {
-            self.store.write(batch?).await?;
+        let meta = StateMeta {
+            last_applied: meta.last_log_id,
+            membership: meta.last_membership.clone(),
+            generation: self.records.meta.generation.wrapping_add(1),
+        };
+        let mut records = Records::new(meta, self.store.values().clone());
+        for batch in records.all_writes(&image.0) {
+            self.store.write_records(batch?, Vec::new()).await?;
             // Encoding all records takes long, so let the other tasks of this thread run.
             tokio::task::yield_now().await;
         }
-        let old_generation = self.meta.generation;
-        self.meta = StateMeta {
-            last_applied: meta.last_log_id,
-            membership: meta.last_membership.clone(),
-            generation,
-        };
         // Each record's storage key contains a generation number, and the metadata names the valid
         // generation. The snapshot's records were written under a new generation. So this single
         // write of the metadata switches to them atomically. Until the write is durable, the old
         // records stay valid.
         self.store
-            .write_durably(vec![put(META_KEY.to_vec(), encode_meta(&self.meta)?)])
+            .write_durably(vec![records.meta_write()?])
             .await?;
         let old = std::mem::replace(&mut *self.view.write(), image.0.clone());
-        self.usage.total.store(sizes.total, Relaxed);
+        self.usage.total.store(records.sizes.total, Relaxed);
         self.usage.changed.store(0, Relaxed);
-        let old_sizes = std::mem::replace(&mut self.sizes, sizes);
-        let removals = old.all_stored().map(move |record| {
-            let key = record.key();
-            (remove(stored_key(old_generation, key)), old_sizes.get(key))
-        });
-        for batch in batches(removals) {
+        for batch in std::mem::replace(&mut self.records, records).all_removals(&old) {
             // The sync keeps the writer from joining the batches again.
             self.store.write_after_sync(batch).await?;
             tokio::task::yield_now().await;
@@ -460,18 +322,10 @@ impl StateMachine {
     }
 }
 
-fn put(key: Vec<u8>, value: Vec<u8>) -> Op {
-    Op::Put {
-        tree: Tree::State,
-        key,
-        value,
-    }
-}
-
-const fn remove(key: Vec<u8>) -> Op {
-    Op::Remove {
-        tree: Tree::State,
-        key,
+/// The store's writer can outlive Raft.
+impl Drop for StateMachine {
+    fn drop(&mut self) {
+        self.store.values().stop_freeing();
     }
 }
 
@@ -503,7 +357,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        Ok((self.meta.last_applied, self.meta.membership.clone()))
+        Ok((
+            self.records.meta.last_applied,
+            self.records.meta.membership.clone(),
+        ))
     }
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>

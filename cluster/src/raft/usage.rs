@@ -1,12 +1,16 @@
 //! Tracks the size of the replicated state.
 
-use crate::codec::state::encoded_len;
+use crate::codec::state::{encoded_len, split};
 use baton_model::state::{Change, Stored};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// What each record counts in addition to its encoding, for its key and its entries in indexes.
 const RECORD_OVERHEAD: usize = 128;
+
+/// Offloaded bytes take no memory. They count this fraction, so that the quota also limits the
+/// disk, while they are only about a sixth of what a usual node counts.
+const OFFLOADED_DIVISOR: usize = 64;
 
 /// The size of each record.
 #[derive(Default)]
@@ -26,7 +30,9 @@ impl RecordSizes {
         let (old, new) = match record {
             None | Some(Stored::Reply(_)) => (self.sizes.remove(&key), 0),
             Some(record) => {
-                let new = u32::try_from(encoded_len(record) + RECORD_OVERHEAD).unwrap_or(u32::MAX);
+                let (resident, offloaded) = split(record);
+                let new = encoded_len(&resident) + RECORD_OVERHEAD + offloaded / OFFLOADED_DIVISOR;
+                let new = u32::try_from(new).unwrap_or(u32::MAX);
                 (self.sizes.insert(key, new), new as usize)
             }
         };

@@ -15,7 +15,7 @@ use baton_model::port::cluster::{ClusterStatus, Members};
 use std::path::Path;
 use uuid::Uuid;
 
-async fn backup_of(cluster: &Cluster) -> Vec<u8> {
+pub(crate) async fn backup_of(cluster: &Cluster) -> Vec<u8> {
     let parts: Vec<Vec<u8>> = cluster.backup(false).await.unwrap().collect();
     parts.concat()
 }
@@ -227,7 +227,7 @@ async fn the_disk_is_bounded_by_what_lives() {
 }
 
 /// Whether any file below `dir` contains these bytes.
-fn contains(dir: &Path, wanted: &[u8]) -> bool {
+pub(crate) fn contains(dir: &Path, wanted: &[u8]) -> bool {
     std::fs::read_dir(dir).unwrap().any(|entry| {
         let path = entry.unwrap().path();
         if path.is_dir() {
@@ -273,7 +273,7 @@ async fn with_a_key_no_password_is_on_disk_and_the_key_can_be_replaced() {
     for keys in [format!("{new}\n{old}"), new.clone()] {
         let cluster = start(with(&keys), 3).await.unwrap();
         let found = cluster.state().read().node(id).cloned().unwrap();
-        assert!(found.driver_info.as_str().contains("s3cret-on-disk"));
+        assert!(found.driver_info.text().contains("s3cret-on-disk"));
         cluster.shutdown().await;
     }
 

@@ -4,6 +4,7 @@
 use crate::support::*;
 use baton_cluster::codec::{Schema, encode};
 use baton_cluster::keys::Keys;
+use baton_cluster::kv::mem::MemDisk;
 use baton_cluster::kv::sled::SledEngine;
 use baton_cluster::kv::writer::Opening;
 use baton_cluster::kv::{KvError, Op, Tree};
@@ -24,14 +25,14 @@ async fn template(dir: &Path) {
     cluster.shutdown().await;
 }
 
-/// Every file below `dir`, with its content.
+/// Every file below `dir`, with its content. The space that is reserved for a start has none.
 fn content(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             files.extend(content(&path));
-        } else {
+        } else if !path.ends_with("store.copying/reserve") {
             files.insert(path.clone(), fs::read(path).unwrap());
         }
     }
@@ -154,7 +155,11 @@ async fn what_a_newer_version_wrote_is_no_damage() {
     let root = tempfile::tempdir().unwrap();
     template(root.path()).await;
     let engine = SledEngine::open(&root.path().join("store")).unwrap();
-    let mut opening = Opening::new(Box::new(engine), Keys::default());
+    let mut opening = Opening::new(
+        Box::new(engine),
+        MemDisk::default().device(),
+        Keys::default(),
+    );
     opening.load(Tree::Log, &mut |_, _| Ok(())).unwrap();
     let mut key = Vec::new();
     let visit = &mut |found: &[u8], _: &[u8]| {

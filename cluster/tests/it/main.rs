@@ -8,6 +8,7 @@
 
 mod backup;
 mod clusters;
+mod compaction;
 mod crash;
 mod damage;
 mod enter;
@@ -20,3 +21,4 @@ mod sessions;
 mod storage_suite;
 mod support;
 mod tls;
+mod values;

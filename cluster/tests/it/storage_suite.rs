@@ -7,16 +7,17 @@ use baton_cluster::kv::mem::MemDisk;
 use baton_cluster::kv::sled::SledEngine;
 use baton_cluster::kv::writer::{FatalSender, Opening};
 use baton_cluster::raft::log_store::{self, LogStore};
-use baton_cluster::raft::state_machine::{self, StateMachine};
+use baton_cluster::raft::records;
+use baton_cluster::raft::state_machine::StateMachine;
 use baton_cluster::raft::types::{Runtime, TypeConfig};
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
 use tempfile::TempDir;
 
 fn build(engine: Box<dyn Engine>, simulated: bool) -> (LogStore, StateMachine) {
-    let mut opening = Opening::new(engine, Keys::default());
+    let mut opening = Opening::new(engine, MemDisk::default().device(), Keys::default());
     let log = log_store::load(&mut opening).unwrap();
-    let state = state_machine::load(&mut opening).unwrap();
+    let state = records::load(&mut opening).unwrap();
     let store = if simulated {
         opening.start_simulated(FatalSender::new(), MemDisk::default())
     } else {

@@ -397,7 +397,7 @@ impl World {
 
     /// Returns the severity and the text of each row of the node's history, oldest first.
     fn history(&self) -> Vec<(String, String)> {
-        let rows = self.state.objects().of_node(NODE, Kind::History, None);
+        let rows = baton_model::object::history::of_node(&self.state, NODE).into_iter();
         let field = |body: &serde_json::Map<String, serde_json::Value>, key: &str| {
             body[key].as_str().expect("a text").to_owned()
         };

@@ -14,7 +14,7 @@ const KEY: &str = "vendor";
 /// Whether the properties name a vendor. As in Ironic, an empty string counts as none.
 pub(super) fn is_named(properties: &Json) -> bool {
     // The substring check avoids parsing the JSON of nodes without this key.
-    properties.as_str().contains("\"vendor\"")
+    properties.text().contains("\"vendor\"")
         && match properties.to_map().get(KEY) {
             Some(Value::String(vendor)) => !vendor.is_empty(),
             Some(Value::Null) | None => false,

@@ -89,8 +89,10 @@ pub(crate) fn end_early(
         info = cleanup::marked(&info, true);
     }
     changes.push(NodeChange::InternalInfo(info));
-    let mut instance = node.instance_info.to_map();
-    if ramdisk::boots_rescue_ramdisk(node) && instance.remove(ramdisk::HASHED_PASSWORD).is_some() {
+    if ramdisk::boots_rescue_ramdisk(node)
+        && let mut instance = node.instance_info.to_map()
+        && instance.remove(ramdisk::HASHED_PASSWORD).is_some()
+    {
         changes.push(NodeChange::InstanceInfo(Json::from_map(&instance)));
     }
 

@@ -53,7 +53,9 @@ fn forget(node: &NodeRecord, password: Option<&Value>) -> Vec<NodeChange> {
 /// Whether the rescue password is still in the node record, which means that the agent has not
 /// confirmed its receipt yet.
 fn has_password(node: &NodeRecord) -> bool {
-    node.instance_info.to_map().contains_key(HASHED_PASSWORD)
+    node.instance_info
+        .summary_map()
+        .contains_key(HASHED_PASSWORD)
 }
 
 fn with_password(node: &NodeRecord, password: Option<&Value>) -> NodeChange {

@@ -231,7 +231,7 @@ impl Deploy {
     }
 
     fn is_set_in(&self, node: &NodeRecord) -> bool {
-        let info = node.instance_info.to_map();
+        let info = node.instance_info.summary_map();
         let is_same = |key| info.get(key) == self.info.get(key);
         is_same(DIGEST) && is_same("image_source")
     }

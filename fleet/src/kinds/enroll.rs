@@ -91,7 +91,7 @@ impl Planner {
             self.check_hardware(&runner, node, &wanted).await?;
         }
         let record = runner.record(node)?;
-        let inspection = self.inspection(&self.state.read(), &record);
+        let inspection = self.inspection(&self.state.copy(), &record);
         let _permit = match inspection {
             Inspection::InBand => Some(boots.acquire().await),
             _ => None,
@@ -104,7 +104,7 @@ impl Planner {
             && found.memory_mb.is_none()
             && !found.ports.is_empty()
         {
-            let ports = ports::of_cards(&self.state.read(), &found, &BTreeSet::new());
+            let ports = ports::of_cards(&self.state.copy(), &found, &BTreeSet::new());
             send_all(&runner, node, ports).await?;
             return runner.run(node, &Inspect::new(self)).await;
         }
@@ -125,7 +125,7 @@ impl Planner {
             && let CallResponse::SystemUuid(Some(found)) = *response
         {
             let record = runner.record(node)?;
-            let request = identity::request(&self.state.read(), &record, found, has_new_hardware)?;
+            let request = identity::request(&self.state.copy(), &record, found, has_new_hardware)?;
             send_all(runner, node, Vec::from_iter(request)).await?;
         }
         Ok(())
@@ -146,7 +146,7 @@ impl Planner {
             }
         };
         let record = runner.record(node)?;
-        let new = NewHardware::of(&self.state.read(), &record, &found);
+        let new = NewHardware::of(&self.state.copy(), &record, &found);
         if let Some(new) = new {
             if let Some(mac) = wanted
                 .macs()

@@ -12,6 +12,7 @@ use crate::machine::FoundPort;
 use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
 use crate::object::allocation::{self, Allocate};
+use crate::object::history_page::Header;
 use crate::object::rules::{check_create, check_delete, check_replace};
 use crate::object::{self, Kind, Object, ObjectCommand, PER_NODE_MAX, SERIAL_BITS, history, vif};
 use crate::state::Change;
@@ -150,7 +151,7 @@ impl Entry<'_> {
             self.made = self.made.saturating_add(1);
             self.put_object(row);
         }
-        self.trim_history(new.id, history::ROWS_MAX, |row| !history::has_user(row));
+        self.trim_history(new.id, false);
     }
 
     /// Runs `change` and, if it succeeds, adds `action` to the history, before the rows that
@@ -168,26 +169,37 @@ impl Entry<'_> {
         let reply = change(self)?;
         if let Some(node) = self.state.node(action.node) {
             self.put_object(action.row(node, &self.state.host_of(self.by), self.at, serial));
-            self.trim_history(action.node, history::USER_ROWS_MAX, history::has_user);
+            self.trim_history(action.node, true);
         }
         Ok(reply)
     }
 
-    fn trim_history(&mut self, node: NodeId, rows_max: usize, counts: fn(&Object) -> bool) {
-        let rows = self.state.objects().of_node(node, Kind::History, None);
-        let newest = rows.rev().filter(|row| counts(row));
-        let mut bytes = 0;
-        let is_over = |(place, row): &(usize, &Arc<Object>)| {
-            bytes += row.body.as_str().len();
-            *place >= rows_max || bytes > history::BYTES_MAX
+    /// Drops what exceeds the limits for the rows of `users` or for the others, and fills pages.
+    fn trim_history(&mut self, node: NodeId, users: bool) {
+        let newest = |kind| {
+            self.state
+                .objects()
+                .of_node(node, kind, None)
+                .rev()
+                .cloned()
         };
-        let oldest: Vec<Uuid> = newest
-            .enumerate()
-            .filter(is_over)
-            .map(|(_, row)| row.id)
-            .collect();
-        for id in oldest {
-            self.remove_object(Kind::History, id);
+        let mut limits = history::Retention::new(users);
+        let (mut kept, mut dropped): (Vec<_>, Vec<_>) = newest(Kind::History)
+            .filter(|row| history::has_user(row) == users)
+            .partition(|row| limits.keeps_row(row));
+        dropped.extend(newest(Kind::HistoryPage).filter(|page| {
+            let header = Header::of(page);
+            header.users == users && !limits.keeps_page(&header)
+        }));
+        if self.state.has(Feature::HistoryPages) {
+            kept.reverse();
+            for rows in kept.as_chunks().0 {
+                self.put_object(history::page(rows));
+                dropped.extend_from_slice(rows);
+            }
+        }
+        for object in dropped {
+            self.remove_object(object.kind, object.id);
         }
     }
 

@@ -89,7 +89,7 @@ pub(super) type Values = BTreeMap<String, Value>;
 
 /// Returns the values that `info` has for `keys`, each under the path `<field>/<key>`.
 fn values_in(field: &str, info: &Json, keys: &[&str]) -> Values {
-    let all = info.to_map().into_iter();
+    let all = info.summary_map().into_iter();
     all.filter(|(key, _)| keys.contains(&key.as_str()))
         .map(|(key, value)| (format!("{field}/{key}"), value))
         .collect()

@@ -96,7 +96,8 @@ pub(super) fn in_node(
     let blank = NodeRecord::default();
     let old = old.unwrap_or(&blank);
     let mut found = in_driver_info(old, new);
-    let [before, image] = [old, new].map(|node| node.instance_info.to_map().remove("image_source"));
+    let [before, image] =
+        [old, new].map(|node| node.instance_info.summary_map().remove("image_source"));
     if image != before && image.as_ref().is_some_and(is_file_url) {
         found.push(Reserved::new(
             "instance_info/image_source",

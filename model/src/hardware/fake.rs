@@ -19,7 +19,7 @@ pub fn failure(node: &NodeRecord, slot: Slot, operation: &str) -> Option<String>
     let is_fake = slot.implementation(&node.interfaces) == FAKE;
     // Search the raw JSON text first. Most nodes have no such key, and this avoids parsing their
     // `driver_info`.
-    if !is_fake || !node.driver_info.as_str().contains(FAILURES) {
+    if !is_fake || !node.driver_info.text().contains(FAILURES) {
         return None;
     }
     let info = node.driver_info.to_map();

@@ -47,7 +47,7 @@ pub(super) fn check(node: &NodeRecord) -> Result<(), String> {
         ("properties", &node.properties),
     ] {
         if let Some(hints) = fields
-            .to_map()
+            .summary_map()
             .get("root_device")
             .filter(|hints| is_truthy(hints))
         {

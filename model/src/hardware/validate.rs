@@ -251,7 +251,7 @@ const fn switches_secure_boot(node: &NodeRecord) -> bool {
 /// # Errors
 /// Ironic's text.
 pub fn check_instance_traits(node: &NodeRecord) -> Result<(), String> {
-    let info = node.instance_info.to_map();
+    let info = node.instance_info.summary_map();
     let wanted = info.get("traits").filter(|traits| is_truthy(traits));
     let Some(wanted) = wanted else {
         return Ok(());
@@ -352,7 +352,7 @@ fn ramdisk(node: &NodeRecord, provided: Provided, is_rescue: bool) -> Validation
 
 /// Validates the deploy interface `bootc`.
 fn container(node: &NodeRecord) -> Validation {
-    let source = node.instance_info.to_map().remove("image_source");
+    let source = node.instance_info.summary_map().remove("image_source");
     let source = source.as_ref().and_then(Value::as_str);
     if source.is_some_and(|source| source.starts_with("oci://")) {
         return Validation::Good;
@@ -368,7 +368,7 @@ fn container(node: &NodeRecord) -> Validation {
 /// Validates the image settings without contacting any service (Ironic `deploy_utils.py` and
 /// `agent.py`).
 fn image(node: &NodeRecord, provided: Provided) -> Validation {
-    let info = node.instance_info.to_map();
+    let info = node.instance_info.summary_map();
     let has = |key: &str| info.get(key).is_some_and(is_truthy);
     let source = info.get("image_source").and_then(Value::as_str);
     let missing = match source {

@@ -80,7 +80,7 @@ pub(super) fn is_in_group(port: &Fields) -> bool {
 }
 
 fn difference(before: &Fields, now: &Fields) -> Result<Json, String> {
-    if Json::from_map(now).as_str().len() > BODY_BYTES_MAX {
+    if Json::from_map(now).len() > BODY_BYTES_MAX {
         return Err(format!("it would have more than {BODY_BYTES_MAX} bytes"));
     }
     let mut changed = Map::new();

@@ -41,7 +41,7 @@ impl Report {
     pub fn among(objects: &[Arc<Object>]) -> Self {
         let found = objects.iter().find(|object| object.kind == Kind::Report);
         found
-            .and_then(|found| serde_json::from_str(found.body.as_str()).ok())
+            .and_then(|found| serde_json::from_str(&found.body.text()).ok())
             .unwrap_or_default()
     }
 
@@ -57,7 +57,7 @@ impl Report {
 #[must_use]
 pub fn storable_data(collected: Option<Map<String, Value>>) -> Json {
     let all = collected.as_ref().map(Json::from_map);
-    all.filter(|all| all.as_str().len() <= BODY_BYTES_MAX)
+    all.filter(|all| all.len() <= BODY_BYTES_MAX)
         .unwrap_or_else(|| {
             let error = format!(
                 "the data of the collectors cannot be read or have more than {BODY_BYTES_MAX} bytes; name fewer in \

@@ -103,7 +103,7 @@ fn requested_mode(node: &NodeRecord) -> Option<BootMode> {
     if node.interfaces.management == ManagementInterface::Redfish && wants_secure_boot(node) {
         return Some(BootMode::Uefi);
     }
-    let instance = node.instance_info.to_map();
+    let instance = node.instance_info.summary_map();
     let deploy_mode = instance.get("deploy_boot_mode").and_then(Value::as_str);
     let word = capability(&node.properties.to_map(), "boot_mode")
         .or_else(|| capability(&instance, "boot_mode"))
@@ -125,8 +125,8 @@ pub fn mode_to_set(node: &NodeRecord) -> Option<BootMode> {
 pub fn wants_secure_boot(node: &NodeRecord) -> bool {
     // Search the raw JSON text first. Most nodes do not request secure boot, and this avoids
     // parsing their `instance_info`.
-    node.instance_info.as_str().contains("secure_boot")
-        && capability(&node.instance_info.to_map(), "secure_boot")
+    node.instance_info.summary().contains("secure_boot")
+        && capability(&node.instance_info.summary_map(), "secure_boot")
             .is_some_and(|word| word.eq_ignore_ascii_case("true"))
 }
 
@@ -215,7 +215,7 @@ pub fn change(node: &NodeRecord, state: BootState) -> Option<NodeChange> {
 /// that boot. Returns `None` if there is no marker.
 #[must_use]
 pub fn after_boot(node: &NodeRecord) -> Option<Json> {
-    if !node.driver_internal_info.as_str().contains(IPMI_NEXT) {
+    if !node.driver_internal_info.text().contains(IPMI_NEXT) {
         return None;
     }
     let mut info = node.driver_internal_info.to_map();

@@ -83,7 +83,7 @@ pub fn check(node: &NodeRecord) -> Result<(), String> {
         ("properties", &node.properties),
         ("instance_info", &node.instance_info),
     ] {
-        let all = parse(&fields.to_map()).ok_or_else(|| {
+        let all = parse(&fields.summary_map()).ok_or_else(|| {
             format!(
                 "Error parsing capabilities from Node {} {field} field. A dictionary or a \"jsonified\" dictionary is expected.",
                 node.id
@@ -111,7 +111,7 @@ pub fn check(node: &NodeRecord) -> Result<(), String> {
 /// Checks that the instance requests no other boot mode than the one in `properties`. A request for
 /// secure boot overrides both (Ironic `boot_mode_utils.get_boot_mode_for_deploy`).
 fn check_boot_mode(node: &NodeRecord) -> Result<(), String> {
-    let instance = node.instance_info.to_map();
+    let instance = node.instance_info.summary_map();
     if capability(&instance, "secure_boot").is_some_and(|word| word.eq_ignore_ascii_case("true")) {
         return Ok(());
     }

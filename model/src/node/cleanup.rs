@@ -47,7 +47,7 @@ pub fn is_needed(node: &NodeRecord, provided: Provided) -> bool {
 
 /// Whether the node has the mark.
 pub fn is_marked(info: &Json) -> bool {
-    info.as_str().contains(PENDING) && info.to_map().contains_key(PENDING)
+    info.text().contains(PENDING) && info.to_map().contains_key(PENDING)
 }
 
 /// Whether the node is marked, and no work needs the machine's current networks.

@@ -108,7 +108,7 @@ impl Inspected {
             ("inventory".to_owned(), document),
             ("plugin_data".to_owned(), outcome.plugin_data.into()),
         ]));
-        let bytes = inventory.as_str().len();
+        let bytes = inventory.len();
         if bytes > FINDINGS_BYTES_MAX {
             return Err(format!(
                 "the inventory takes {bytes} bytes, and at most {FINDINGS_BYTES_MAX} are kept"

@@ -33,7 +33,7 @@ impl Source {
         if node.interfaces.deploy != DeployInterface::Ramdisk {
             return None;
         }
-        let info = node.instance_info.to_map();
+        let info = node.instance_info.summary_map();
         let text = |key: &str| {
             let text = info.get(key)?.as_str()?.trim();
             (!text.is_empty()).then(|| text.to_owned())
@@ -111,7 +111,7 @@ pub fn needs_level(node: &NodeRecord) -> bool {
 #[must_use]
 pub fn is_to_be_served(node: &NodeRecord, by_default: Option<bool>) -> bool {
     let is_wanted = || {
-        let chosen = node.instance_info.to_map();
+        let chosen = node.instance_info.summary_map();
         let chosen = chosen.get("ramdisk_image_download_source");
         let chosen = chosen.and_then(Value::as_str).map(|word| word == "local");
         by_default.is_some_and(|by_default| chosen.unwrap_or(by_default))

@@ -78,7 +78,10 @@ pub fn boots_from_volume(node: &NodeRecord) -> bool {
             DeployInterface::Direct | DeployInterface::Autodetect
         )
         && BootMethod::of(node) == Some(BootMethod::Network)
-        && !node.instance_info.to_map().contains_key("image_source")
+        && !node
+            .instance_info
+            .summary_map()
+            .contains_key("image_source")
 }
 
 /// Whether the instance runs directly from a ramdisk, an ISO image or a volume, so that its
@@ -123,7 +126,7 @@ pub const fn boots_rescue_ramdisk(node: &NodeRecord) -> bool {
 /// The deploy agent can also perform a rescue, so a rescue uses `deploy_iso` unless separate rescue
 /// files are set.
 pub(crate) fn named_medium(node: &NodeRecord, is_rescue: bool) -> Option<(&'static str, String)> {
-    if !boots_iso(node) || !node.driver_info.as_str().contains("_iso") {
+    if !boots_iso(node) || !node.driver_info.text().contains("_iso") {
         return None;
     }
     let info = node.driver_info.to_map();
@@ -249,7 +252,7 @@ impl Ramdisk {
     pub fn of(node: &NodeRecord) -> Option<Self> {
         // Search the raw JSON text first. Most nodes have no ramdisk, and this avoids parsing their
         // `driver_internal_info`.
-        if !node.driver_internal_info.as_str().contains(BOOT) {
+        if !node.driver_internal_info.text().contains(BOOT) {
             return None;
         }
         let info = node.driver_internal_info.to_map();
@@ -272,7 +275,7 @@ impl Ramdisk {
     /// requests without a login call it for many nodes.
     #[must_use]
     pub fn is_booting(node: &NodeRecord) -> bool {
-        let info = node.driver_internal_info.as_str();
+        let info = node.driver_internal_info.text();
         allows_lookup(node.provision_state) && info.contains(BOOT) && !info.contains(URL)
     }
 

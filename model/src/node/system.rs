@@ -58,7 +58,7 @@ pub fn is_marked(drive: &Value) -> bool {
 #[must_use]
 pub fn marked_drive(instance_info: &Json) -> Option<Value> {
     // Other drives can be large, and are not parsed.
-    instance_info.as_str().find(MARKER)?;
+    instance_info.summary().find(MARKER)?;
     let drive = instance_info.to_map().remove("configdrive");
     drive.filter(is_marked)
 }

@@ -1,9 +1,10 @@
 //! Builds the rows of a node's history. They are derived from the node record before and after a
 //! change, when the Raft log entry of that change is applied.
 
+use super::history_page::{self, Header};
 use super::{Kind, Object, SERIAL_BITS, derived_id};
 use crate::command::UserAction;
-use crate::ids::WallMs;
+use crate::ids::{NodeId, WallMs};
 use crate::json::Json;
 use crate::machine::Health;
 use crate::node::intent::IntentKind;
@@ -12,18 +13,77 @@ use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::state::ClusterState;
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// Most rows kept per node; the oldest go first. Ironic keeps 300 in its database.
 pub const ROWS_MAX: usize = 64;
 
-/// The maximum size of one node's history. Every conductor stores the histories of all nodes, so
-/// 100,000 full histories take about 3 GiB per conductor. The row for the end of a deployment takes
-/// up to 2,000 bytes, and other rows about 400.
-pub(crate) const BYTES_MAX: usize = 32 << 10;
+/// The maximum size of one node's history: 100,000 full histories take about 3 GiB of each disk.
+/// The row for the end of a deployment takes up to 2,000 bytes, and other rows about 400.
+const BYTES_MAX: usize = 32 << 10;
 
 /// Most rows of [`UserAction`]s kept per node: those of about five instances. They are counted
 /// apart, so that a script which edits a node each minute displaces no errors.
 pub const USER_ROWS_MAX: usize = 32;
+
+/// Counts the rows of users or the other rows of a node, from the newest to the oldest.
+pub(crate) struct Retention {
+    rows_max: usize,
+    rows: usize,
+    bytes: usize,
+}
+
+impl Retention {
+    pub(crate) const fn new(users: bool) -> Self {
+        Self {
+            rows_max: if users { USER_ROWS_MAX } else { ROWS_MAX },
+            rows: 0,
+            bytes: 0,
+        }
+    }
+
+    pub(crate) fn keeps_row(&mut self, row: &Object) -> bool {
+        self.rows += 1;
+        self.bytes += row.body.len();
+        self.rows <= self.rows_max && self.bytes <= BYTES_MAX
+    }
+
+    /// A page stays as long as any of its rows could be within the limits.
+    pub(crate) const fn keeps_page(&mut self, header: &Header) -> bool {
+        let has_room = self.rows < self.rows_max && self.bytes < BYTES_MAX;
+        self.rows += history_page::ROWS;
+        self.bytes += header.bytes;
+        has_room
+    }
+}
+
+/// Returns the history of a node, oldest first. This can read the disk, so `state` should be a
+/// copy.
+#[must_use]
+pub fn of_node(state: &ClusterState, node: NodeId) -> Vec<Arc<Object>> {
+    let of = |kind| state.objects().of_node(node, kind, None);
+    let older = of(Kind::HistoryPage).flat_map(|page| history_page::unpack(page));
+    let mut rows = Vec::from_iter(older.chain(of(Kind::History).cloned()));
+    rows.sort_by_key(|row| std::cmp::Reverse(row.serial));
+    // The oldest page can have rows beyond the limits.
+    let mut limits = [false, true].map(Retention::new);
+    rows.retain(|row| limits[usize::from(has_user(row))].keeps_row(row));
+    rows.reverse();
+    rows
+}
+
+/// Returns the page for consecutive rows of users, or for other ones.
+pub(crate) fn page(rows: &[Arc<Object>; history_page::ROWS]) -> Object {
+    let mut work = Vec::from_iter(rows.iter().rev().filter_map(|row| work_of(row)));
+    work.dedup_by(|older, newer| older.1 == newer.1);
+    work.reverse();
+    let header = Header {
+        users: has_user(&rows[0]),
+        bytes: rows.iter().map(|row| row.body.len()).sum(),
+        work,
+    };
+    history_page::pack(&header, rows)
+}
 
 impl UserAction {
     pub(crate) fn row(&self, node: &NodeRecord, host: &str, at: WallMs, serial: u64) -> Object {
@@ -40,7 +100,7 @@ impl UserAction {
 /// Whether the row comes from a [`UserAction`]. This finds only the key, because JSON escapes the
 /// quotes in a value.
 pub(crate) fn has_user(row: &Object) -> bool {
-    row.body.as_str().contains(",\"user\":\"")
+    row.body.text().contains(",\"user\":\"")
 }
 
 /// Returns the history rows for a change of a node record. A row is written for a new error, for
@@ -200,16 +260,24 @@ fn row(
 /// the current provision state.
 pub(crate) fn work_at(state: &ClusterState, node: &NodeRecord, place: u64) -> String {
     let before = (place << SERIAL_BITS).saturating_sub(1);
-    let rows = state
-        .objects()
-        .of_node(node.id, Kind::History, Some(before));
-    let mut kinds = rows.filter(|row| !has_user(row)).filter_map(|row| {
-        let kind = row.body.to_map().remove("event_type")?;
-        kind.as_str().map(str::to_owned)
-    });
-    kinds
-        .find(|kind| kind != MONITORING)
-        .unwrap_or_else(|| event_type(node.provision_state).to_owned())
+    let after = |kind| state.objects().of_node(node.id, kind, Some(before));
+    let older = after(Kind::HistoryPage).flat_map(|page| Header::of(page).work);
+    older
+        .chain(after(Kind::History).filter_map(|row| work_of(row)))
+        .find(|(serial, _)| *serial > before)
+        .map_or_else(
+            || event_type(node.provision_state).to_owned(),
+            |(_, kind)| kind,
+        )
+}
+
+/// Returns the serial and the `event_type` of a row that comes from an operation.
+fn work_of(row: &Object) -> Option<(u64, String)> {
+    let kind = row.body.to_map().remove("event_type")?;
+    let kind = kind
+        .as_str()
+        .filter(|kind| *kind != MONITORING && !has_user(row))?;
+    Some((row.serial, kind.to_owned()))
 }
 
 /// The `event_type` of rows that do not come from an operation on the node.

@@ -8,6 +8,7 @@
 
 pub mod allocation;
 pub mod history;
+pub(crate) mod history_page;
 pub mod rules;
 pub mod runbook;
 mod store;
@@ -82,11 +83,14 @@ pub enum Kind {
     /// A person or program that logs in with a token.
     #[serde(serialize_with = "Since::<4>::unit_variant")]
     User,
+    /// Several older rows of a node's history.
+    #[serde(serialize_with = "Since::<4>::unit_variant")]
+    HistoryPage,
 }
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Port,
         Self::Portgroup,
         Self::Chassis,
@@ -103,6 +107,7 @@ impl Kind {
         Self::Report,
         Self::BiosRegistry,
         Self::User,
+        Self::HistoryPage,
     ];
 
     /// The noun of messages, as in `Port X could not be found.`
@@ -118,7 +123,7 @@ impl Kind {
             Self::DeployTemplate => "Deploy template",
             Self::Runbook => "Runbook",
             Self::InspectionRule => "Inspection rule",
-            Self::History => "Node history record",
+            Self::History | Self::HistoryPage => "Node history record",
             Self::Inventory => "Node inventory record",
             Self::Bios => "BIOS settings",
             Self::BiosRegistry => "BIOS registry",
@@ -195,7 +200,7 @@ impl Object {
     /// `switch_info` is used instead.
     fn cable(&self) -> Option<Box<str>> {
         // Searching the raw JSON text for the key is much faster than parsing the body.
-        if self.kind != Kind::Port || !self.body.as_str().contains("\"switch_id\"") {
+        if self.kind != Kind::Port || !self.body.text().contains("\"switch_id\"") {
             return None;
         }
         let link = self.body.to_map().remove("local_link_connection")?;
@@ -234,6 +239,7 @@ impl Object {
             | Kind::Runbook
             | Kind::InspectionRule
             | Kind::History
+            | Kind::HistoryPage
             | Kind::Inventory
             | Kind::Bios
             | Kind::BiosRegistry

@@ -82,6 +82,7 @@ pub(crate) fn check_replace(
             | Kind::Runbook
             | Kind::InspectionRule
             | Kind::History
+            | Kind::HistoryPage
             | Kind::Inventory
             | Kind::Bios
             | Kind::BiosRegistry
@@ -135,7 +136,7 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
         Kind::Port
             if node.provision_state == ProvisionState::Active
                 && !node.maintenance
-                && object.body.as_str().contains("\"tenant_vif_port_id\"") =>
+                && object.body.text().contains("\"tenant_vif_port_id\"") =>
         {
             let text = format!(
                 "Cannot delete the port {} as VIF is attached to it and node {} is active. Detach the VIF, or set the node to \
@@ -150,6 +151,7 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
         | Kind::Runbook
         | Kind::InspectionRule
         | Kind::History
+        | Kind::HistoryPage
         | Kind::Inventory
         | Kind::Bios
         | Kind::BiosRegistry
@@ -178,7 +180,7 @@ pub(crate) fn check_release(node: &NodeRecord, allocation: Uuid) -> Result<(), R
 }
 
 fn check_common(state: &ClusterState, object: &Object) -> Result<(), Refusal> {
-    let bytes = object.body.as_str().len();
+    let bytes = object.body.len();
     if bytes > BODY_BYTES_MAX {
         let text = format!(
             "{} {} has {bytes} bytes; at most {BODY_BYTES_MAX} are kept.",

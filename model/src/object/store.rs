@@ -125,7 +125,7 @@ impl Objects {
         if let Some(node) = object.node {
             self.by_node.insert((node, kind, object.serial), object.id);
         }
-        if kind != Kind::History {
+        if !matches!(kind, Kind::History | Kind::HistoryPage) {
             self.by_serial.insert((kind, object.serial), object.id);
         }
     }

@@ -262,7 +262,7 @@ fn an_allocation_takes_the_first_that_still_fits_and_frees_it_again() {
         world
             .record(nodes[0])
             .instance_info
-            .as_str()
+            .text()
             .contains("CUSTOM_A")
     );
     world.done(allocate(21, body, nodes.to_vec(), None));
@@ -275,7 +275,7 @@ fn an_allocation_takes_the_first_that_still_fits_and_frees_it_again() {
         .objects()
         .get(Kind::Allocation, id(23))
         .expect("kept");
-    assert!(failed.body.as_str().contains("nothing fits"));
+    assert!(failed.body.text().contains("nothing fits"));
     assert_eq!(failed.node, None);
     world.done(delete(Kind::Allocation, 20));
     assert_eq!(world.record(nodes[0]).instance_uuid, None);
@@ -305,8 +305,8 @@ fn a_backfilled_allocation_needs_an_active_node() {
             .get(Kind::Allocation, id(n))
             .expect("kept")
     };
-    assert!(get(20).body.as_str().contains("Cannot backfill"));
-    assert!(get(21).body.as_str().contains(r#""resource_class":"gold""#));
+    assert!(get(20).body.text().contains("Cannot backfill"));
+    assert!(get(21).body.text().contains(r#""resource_class":"gold""#));
     assert_eq!(get(21).node, Some(busy));
     world.refused(
         delete(Kind::Allocation, 21),
@@ -387,7 +387,7 @@ fn an_instance_that_goes_takes_its_vifs_along() {
     assert_eq!(vifs(&world), 0);
     let port = world.state.objects().get(Kind::Port, id(10));
     let port = port.expect("it stays");
-    assert_eq!(port.body.as_str(), r#"{"internal_info":{"other":1}}"#);
+    assert_eq!(port.body.text(), r#"{"internal_info":{"other":1}}"#);
     assert_eq!(port.revision, Revision(2));
 }
 

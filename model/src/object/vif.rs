@@ -15,7 +15,7 @@ const VIF: &str = "tenant_vif_port_id";
 #[must_use]
 pub fn vif_of(port: &Object) -> Option<String> {
     // Searching the raw JSON text for the key is much faster than parsing the body.
-    if !port.body.as_str().contains(VIF) {
+    if !port.body.text().contains(VIF) {
         return None;
     }
     let body = port.body.to_map();

@@ -112,7 +112,10 @@ pub fn check(state: &ClusterState, node: &NodeRecord, provided: Provided) -> Res
     let first = targets(state, node)
         .into_iter()
         .find(|target| target.index == 0);
-    let has_image = node.instance_info.to_map().contains_key("image_source");
+    let has_image = node
+        .instance_info
+        .summary_map()
+        .contains_key("image_source");
     let reason = match (first, boots_from_volume(node)) {
         (Some(_), false) if !has_image && node.interfaces.deploy == DeployInterface::Direct => {
             "set its boot_interface to ipxe".to_owned()

@@ -189,6 +189,9 @@ pub struct ClusterReport {
     pub members: Vec<MemberReport>,
     /// Bytes that its store takes on disk.
     pub disk_bytes: Option<u64>,
+    /// The free disk space that its next start needs, beyond what it has reserved.
+    #[serde(skip)]
+    pub unreserved_bytes: u64,
     /// A conductor of another cluster that treats this conductor as a member of that cluster.
     pub intruder: Option<Intruder>,
     /// The number of sessions that this process has lost.

@@ -60,7 +60,7 @@ pub(super) fn build(
     let label = if network_data.is_empty() {
         LABEL
     } else {
-        let text = network_data.as_str().as_bytes().to_vec();
+        let text = network_data.text().as_bytes().to_vec();
         add(NETWORK_DATA, text.into());
         CONFIG_LABEL
     };

@@ -38,7 +38,7 @@ pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
         "driver_info": masked(&node.driver_info),
         "driver_internal_info": internal,
         "properties": masked(&node.properties),
-        "instance_info": masked(&node.instance_info),
+        "instance_info": masked(&node.instance_info.summary_map().into()),
         "raid_config": masked(&node.raid_config),
         "target_raid_config": masked(&node.target_raid_config),
         "clean_step": masked(&node.clean_step),
@@ -158,7 +158,7 @@ mod tests {
             let script = include_str!("../../tests/agent/erase.py");
             let mut python = std::process::Command::new("python3");
             let ran = python
-                .args(["-c", script, of(&node, deploy).as_str()])
+                .args(["-c", script, &of(&node, deploy).text()])
                 .output()
                 .unwrap();
             assert!(ran.status.success(), "{ran:?}");

@@ -26,7 +26,7 @@ fn image(node: &NodeRecord, source: &Source) -> Result<BootImage, String> {
 
 /// Returns the kernel command line. As in Ironic, `kernel_append_params` counts only for iPXE.
 fn command_line(node: &NodeRecord, append: &str) -> String {
-    let (instance, driver) = (node.instance_info.to_map(), node.driver_info.to_map());
+    let (instance, driver) = (node.instance_info.summary_map(), node.driver_info.to_map());
     let mut words = vec!["root=/dev/ram0 text".to_owned()];
     if instance_boots_from_network(node) {
         let given = [&instance, &driver].map(|info| info.get("kernel_append_params"));

@@ -229,7 +229,7 @@ impl Inner {
             }
         };
         let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
-        let state = self.records.state.read();
+        let state = self.records.state.copy();
         nic::for_system(&state, node, &inventory, &agent.url)
     }
 
@@ -385,7 +385,7 @@ impl Inner {
                 "image_source is not an oci:// address",
             ));
         };
-        let source = node.instance_info.to_map().remove("image_source");
+        let source = node.instance_info.summary_map().remove("image_source");
         let source = source.as_ref().and_then(Value::as_str).unwrap_or_default();
         let login = self.images.registries().login_for_agent(&image, node).await;
         let install = InstallContainer {
@@ -444,7 +444,7 @@ impl Inner {
         let mode = boot_mode(node);
         // Ask the agent which partitions it wrote instead of looking up the image again, because
         // the image's name or tag could refer to another image by now.
-        if node.instance_info.to_map().contains_key("root_gb") {
+        if node.instance_info.summary_map().contains_key("root_gb") {
             let uuids = self.client.run(agent, &Command::GetPartitionUuids).await?;
             let uuids = uuids.partition_uuids().unwrap_or_default();
             if let Some(command) =
@@ -474,7 +474,7 @@ impl Inner {
         mode: BootMode,
         agent: &Agent,
     ) -> Result<Box<str>, ProvisionError> {
-        let info = node.instance_info.to_map();
+        let info = node.instance_info.summary_map();
         let given = info.get("image_rootfs_uuid").and_then(Value::as_str);
         if let Some(given) = given {
             return Ok(given.into());

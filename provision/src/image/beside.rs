@@ -50,7 +50,7 @@ impl Images {
     /// # Errors
     /// The image or its checksum file cannot be fetched, or there is no checksum.
     pub async fn checksum_of(&self, node: &NodeRecord) -> Result<Option<Checksum>, ImageError> {
-        let info = node.instance_info.to_map();
+        let info = node.instance_info.summary_map();
         let source = info.get("image_source").and_then(Value::as_str);
         let source = source.and_then(|source| WebAddress::parse(source).ok());
         if let Some(image) = source.filter(|_| !info.contains_key("image_checksum")) {

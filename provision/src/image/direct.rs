@@ -96,7 +96,7 @@ impl DirectDownloads {
     fn source(&self, node: &NodeRecord) -> Result<DownloadSource, ImageError> {
         let chosen = [&node.instance_info, &node.driver_info]
             .into_iter()
-            .filter_map(|info| info.to_map().remove(KEY))
+            .filter_map(|info| info.summary_map().remove(KEY))
             .find(|value| !value.is_null() && *value != "");
         chosen.map_or(Ok(self.default), |value| {
             DownloadSource::read(&value.as_str().unwrap_or_default().into()).map_err(|_| {

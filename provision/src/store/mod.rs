@@ -25,13 +25,16 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The extension of files that are being written.
 const DRAFT: &str = "part";
 /// The lock file, held by the process that owns the directory.
 const LOCK: &str = "lock";
+
+/// The records would have to grow by 200 MiB/s to use up the reserve in this time.
+const CLEAN_UP_EVERY: Duration = Duration::from_secs(10);
 
 /// The location and limits of the store.
 #[derive(Clone, Debug)]
@@ -47,9 +50,8 @@ pub struct StoreOptions {
 }
 
 impl StoreOptions {
-    /// Returns Ironic's default limits and a reserve of 2 GiB of free disk space. A conductor needs
-    /// the reserve at startup, when it copies its Raft storage of up to 1 GiB while its Raft log
-    /// keeps growing.
+    /// Returns Ironic's default limits and a reserve of 2 GiB of free disk space. The records
+    /// and the Raft log grow by far less between two calls of `clean_up`.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
         Self {
@@ -173,12 +175,24 @@ impl Store {
         Draft::begin(Arc::clone(self))
     }
 
-    /// Evicts the files that were last used more than `age_max` ago.
+    /// Evicts the files that were last used more than `age_max` ago, and then others until the
+    /// disk has its reserve.
     fn clean_up(&self) {
         let age_max = u64::try_from(self.options.age_max.as_millis()).unwrap_or(u64::MAX);
         let oldest = self.clock.wall().0.saturating_sub(age_max);
         let mut files = self.lock();
         while files.evict(|stored| stored.used_at.load(Ordering::Relaxed) < oldest) {}
+        let is_short = || free(&self.options.path).is_ok_and(|free| free < self.options.reserve);
+        while is_short() && files.evict(|_| true) {}
+    }
+
+    /// Cleans up until the store is dropped, so that the cache yields when the records grow.
+    pub(crate) async fn keep_clean(store: Weak<Self>) {
+        loop {
+            tokio::time::sleep(CLEAN_UP_EVERY).await;
+            let Some(store) = store.upgrade() else { return };
+            drop(tokio::task::spawn_blocking(move || store.clean_up()).await);
+        }
     }
 
     /// Returns the size of the store, including the space reserved for drafts.

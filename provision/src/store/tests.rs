@@ -97,6 +97,18 @@ fn the_disk_keeps_its_reserve() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn unused_files_go_when_something_else_fills_the_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = Store::open(options(dir.path()), Arc::new(ManualClock::default())).unwrap();
+    let _in_use = put(&store, "a", MIB).unwrap();
+    drop(put(&store, "b", MIB).unwrap());
+    Arc::get_mut(&mut store).unwrap().options.reserve = u64::MAX;
+    tokio::spawn(Store::keep_clean(Arc::downgrade(&store)));
+    tokio::time::sleep(2 * CLEAN_UP_EVERY).await;
+    assert!(store.get("a").is_some() && store.get("b").is_none());
+}
+
 #[test]
 fn the_next_process_finds_whole_files_only() {
     let (dir, clock) = (

@@ -107,7 +107,7 @@ async fn a_deployment_is_led_as_recorded() {
         .unwrap();
     assert_eq!(listed.steps.len(), 2);
     assert_eq!(
-        listed.version.as_str(),
+        listed.version.text(),
         r#"{"generic_hardware_manager":"1.2"}"#
     );
 

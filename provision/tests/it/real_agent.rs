@@ -432,7 +432,7 @@ async fn deploy(rig: Fixture, device: String) {
         listed
             .steps
             .iter()
-            .any(|step| step.as_str().contains("write_image"))
+            .any(|step| step.text().contains("write_image"))
     );
 
     let write = WriteImage {

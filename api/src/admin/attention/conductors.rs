@@ -215,6 +215,7 @@ mod tests {
             snapshot: None,
             members: vec![member(1), second],
             disk_bytes: None,
+            unreserved_bytes: 0,
             intruder: None,
             sessions_lost: 0,
             heartbeat_ms: 80,

@@ -114,10 +114,14 @@ fn compare(
     let mut values: Vec<BTreeMap<Option<String>, wire::NodeGroup>> =
         wanted.iter().map(|_| BTreeMap::new()).collect();
     let mut truncated = false;
+    // The settings are on disk.
+    let needs_bios = wanted.iter().any(|one| !one.is_firmware);
     for (node, [bios, firmware]) in machines {
         if problem.is_some() || !node.traits.iter().any(|one| traits.contains(one)) {
             continue;
         }
+        let [bios, firmware] = &[bios.as_ref().filter(|_| needs_bios), firmware.as_ref()]
+            .map(|table| Some(table?.body.text()));
         let table = |one: &BaselineValue| if one.is_firmware { firmware } else { bios };
         let (mut differs, mut is_known) = (false, true);
         for (one, values) in wanted.iter_mut().zip(&mut values) {
@@ -125,7 +129,7 @@ fn compare(
                 is_known = false;
                 continue;
             };
-            let found = one.found_in(&table.body);
+            let found = one.found_in(table);
             if found.as_deref().is_some_and(|found| one.matches(found)) {
                 continue;
             }

@@ -1,7 +1,6 @@
 //! The BIOS settings and firmware versions that a baseline (a runbook with `extra.baseline`)
 //! requires, and the lookup of a machine's actual values.
 
-use baton_model::json::Json;
 use baton_model::mask::is_secret_key;
 use baton_model::node::bios::as_text;
 use baton_model::node::steps::is_for_children;
@@ -91,8 +90,7 @@ impl BaselineValue {
     /// Returns the actual value in a node's table. The tables of 10,000 servers are 400 MB of
     /// compact JSON, so only this value's row is parsed. The search for the row begins near the
     /// offset at which the row was found in the previous node's table.
-    pub(super) fn found_in(&mut self, table: &Json) -> Option<String> {
-        let table = table.as_str();
+    pub(super) fn found_in(&mut self, table: &str) -> Option<String> {
         let search = |start: usize| {
             let rest = table.get(start..).filter(|rest| rest.contains(&self.key))?;
             let mut places = rest.match_indices(&self.key).map(|(at, _)| start + at);
@@ -135,7 +133,7 @@ mod tests {
             let (mut all, _) = BaselineValue::all(&json!({&name: "1"}), &[]).expect("a baseline");
             for table in tables {
                 let rows = table.iter().map(|(name, version)| (name.clone(), json!({"current_version": version})));
-                prop_assert_eq!(all[0].found_in(&Json::from_map(&rows.collect())), table.get(&name).cloned());
+                prop_assert_eq!(all[0].found_in(&Value::Object(rows.collect()).to_string()), table.get(&name).cloned());
             }
         }
     }

@@ -64,6 +64,11 @@ pub(super) trait Caller {
 
     /// Whether the caller has this role, ignoring case.
     fn has_role(&self, role: &str) -> bool;
+
+    /// Whether this attribute is known to equal no attribute of the resource.
+    fn differs_from_resource(&self, _name: &str) -> bool {
+        false
+    }
 }
 
 /// The attributes of a resource, by the names that rules use. A missing name is unknown.
@@ -263,6 +268,7 @@ impl Check {
                     (_, Fact::Is(role)) if &**of_caller == "role" => Some(caller.has_role(role)),
                     // A caller without a project does not own a resource without an owner.
                     (Fact::Nothing, _) if is_of_both => Some(false),
+                    _ if is_of_both && caller.differs_from_resource(of_caller) => Some(false),
                     (Fact::Unknown, _) | (_, Fact::Unknown) => None,
                     (has, wanted) => Some(has == wanted),
                 }

@@ -166,6 +166,23 @@ impl Caller for PolicyCaller<'_> {
     }
 }
 
+/// A caller whose project neither owns nor leases the resource.
+struct OtherProject<'a>(PolicyCaller<'a>);
+
+impl Caller for OtherProject<'_> {
+    fn fact(&self, name: &str) -> Fact<'_> {
+        self.0.fact(name)
+    }
+
+    fn has_role(&self, role: &str) -> bool {
+        self.0.has_role(role)
+    }
+
+    fn differs_from_resource(&self, name: &str) -> bool {
+        name == "project_id"
+    }
+}
+
 impl Policy {
     /// Whether `person` may perform `action` on the resource; `None` if that depends on an unknown
     /// attribute, such as the owner.
@@ -346,6 +363,20 @@ impl Access {
         }
         let of = of();
         of.see.is_none_or(|see| self.check_also(see, || of).is_ok())
+    }
+
+    /// Returns the caller's project, if it owns or leases every node that the caller sees.
+    pub(crate) fn sees_only_nodes_of(&self) -> Option<&str> {
+        let (person, Policy { rules, .. }) = self.person.as_ref().filter(|_| self.is_limited)?;
+        let caller = OtherProject(PolicyCaller {
+            person,
+            action: SEE,
+        });
+        let sees_others = rules.get(SEE)?.evaluate(rules, &caller, &Resource::new());
+        person
+            .project_id
+            .as_deref()
+            .filter(|_| sees_others == Some(false))
     }
 
     /// If the caller is limited (allowed the action only on some resources), returns the caller's

@@ -111,6 +111,27 @@ fn allowed(rules: &str, identity: &Identity, action: Action, owner: Option<&str>
 }
 
 #[test]
+fn a_list_uses_the_index_of_a_project_only_if_the_policy_shows_no_other_node() {
+    let index = |policy: &Policy, project| {
+        let reader = person(&["reader"], project);
+        let access = Access::new(policy, &reader, "baremetal:node:list_all").unwrap();
+        access.sees_only_nodes_of().map(str::to_owned)
+    };
+    assert_eq!(index(&Policy::default(), Some("p")).unwrap(), "p");
+    assert_eq!(index(&Policy::default(), None), None);
+    for rule in [
+        "role:reader",
+        "not project_id:%(node.owner)s",
+        "project_id:%(node.owner)s or 'shared':%(node.owner)s",
+        "project_id:p and None:%(node.lessee)s",
+        "project_name:%(node.owner)s",
+    ] {
+        let policy = Policy::with(&json!({"baremetal:node:get": rule}).to_string());
+        assert_eq!(index(&policy.unwrap(), Some("p")), None, "{rule}");
+    }
+}
+
+#[test]
 fn a_rule_about_the_owner_holds_for_those_who_see_everything() {
     let operator = person(&["member", "reader"], None);
     let ours = person(&["member", "reader"], Some("p"));

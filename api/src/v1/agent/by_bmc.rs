@@ -67,7 +67,7 @@ pub(super) fn first_with(
     let state = &cluster.copy();
     scan::each(state.nodes_by_serial(..), |node| {
         // The substring search is a fast pre-check before parsing `driver_info`.
-        let info = node.driver_info.as_str();
+        let info = node.driver_info.text();
         let is_it = hosts.iter().any(|host| info.contains(host.as_str()))
             && wanted(state, node)
             && host_of(node).is_some_and(|host| hosts.contains(&host));

@@ -6,7 +6,6 @@ use crate::http::error::ApiError;
 use crate::http::out::Out;
 use crate::http::policy::Access;
 use crate::http::reply::Reply;
-use crate::resource::edit::find;
 use crate::resource::field::RenderContext;
 use crate::resource::item::Item;
 use crate::resource::select::Selection;
@@ -74,10 +73,9 @@ fn write_event<'a>(out: &'a mut Out, row: &ObjectItem, render: &RenderContext<'_
 pub(crate) async fn event(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?.id;
     let event = call.segment(1);
-    let found = find(&cluster, &call, &HISTORY, event)
-        .ok()
-        .filter(|row| row.node == Some(node));
-    let row = found.ok_or_else(|| {
+    let source = HISTORY.source.of_node(node);
+    let found = ObjectItem::find(&ObjectItem::state(&cluster, &source), &source, &call, event);
+    let row = found.map_err(|_| {
         ApiError::not_found(format!("Node history record {event} could not be found."))
     })?;
     let selection = Selection::full(&call, &HISTORY);

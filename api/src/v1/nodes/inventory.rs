@@ -10,7 +10,7 @@ use baton_model::object::Kind;
 /// Handles `GET /v1/nodes/{node}/inventory`.
 pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?.id;
-    let state = cluster.state();
+    let state = cluster.copy();
     let found = state.objects().get(Kind::Inventory, node.0);
     let found = found.ok_or_else(|| {
         ApiError::not_found(format!(

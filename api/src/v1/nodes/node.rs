@@ -19,7 +19,7 @@ use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::outbox::state_shown_to_nova;
-use baton_model::state::{AttributeKey, ClusterState, ConductorStatus};
+use baton_model::state::{Attribute, AttributeKey, ClusterState, ConductorStatus};
 use serde_json::{Map, Value};
 use std::ops::{Bound, Deref};
 use std::sync::Arc;
@@ -62,6 +62,11 @@ impl Item for Node {
     /// The attributes that the filters require.
     type Source = Vec<AttributeKey>;
     type Draft = Draft;
+
+    fn narrow(required: &mut Self::Source, access: &Access) {
+        let project = access.sees_only_nodes_of();
+        required.extend(project.map(|project| Attribute::Project(project).key()));
+    }
 
     fn records<'a>(
         state: &'a ClusterState,
@@ -216,7 +221,7 @@ impl Draft {
         }
         if !keeps_name
             && node.kept.get(INSTANCE_NAME).is_none()
-            && let Some(name) = display_name(&node.instance_info.to_map())
+            && let Some(name) = display_name(&node.instance_info.summary_map())
         {
             Node::keep(self, INSTANCE_NAME, Value::from(name));
         }

@@ -182,7 +182,7 @@ fn expand(
         arguments.insert(key.to_owned(), Value::Array(steps));
     }
     if matches!(verb, Verb::Deploy | Verb::Rebuild) {
-        let info = node.instance_info.to_map();
+        let info = node.instance_info.summary_map();
         let lessee = match cluster.options().lessee_source {
             // Nova writes `project_id` to `instance_info`.
             LesseeSource::Instance => info.get("project_id").and_then(Value::as_str),

@@ -69,7 +69,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 async fn registries_that_say_the_same_are_the_same() {
     let large = read(200, file(2 << 20)).await.unwrap();
     assert_eq!(
-        large.body.as_str(),
+        large.body.text(),
         r#"{"Cores":["Integer",null,1,null,null,null,null,null,64]}"#
     );
     assert_eq!(read(200, gzip(&file(9))).await, Some(large));

@@ -7,10 +7,12 @@ use baton_cluster::codec::raft::{
     decode_entry, decode_log_id, decode_vote, encode_entry, encode_log_id, encode_vote,
 };
 use baton_cluster::codec::state::{
-    StateMeta, decode_meta, decode_proposals, decode_replies, decode_replies_of, decode_stored,
-    encode_meta, encode_proposal, encode_replies, encode_reply, encode_stored,
+    StateMeta, decode_local, decode_meta, decode_proposals, decode_replies, decode_replies_of,
+    decode_stored, encode_meta, encode_proposal, encode_replies, encode_reply, encode_split,
+    encode_stored,
 };
 use baton_cluster::codec::{Schema, decode, encode};
+use baton_cluster::kv::values::Location;
 use baton_model::ids::ConductorId;
 use baton_model::state::ClusterState;
 use std::fmt::Debug;
@@ -83,6 +85,27 @@ fn state_records() {
         let bytes = encode_stored(&record).unwrap();
         frozen(&format!("record-{name}"), &record, bytes, decode_stored);
     }
+}
+
+#[test]
+fn a_record_with_a_field_in_the_value_file() {
+    let location = Location {
+        offset: 8192,
+        size: 5000,
+        key: Some([1, 2, 3, 4]),
+        digest: [7; 32],
+    };
+    let (_, record) = samples::records()
+        .into_iter()
+        .find(|(name, _)| *name == "object")
+        .unwrap();
+    let bytes = encode_split(&record, location).unwrap();
+    frozen(
+        "record-split",
+        &(record, Some(location)),
+        bytes,
+        decode_local,
+    );
 }
 
 #[test]

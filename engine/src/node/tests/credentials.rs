@@ -161,10 +161,7 @@ fn the_vendor_is_looked_up_once_and_an_existing_value_is_kept() {
         world.interval();
     }
     assert_eq!(world.identified, 1);
-    assert_eq!(
-        world.record().properties.as_str(),
-        r#"{"vendor":"dell inc"}"#
-    );
+    assert_eq!(world.record().properties.text(), r#"{"vendor":"dell inc"}"#);
     let index = world.index;
     world.rebuild();
     for _ in 0..5 {
@@ -183,7 +180,7 @@ fn the_vendor_is_looked_up_once_and_an_existing_value_is_kept() {
     world.interval();
     assert_eq!(world.identified, 0);
     assert_eq!(
-        world.record().properties.as_str(),
+        world.record().properties.text(),
         r#"{"cpus":"8","vendor":"acme"}"#
     );
 }

@@ -647,7 +647,7 @@ fn a_rescued_machine_runs_the_ramdisk_until_it_boots_its_disk_again() {
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::RescueWait);
     let info = &world.record().instance_info;
-    assert!(info.as_str().contains("$6$x"), "the agent is to be told");
+    assert!(info.text().contains("$6$x"), "the agent is to be told");
     world.send_heartbeat();
     world.advance(Duration::from_secs(5));
     assert_eq!(
@@ -658,7 +658,7 @@ fn a_rescued_machine_runs_the_ramdisk_until_it_boots_its_disk_again() {
     );
     assert_eq!(world.agent.rescued, 1);
     let info = &world.record().instance_info;
-    assert!(!info.as_str().contains("rescue"), "nobody needs it now");
+    assert!(!info.text().contains("rescue"), "nobody needs it now");
     assert_eq!(world.record().power_state, Some(PowerState::On));
 
     world.commands.clear();

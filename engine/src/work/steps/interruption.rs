@@ -32,8 +32,7 @@ pub(crate) fn is_abort_pending(node: &NodeRecord, flow: Flow) -> bool {
         Flow::Deploy => &node.deploy_step,
         Flow::Service => &node.service_step,
     };
-    step.as_str().contains(ABORT_AFTER)
-        && step.to_map().get(ABORT_AFTER) == Some(&Value::Bool(true))
+    step.text().contains(ABORT_AFTER) && step.to_map().get(ABORT_AFTER) == Some(&Value::Bool(true))
 }
 
 /// Whether a step is running that may have changed the machine. A step of the deploy agent counts

@@ -66,7 +66,7 @@ fn plan(state: &ClusterState, node: &NodeRecord) -> DeployPlan {
 /// Returns the root device hints that the agent uses.
 fn hints(node: &NodeRecord) -> Option<Map<String, Value>> {
     let mut places = [&node.instance_info, &node.properties].into_iter();
-    places.find_map(|all| match all.to_map().remove("root_device")? {
+    places.find_map(|all| match all.summary_map().remove("root_device")? {
         Value::Object(hints) if !hints.is_empty() => Some(hints),
         _ => None,
     })

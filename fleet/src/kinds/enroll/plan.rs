@@ -82,7 +82,7 @@ impl Planner {
         if let Some(error) = repeated.filter(|_| !self.retries_logins).and_then(refusal) {
             return Err(error);
         }
-        let (state, mut edits) = (self.state.read(), Vec::new());
+        let (state, mut edits) = (self.state.copy(), Vec::new());
         let has_new_hardware = node.is_some_and(|node| {
             ports::has_new_mac(&state, node, wanted)
                 || node.driver_info.to_map().get(CERTIFICATE_KEY) != login.info.get(CERTIFICATE_KEY)
@@ -151,7 +151,7 @@ impl Planner {
     /// Whether a run would neither send a provision request for the node nor wait for one.
     fn is_done(&self, node: &NodeRecord) -> bool {
         let has_failed = node.provision_state == ProvisionState::InspectFailed && !node.maintenance;
-        let inspection = self.inspection(&self.state.read(), node);
+        let inspection = self.inspection(&self.state.copy(), node);
         let is_inspected = matches!(inspection, Inspection::Unneeded | Inspection::Impossible(_));
         is_verified(node)
             && is_inspected

@@ -28,7 +28,7 @@ impl Login {
         .into_iter()
         .filter(|(field, _)| may_send_pull_secret(node, field))
         .find_map(|(_, info)| {
-            let info = info.to_map();
+            let info = info.summary_map();
             let secret = info
                 .get("image_pull_secret")?
                 .as_str()

@@ -5,7 +5,7 @@ use super::tree::Tree;
 use regex_lite::Regex;
 
 /// The table of features, and the check that this build can read a store at all.
-const EXEMPT: &[&str] = &["model/src/level.rs", "cluster/src/raft/state_machine.rs"];
+const EXEMPT: &[&str] = &["model/src/level.rs", "cluster/src/raft/records.rs"];
 
 /// Matches a level that is compared with a fixed one, a constant for a level, and a number that is
 /// passed as a level. Two variable levels may be compared.

@@ -1,0 +1,118 @@
+//! What [`super::values`] needs from a disk, and its implementation with a file.
+
+use super::{KvError, failed};
+use rustix::fs::FallocateFlags;
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+/// The unit of `st_blocks` in bytes, regardless of the file system's block size (`stat(2)`).
+pub(super) const STAT_BLOCK: u64 = 512;
+
+/// A sparse file. Any thread reads it; only the store's writer changes it.
+pub trait Device: Send + Sync {
+    /// Reads what one call of [`Self::write`] has written.
+    fn read(&self, offset: u64, size: usize) -> io::Result<Vec<u8>>;
+    /// Writes without a sync.
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
+    /// Makes all writes durable.
+    fn sync(&self) -> io::Result<()>;
+    /// Returns the blocks of a range to the file system, if it supports that.
+    fn discard(&self, range: Range<u64>);
+    /// Returns the length of the file.
+    fn end(&self) -> io::Result<u64>;
+    /// Returns the bytes that the file takes on disk.
+    fn disk_bytes(&self) -> u64;
+    /// Returns the free bytes of the disk.
+    fn available_bytes(&self) -> u64;
+    /// Sets whether the next start has to check all values.
+    fn set_needs_check(&self, _needed: bool) {}
+    /// Returns that flag.
+    fn needs_check(&self) -> bool {
+        false
+    }
+}
+
+/// A [`Device`] on a real disk.
+pub struct FileDevice {
+    file: File,
+    /// Exists while the file needs a check.
+    flag: PathBuf,
+}
+
+impl FileDevice {
+    /// Opens or creates the file. The caller syncs its directory.
+    pub fn open(path: &Path) -> Result<Self, KvError> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false);
+        Ok(Self {
+            file: options
+                .mode(0o600)
+                .open(path)
+                .map_err(failed("open its value file"))?,
+            flag: path.with_extension("check"),
+        })
+    }
+}
+
+/// Returns the free bytes of the disk of `path`; 0 if they are unknown.
+pub(super) fn available_bytes(path: &Path) -> u64 {
+    rustix::fs::statvfs(path).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
+impl Device for FileDevice {
+    fn read(&self, offset: u64, size: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; size];
+        let mut read = || self.file.read_exact_at(&mut bytes, offset);
+        match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+            // Raft and the session share this thread, so another one takes them over meanwhile.
+            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read)?,
+            _ => read()?,
+        }
+        Ok(bytes)
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(bytes, offset)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    fn discard(&self, Range { start, end }: Range<u64>) {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        // After a failure, the blocks are still reused for other values.
+        rustix::fs::fallocate(&self.file, flags, start, end - start).ok();
+    }
+
+    fn end(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len())
+    }
+
+    fn disk_bytes(&self) -> u64 {
+        self.file
+            .metadata()
+            .map_or(0, |file| file.blocks() * STAT_BLOCK)
+    }
+
+    fn available_bytes(&self) -> u64 {
+        available_bytes(&self.flag.with_extension(""))
+    }
+
+    fn set_needs_check(&self, needed: bool) {
+        // If this fails, the check happens after the next failed read, or once more.
+        drop(if needed {
+            fs::write(&self.flag, "")
+        } else {
+            fs::remove_file(&self.flag)
+        });
+    }
+
+    fn needs_check(&self) -> bool {
+        self.flag.exists()
+    }
+}

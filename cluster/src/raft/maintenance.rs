@@ -1,0 +1,59 @@
+//! Background work on a member's own store: the migration to the value file, and returning and
+//! reserving disk space. Each step is short, and the writes of the cluster run between the steps.
+
+use super::core::Raft;
+use super::log_store::LogStore;
+use super::usage::Usage;
+use crate::kv::Store;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// How often an idle store is checked. Its reserved space has to keep up with its growth.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+
+/// The pause between two steps, which is about as long as a step.
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// The migration needs this many times the size of the fields: a small one takes up to twice its
+/// size in the value file, and sled grows while its pages are rewritten.
+const MIGRATION_FACTOR: u64 = 4;
+
+/// Runs until Raft or the store stops. It uses Raft only to reach the state machine.
+/// `unreserved_bytes` returns the free space that the next start needs.
+pub(crate) async fn run(
+    raft: Raft,
+    store: Store,
+    log: LogStore,
+    usage: Arc<Usage>,
+    unreserved_bytes: impl Fn() -> Option<u64>,
+) -> Option<()> {
+    let maintain = || store.maintain(usage.bytes() + log.bytes() as u64);
+    let mut has_warned = false;
+    loop {
+        sleep(CHECK_EVERY).await;
+        while maintain().await.ok()? {
+            sleep(PAUSE).await;
+        }
+        let bytes = raft
+            .with_state_machine(|machine| Box::pin(std::future::ready(machine.unmigrated_bytes())));
+        let bytes = bytes.await.ok()?;
+        if bytes == 0 {
+            continue;
+        }
+        let needed_bytes = MIGRATION_FACTOR * bytes + unreserved_bytes()?;
+        if store.values().device.available_bytes() >= needed_bytes {
+            let step = || raft.with_state_machine(|machine| Box::pin(machine.migrate_some()));
+            while step().await.ok()?.ok()? {
+                maintain().await.ok()?;
+                sleep(PAUSE).await;
+            }
+            tracing::info!(bytes, "moved large records to the value file");
+        } else if !std::mem::replace(&mut has_warned, true) {
+            tracing::warn!(
+                needed_bytes,
+                "large records stay in memory until the disk has enough free space to move them"
+            );
+        }
+    }
+}

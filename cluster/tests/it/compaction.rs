@@ -1,0 +1,69 @@
+//! sled's file is replaced by a smaller one while the store is in use.
+
+use crate::support::copy;
+use baton_cluster::kv::sled::SledEngine;
+use baton_cluster::kv::{Durability, Engine, Op, Tree};
+use std::collections::BTreeMap;
+use std::path::Path;
+
+type Content = BTreeMap<(Tree, Vec<u8>), Vec<u8>>;
+
+/// Writes values of the given sizes to the store and to `expected`. Size 0 removes a key.
+fn write(engine: &mut SledEngine, expected: &mut Content, sizes: impl Iterator<Item = (u16, u16)>) {
+    let op = |(number, size): (u16, u16)| {
+        let tree = [Tree::Log, Tree::State][usize::from(number % 2)];
+        let (key, value) = (number.to_be_bytes().to_vec(), vec![1; size.into()]);
+        if size == 0 {
+            expected.remove(&(tree, key.clone()));
+            return Op::Remove { tree, key };
+        }
+        expected.insert((tree, key.clone()), value.clone());
+        Op::Put { tree, key, value }
+    };
+    engine
+        .write(sizes.map(op).collect(), Durability::Synced)
+        .unwrap();
+}
+
+/// Returns what a start would find if the process were killed now.
+fn after_a_kill(store: &Path) -> Content {
+    let dir = tempfile::tempdir().unwrap();
+    copy(store, dir.path());
+    let (mut engine, mut found) = (SledEngine::open(dir.path()).unwrap(), Content::new());
+    for tree in [Tree::Log, Tree::State] {
+        let mut visit = |key: &[u8], value: &[u8]| {
+            found.insert((tree, key.to_vec()), value.to_vec());
+            Ok(())
+        };
+        engine.load(tree, &mut visit).unwrap();
+    }
+    found
+}
+
+#[test]
+fn a_compaction_keeps_the_writes_between_its_steps() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store");
+    let (mut engine, mut expected) = (SledEngine::open(&store).unwrap(), Content::new());
+    for size in [8000, 10] {
+        for first in (0..3000).step_by(100) {
+            write(
+                &mut engine,
+                &mut expected,
+                (first..first + 100).map(|key| (key, size)),
+            );
+        }
+    }
+    let (before, mut steps) = (engine.gauge()(), 0);
+    while engine.maintain(100_000).unwrap() {
+        steps += 1;
+        let changes = (steps..3100).step_by(7).map(|key| (key, key % 3 * steps));
+        write(&mut engine, &mut expected, changes);
+        assert!(after_a_kill(&store) == expected, "step {steps}");
+    }
+    let after = engine.gauge()();
+    assert!(
+        steps > 4 && after < before / 4,
+        "{steps} steps, from {before} to {after} bytes"
+    );
+}

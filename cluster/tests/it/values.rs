@@ -1,0 +1,336 @@
+//! Large fields in the value file. These tests use config drives, which are one kind of them.
+
+use crate::backup::{backup_of, contains};
+use crate::support::*;
+use baton_cluster::backup::BackupRec;
+use baton_cluster::codec::state::encode_stored;
+use baton_cluster::codec::{Schema, encode};
+use baton_cluster::keys::{Keys, new_key};
+use baton_cluster::kv::mem::MemDisk;
+use baton_cluster::{Cluster, ClusterError, Compaction, Options, Storage};
+use baton_engine::EngineRules;
+use baton_model::command::{Command, EditNode, Reply};
+use baton_model::ids::{NodeId, WallMs};
+use baton_model::json::Json;
+use baton_model::level::LEVEL;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::record::NodeRecord;
+use baton_model::state::Stored;
+use std::io::Cursor;
+use std::os::unix::fs::MetadataExt as _;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+/// Longer than a store waits between two rounds of its background work.
+const IDLE: Duration = Duration::from_secs(3);
+
+/// A snapshot writes the changed records, and releases their former versions.
+const OFTEN: Compaction = Compaction {
+    snapshot_every: 5,
+    keep: 0,
+};
+
+/// Returns an `instance_info` of 40 to 100 KB.
+fn drive(version: u64) -> Json {
+    let text =
+        format!("drive{version:05}").repeat(4000 + usize::try_from(version % 7).unwrap() * 1000);
+    Json::parse(&format!(r#"{{"configdrive":"{text}","image":"a"}}"#)).unwrap()
+}
+
+fn id(number: u64) -> NodeId {
+    NodeId(Uuid::from_u128(number.into()))
+}
+
+fn record(number: u64, version: u64) -> NodeRecord {
+    let mut record = NodeRecord::new(id(number), "fake-hardware".into(), WallMs(1));
+    (record.serial, record.instance_info) = (number, drive(version));
+    record
+}
+
+async fn commit(cluster: &Cluster, command: Command) {
+    let reply = cluster.propose(command).await.unwrap();
+    assert!(matches!(reply, Reply::Done { .. }), "{reply:?}");
+}
+
+async fn create(cluster: &Cluster, number: u64, version: u64) {
+    commit(cluster, Command::RaiseLevel(LEVEL)).await;
+    commit(
+        cluster,
+        Command::NodeCreate(Box::new(record(number, version))),
+    )
+    .await;
+}
+
+async fn edit(cluster: &Cluster, number: u64, edit: NodeEdit) {
+    let (node, expect, edits) = (id(number), None, vec![edit]);
+    commit(
+        cluster,
+        Command::NodeEdit(EditNode {
+            node,
+            expect,
+            edits,
+        }),
+    )
+    .await;
+}
+
+fn info(cluster: &Cluster, number: u64) -> Json {
+    cluster
+        .state()
+        .read()
+        .node(id(number))
+        .unwrap()
+        .instance_info
+        .clone()
+}
+
+/// Compares the texts, because `==` would not read the disk.
+#[track_caller]
+fn assert_drive(cluster: &Cluster, number: u64, version: u64) {
+    assert!(
+        info(cluster, number).text() == drive(version).text(),
+        "node {number}"
+    );
+}
+
+fn offloaded(cluster: &Cluster) -> u64 {
+    let state = cluster.state().copy();
+    state
+        .nodes()
+        .filter_map(|node| node.instance_info.as_offloaded())
+        .count() as u64
+}
+
+async fn open(storage: &Storage, keys: &str) -> Result<Cluster, ClusterError> {
+    let options = Options {
+        compaction: OFTEN,
+        keys: Keys::parse(keys).unwrap_or_default(),
+        ..alone(storage.clone())
+    };
+    let cluster = start(options, 1).await?;
+    cluster.linearizable().await.unwrap();
+    Ok(cluster)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_power_cut_loses_no_value_while_space_is_reused() {
+    let disk = MemDisk::default();
+    let (storage, mut versions) = (Storage::Memory(disk.clone()), Vec::new());
+    for round in 0..40_u64 {
+        let cluster = open(&storage, "").await.unwrap();
+        for (number, version) in (1..).zip(&versions) {
+            assert_drive(&cluster, number, *version);
+        }
+        if round < 4 {
+            create(&cluster, round + 1, 0).await;
+            versions.push(0);
+        }
+        for step in 0..round % 13 {
+            // Versions repeat, so that nodes share them and removed ones return.
+            let (index, version) = (step % versions.len() as u64, (round + step * step) % 11);
+            edit(&cluster, index + 1, NodeEdit::InstanceInfo(drive(version))).await;
+            versions[usize::try_from(index).unwrap()] = version;
+            if (round + step) % 3 == 0 {
+                sleep(IDLE).await;
+            }
+        }
+        disk.cut_power(usize::try_from(round).unwrap() % 4);
+        cluster.shutdown().await;
+    }
+    let end = disk.device().end().unwrap();
+    assert!((40_000..2_000_000).contains(&end), "{end}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn equal_values_are_stored_once_and_read_only_on_demand() {
+    let disk = MemDisk::default();
+    let storage = Storage::Memory(disk.clone());
+    let cluster = open(&storage, "").await.unwrap();
+    for number in 1..=10 {
+        create(&cluster, number, 0).await;
+    }
+    cluster.shutdown().await;
+    let cluster = open(&storage, "").await.unwrap();
+    create(&cluster, 11, 0).await;
+    for number in 1..=11 {
+        edit(
+            &cluster,
+            number,
+            NodeEdit::ResourceClass(Some("large".into())),
+        )
+        .await;
+    }
+    sleep(IDLE).await;
+    assert_eq!(disk.device().disk_bytes(), drive(0).len() as u64);
+    assert_eq!((offloaded(&cluster), disk.value_reads()), (11, 0));
+    assert_drive(&cluster, 11, 0);
+    assert_eq!(disk.value_reads(), 1);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_blocks_of_removed_values_return_to_the_file_system() {
+    let dir = tempfile::tempdir().unwrap();
+    let bytes = || dir.path().join("values").metadata().unwrap().blocks() * 512;
+    let cluster = open(&Storage::Directory(dir.path().into()), "")
+        .await
+        .unwrap();
+    for number in 1..=40 {
+        create(&cluster, number, number).await;
+    }
+    eventually("the values on disk", || (bytes() > 2_000_000).then_some(())).await;
+    for number in 1..40 {
+        edit(&cluster, number, NodeEdit::InstanceInfo(Json::EMPTY)).await;
+    }
+    eventually("their removal", || (bytes() < 700_000).then_some(())).await;
+    assert_drive(&cluster, 40, 40);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_arrive_in_snapshots_and_backups() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut founders = Founders::start(3, directories(dir.path()), OFTEN).await;
+    let leader = founders.leader().await;
+    let absent = leader % 3 + 1;
+    founders.stop(absent).await;
+    for number in 1..=30 {
+        create(founders.get(leader), number, number).await;
+    }
+    let check = async |cluster: &Cluster| {
+        cluster.linearizable().await.unwrap();
+        assert_eq!(offloaded(cluster), 30);
+        (1..=30).for_each(|number| assert_drive(cluster, number, number));
+    };
+    founders.restart(absent).await.unwrap();
+    check(founders.get(absent)).await;
+    assert!(
+        founders.sinks[&absent]
+            .resets
+            .load(std::sync::atomic::Ordering::Relaxed)
+            > 0
+    );
+    founders.stop(absent).await;
+    founders.restart(absent).await.unwrap();
+    let backup = Cursor::new(backup_of(founders.get(absent)).await);
+    founders.stop_all().await;
+
+    let address = address();
+    let target = || options("new", Storage::Directory(dir.path().join("new")), &address);
+    Cluster::restore(target(), env(8), &EngineRules, backup)
+        .await
+        .unwrap();
+    let cluster = start(target(), 9).await.unwrap();
+    check(&cluster).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_get_a_first_and_then_another_encryption_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let storage = Storage::Directory(dir.path().into());
+    let (old, new) = (new_key(), new_key());
+    for (last, keys) in (1..).zip(["", &old, &format!("{new}\n{old}"), &new]) {
+        let cluster = open(&storage, keys).await.unwrap();
+        create(&cluster, last, last).await;
+        (1..=last).for_each(|number| assert_drive(&cluster, number, number));
+        cluster.shutdown().await;
+        let file = std::fs::read(dir.path().join("values")).unwrap();
+        assert_eq!(
+            file.windows(6).any(|part| part == b"drive0"),
+            keys.is_empty()
+        );
+    }
+    assert!(!contains(dir.path(), b"drive00002"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_value_is_never_served() {
+    let dir = tempfile::tempdir().unwrap();
+    let (storage, path) = (
+        Storage::Directory(dir.path().into()),
+        dir.path().join("values"),
+    );
+    let is_unusable =
+        async || matches!(open(&storage, "").await, Err(ClusterError::Unusable { .. }));
+    let cluster = open(&storage, "").await.unwrap();
+    create(&cluster, 1, 1).await;
+    cluster.shutdown().await;
+    drop(cluster);
+    let mut file = std::fs::read(&path).unwrap();
+    std::fs::remove_file(&path).unwrap();
+    assert!(is_unusable().await);
+
+    file[100] ^= 1;
+    std::fs::write(&path, &file).unwrap();
+    let cluster = open(&storage, "").await.unwrap();
+    catch_unwind(AssertUnwindSafe(|| info(&cluster, 1).to_map())).unwrap_err();
+    assert!(cluster.failed().await.what.contains("checksum"));
+    cluster.shutdown().await;
+    drop(cluster);
+    assert!(is_unusable().await);
+
+    file[100] ^= 1;
+    std::fs::write(&path, &file).unwrap();
+    let cluster = open(&storage, "").await.unwrap();
+    assert_drive(&cluster, 1, 1);
+    cluster.shutdown().await;
+}
+
+/// Returns a backup of feature level 1.
+fn old_backup(nodes: u64) -> Vec<u8> {
+    let node = |number| encode_stored(&Stored::Node(record(number, number).into())).unwrap();
+    let records = Vec::from_iter((1..=nodes).map(node));
+    let crc = crc32fast::hash(&records.concat());
+    let frames = [
+        BackupRec::Head {
+            cluster: Uuid::from_u128(7),
+            last_applied: Some(samples::log_id(999).into()),
+            at_ms: 1,
+            host: "old".to_owned(),
+        },
+        BackupRec::Part(records.into_iter().map(Into::into).collect()),
+        BackupRec::End {
+            parts: 1,
+            records: nodes,
+            crc,
+        },
+    ];
+    frames
+        .map(|frame| encode(Schema::BACKUP, &frame).unwrap())
+        .concat()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_migration_waits_for_disk_space_and_survives_power_cuts() {
+    const NODES: u64 = 80;
+    let (disk, address) = (MemDisk::default(), address());
+    let target = || options("new", Storage::Memory(disk.clone()), &address);
+    let backup = Cursor::new(old_backup(NODES));
+    Cluster::restore(target(), env(8), &EngineRules, backup)
+        .await
+        .unwrap();
+    disk.set_available_bytes(10 << 20);
+    let mut cluster = start(target(), 9).await.unwrap();
+    sleep(10 * IDLE).await;
+    assert_eq!(
+        (cluster.state().read().level(), offloaded(&cluster)),
+        (LEVEL, 0)
+    );
+
+    disk.set_available_bytes(u64::MAX);
+    let mut cuts = 0;
+    while let before @ ..NODES = offloaded(&cluster) {
+        eventually("a step", || (offloaded(&cluster) > before).then_some(())).await;
+        disk.cut_power(cuts % 3);
+        cluster.shutdown().await;
+        cuts += 1;
+        assert!(cuts < 40, "no progress");
+        cluster = start(target(), 9).await.unwrap();
+        (1..=NODES).for_each(|number| assert_drive(&cluster, number, number));
+    }
+    assert!(cuts > 3, "{cuts}");
+    cluster.shutdown().await;
+}
