@@ -103,7 +103,7 @@ impl Conversation<'_> {
         path: &Uri,
         body: Option<Bytes>,
     ) -> Result<HttpResponse, BmcError> {
-        if *method != Method::GET && self.shared.is_read_only.load(Ordering::Relaxed) {
+        if *method != Method::GET && self.is_read_only() {
             return Err(self.unsupported(ONLY_READS));
         }
         if self.retries_reads {
@@ -248,6 +248,10 @@ impl Conversation<'_> {
                 _ => return Ok(response),
             }
         }
+    }
+
+    pub(super) fn is_read_only(&self) -> bool {
+        self.shared.is_read_only.load(Ordering::Relaxed)
     }
 
     /// Returns the authentication type for this BMC.

@@ -83,6 +83,12 @@ impl Conversation<'_> {
         let may_need_basic =
             history.with(self.target, |account| account.may_need_basic(self.target));
         let sessions = self.sessions_path().await?;
+        // A read-only client sends a wrong password only once, so the service root decides how.
+        if self.is_read_only() && may_fall_back && may_need_basic && self.link.sessions.is_none() {
+            self.link.login = LoginMethod::Basic;
+            return Ok(());
+        }
+        let may_need_basic = may_need_basic && !self.is_read_only();
         let body = serde_json::json!({
             "UserName": self.target.username.as_deref().unwrap_or_default(),
             "Password": self.target.password.expose(),

@@ -5,10 +5,14 @@ use super::Calls as _;
 use super::fake::{FakeBmc, error, error_body};
 use super::server::{Reply, Server, http_response};
 use super::{BUDGET, PASSWORD, client, target};
+use baton_bmc::client::BmcClient;
+use baton_bmc::read_only::ReadOnly;
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
+use baton_model::driver::BmcTarget;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction, PowerRead, PowerReading,
 };
+use baton_model::port::machine::Machines as _;
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -555,5 +559,34 @@ async fn the_retry_of_a_password_that_was_refused_in_both_ways_is_one_login() {
         let mut seen = server.take_requests();
         seen.retain(|one| one.method == "POST" || one.header("authorization").is_some());
         assert_eq!(seen.len(), logins);
+    }
+}
+
+fn read_only_client() -> ReadOnly {
+    let ipmi = Arc::new(crate::ipmi_sim::client());
+    ReadOnly::new(BmcClient::new(RedfishConfig::default(), ipmi))
+}
+
+#[tokio::test]
+async fn a_read_only_client_sends_a_wrong_password_once() {
+    for (offers_sessions, root_is_open) in [(true, true), (false, true), (true, false)] {
+        let bmc = FakeBmc::new();
+        bmc.state().offers_sessions = offers_sessions;
+        bmc.state().root_is_open = root_is_open;
+        let server = Server::plain(bmc.handler()).await;
+        let [wrong, right] = ["wrong", PASSWORD].map(|password| {
+            let info = json!({"redfish_password": password});
+            BmcTarget::Redfish(target(&server.origin, info))
+        });
+        let gate = read_only_client();
+        let read = gate.call(&wrong, &Call::ReadPower, BUDGET).await;
+        assert!(matches!(read, Err(BmcError::Refused { .. })), "{read:?}");
+        let mut seen = server.take_requests();
+        seen.retain(|one| one.method == "POST" || one.header("authorization").is_some());
+        assert_eq!(seen.len(), 1, "{seen:?}");
+
+        let gate = read_only_client();
+        let read = gate.call(&right, &Call::ReadPower, BUDGET).await;
+        assert!(read.is_ok(), "{read:?}");
     }
 }
