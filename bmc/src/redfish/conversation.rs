@@ -204,8 +204,10 @@ impl Conversation<'_> {
                         return Err(self.session_is_over());
                     }
                     if had_session && !logged_in_again {
-                        // The request was refused, so repeating it is safe.
-                        if is_over {
+                        // The request was refused, so repeating it is safe. A 401 can also mean
+                        // that the account lacks a right, and a read-only client must not leave
+                        // that session open beside the new one.
+                        if is_over && !self.is_read_only() {
                             self.link.session = None;
                         } else {
                             Box::pin(self.log_out()).await;

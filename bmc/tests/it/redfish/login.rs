@@ -590,3 +590,22 @@ async fn a_read_only_client_sends_a_wrong_password_once() {
         assert!(read.is_ok(), "{read:?}");
     }
 }
+
+#[tokio::test]
+async fn a_read_only_client_has_one_session_after_a_401_for_a_resource() {
+    let bmc = FakeBmc::new();
+    let handler = bmc.handler();
+    let server = Server::plain(move |seen| match seen.path.as_str() {
+        "/redfish/v1/Managers/BMC" => http_response(401, &[], ""),
+        _ => handler(seen),
+    })
+    .await;
+    let target = BmcTarget::Redfish(target(&server.origin, json!({})));
+    let gate = read_only_client();
+    assert!(gate.call(&target, &Call::ReadPower, BUDGET).await.is_ok());
+    let denied = Call::ReadResource("/redfish/v1/Managers/BMC".into());
+    assert!(gate.call(&target, &denied, BUDGET).await.is_err());
+    assert_eq!(bmc.state().sessions.len(), 1);
+    gate.close(BUDGET).await;
+    assert!(bmc.state().sessions.is_empty());
+}
