@@ -10,8 +10,8 @@ use baton_admin_types::OBSERVING_HEADER;
 use baton_model::secret::Secret;
 use subtle::ConstantTimeEq as _;
 
-const REFUSAL: &str = "This is `baton observe`, which only reads and changes nothing. Send the request to the \
-                       service that manages the machines.";
+const REFUSAL: &str = "This is `baton observe`, which only reads and changes nothing, and shows no raw \
+                       Redfish resources. Send the request to the service that manages the machines.";
 
 /// The `POST` routes below `/admin/v1/nodes/{node}` that only read from the BMC.
 const READS: [&str; 3] = ["sync", "power/read", "firmware/read"];
@@ -44,7 +44,9 @@ pub(crate) async fn guard<B, A: Future<Output = Response>>(
 fn is_allowed<B>(token: &Secret<String>, request: &Request<B>) -> bool {
     let of_node = request.uri().path().strip_prefix("/admin/v1/nodes/");
     let of_node = of_node.and_then(|rest| rest.split_once('/'));
-    request.method().is_safe()
+    // Secrets in raw Redfish resources are not masked, and all users of the host can connect.
+    let is_raw = of_node.is_some_and(|(_, action)| action == "redfish");
+    (request.method().is_safe() && !is_raw)
         || of_node.is_some_and(|(_, action)| READS.contains(&action))
         || token_of(request.headers())
             .is_some_and(|shown| shown.ct_eq(token.expose().as_bytes()).into())

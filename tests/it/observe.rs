@@ -254,7 +254,8 @@ fn send_every_route(port: u16, seed: u64) {
             matches!(method, "GET" | "HEAD") || path.ends_with("/read") || path.ends_with("/sync");
         let is_refused = response[9..].starts_with("403") && response.contains("only reads");
         let what = format!("seed {seed}: {method} {path}: {response}");
-        assert_ne!(is_read, is_refused, "{what}");
+        let is_raw = pattern.ends_with("{node}/redfish");
+        assert_ne!(is_read && !is_raw, is_refused, "{what}");
         assert!(
             response.contains("x-baton-observing: true") && !response.contains(PASSWORD),
             "{what}"
