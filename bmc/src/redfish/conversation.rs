@@ -96,7 +96,7 @@ fn is_transient_failure(result: &Result<HttpResponse, BmcError>) -> bool {
 impl Conversation<'_> {
     /// Sends a request with the configured BMC credentials and checks the status. A returned
     /// response is 2xx, or a 4xx or 5xx that the caller has to interpret. It is never 3xx, 401, 429
-    /// or 503.
+    /// or 503, except that a read-only client gets a 401 that concerns only this resource.
     pub(super) async fn request(
         &mut self,
         method: &Method,
@@ -199,6 +199,13 @@ impl Conversation<'_> {
                     if !is_over && (is_authenticated || self.scope.bound_to.is_some()) {
                         return Ok(response);
                     }
+                    // Some BMCs send 401 for a resource that a read-only account may not read.
+                    if self.is_read_only()
+                        && self.link.session.is_some()
+                        && (!had_session || Box::pin(self.can_read_system(&credentials)).await?)
+                    {
+                        return Ok(response);
+                    }
                     if self.scope.bound_to.is_some() {
                         self.link.session = None;
                         return Err(self.session_is_over());
@@ -250,6 +257,17 @@ impl Conversation<'_> {
                 _ => return Ok(response),
             }
         }
+    }
+
+    /// Tests a session without a new login. Returns `false` if the system's path is not known yet.
+    async fn can_read_system(&mut self, token: &Credentials) -> Result<bool, BmcError> {
+        let Some(system) = self.link.system.clone() else {
+            return Ok(false);
+        };
+        let response = self
+            .fetch(&Method::GET, &system, token, &None, RepeatSafety::Harmless)
+            .await?;
+        Ok(response.status.is_success())
     }
 
     pub(super) fn is_read_only(&self) -> bool {

@@ -602,9 +602,13 @@ async fn a_read_only_client_has_one_session_after_a_401_for_a_resource() {
     .await;
     let target = BmcTarget::Redfish(target(&server.origin, json!({})));
     let gate = read_only_client();
-    assert!(gate.call(&target, &Call::ReadPower, BUDGET).await.is_ok());
     let denied = Call::ReadResource("/redfish/v1/Managers/BMC".into());
-    assert!(gate.call(&target, &denied, BUDGET).await.is_err());
+    for call in [&denied, &Call::ReadPower, &denied, &Call::ReadPower] {
+        gate.call(&target, call, BUDGET).await.expect("no refusal");
+    }
+    assert_eq!(bmc.state().sessions_made, 1);
+    bmc.state().sessions.clear();
+    assert!(gate.call(&target, &Call::ReadPower, BUDGET).await.is_ok());
     assert_eq!(bmc.state().sessions.len(), 1);
     gate.close(BUDGET).await;
     assert!(bmc.state().sessions.is_empty());
