@@ -120,7 +120,9 @@ impl ReadOnly {
         }
         let left = deadline.saturating_duration_since(Instant::now());
         let result = self.client.call(&target, call, left).await;
-        if let Err(refusal @ BmcError::Refused { .. }) = &result {
+        if let Err(refusal @ (BmcError::Refused { .. } | BmcError::PasswordChangeRequired { .. })) =
+            &result
+        {
             login.refusal = Some(refusal.clone());
         }
         result

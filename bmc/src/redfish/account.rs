@@ -32,11 +32,11 @@ impl Conversation<'_> {
                     None => continue,
                 },
             };
-            return Err(BmcError::PasswordChangeRequired {
+            return Err(self.remember_refusal(BmcError::PasswordChangeRequired {
                 bmc: self.name(),
                 account,
                 session: self.open_session(),
-            });
+            }));
         }
         Ok(())
     }

@@ -144,11 +144,22 @@ impl Conversation<'_> {
         if self.target.username.is_none() {
             reason = format!("{reason}; redfish_username is not set").into();
         }
-        BmcError::Refused {
+        self.remember_refusal(BmcError::Refused {
             bmc: self.name(),
             username: self.target.username.clone().unwrap_or_default(),
             reason,
+        })
+    }
+
+    /// Stops further logins of a read-only client. The gate does not see every refusal, because
+    /// reads of optional resources ignore errors.
+    pub(super) fn remember_refusal(&self, error: BmcError) -> BmcError {
+        if self.is_read_only() {
+            let refusal = Some(Box::new(error.clone()));
+            let history = &self.shared.login_history;
+            history.with(self.target, |account| account.refusal = refusal);
         }
+        error
     }
 
     /// Returns the error for a response with a status that the caller did not expect.

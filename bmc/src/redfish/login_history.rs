@@ -2,6 +2,7 @@
 //! not kept in the `Link`, because the `Link` is replaced when the password changes.
 
 use baton_model::driver::redfish::RedfishTarget;
+use baton_model::machine::BmcError;
 use baton_model::secret::Secret;
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
@@ -23,6 +24,8 @@ pub(super) struct Account {
     pub(super) refused_at: Option<Instant>,
     /// The password that was last refused both for a session and for basic authentication.
     pub(super) refused_twice: Option<Secret<Box<str>>>,
+    /// Why a read-only client no longer uses this account.
+    pub(super) refusal: Option<Box<BmcError>>,
 }
 
 impl Account {

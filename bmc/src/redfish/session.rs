@@ -41,6 +41,12 @@ impl Conversation<'_> {
         if self.target.username.is_none() {
             return Ok(None);
         }
+        if self.is_read_only() {
+            let history = &self.shared.login_history;
+            if let Some(refusal) = history.with(self.target, |account| account.refusal.clone()) {
+                return Err(*refusal);
+            }
+        }
         let session = self.link.session.as_ref();
         if self.scope.bound_to.is_none()
             && session.is_some_and(|session| session.since.elapsed() > SESSION_AGE_MAX)
@@ -105,7 +111,10 @@ impl Conversation<'_> {
             )
             .await?;
         // A BMC that opens no session for an expired password must still take its change.
-        if self.check_expiry(&response).is_err() {
+        if let Err(expired) = self.check_expiry(&response) {
+            if self.is_read_only() {
+                return Err(expired);
+            }
             self.basic_this_call = true;
             return Ok(());
         }

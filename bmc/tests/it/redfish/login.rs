@@ -613,3 +613,29 @@ async fn a_read_only_client_has_one_session_after_a_401_for_a_resource() {
     gate.close(BUDGET).await;
     assert!(bmc.state().sessions.is_empty());
 }
+
+#[tokio::test]
+async fn a_read_only_client_remembers_a_refusal_that_a_read_ignores() {
+    for id in ["Base.1.8.NoValidSession", "Base.1.8.PasswordChangeRequired"] {
+        let (bmc, is_locked) = (FakeBmc::new(), AtomicBool::new(false));
+        let system = json!({"Links": {"Chassis": [{"@odata.id": "/redfish/v1/Chassis/1"}]}});
+        let server = Server::plain(move |seen| {
+            // Only the optional read of the network cards asks for the chassis.
+            is_locked.fetch_or(seen.path.contains("/Chassis/"), Ordering::Relaxed);
+            match (is_locked.load(Ordering::Relaxed), seen.line().as_str()) {
+                (true, "POST /redfish/v1/SessionService/Sessions") => error(401, id, "no"),
+                (true, _) => http_response(401, &[], ""),
+                (false, "GET /redfish/v1/Systems/1") => super::fake::json_response(&system),
+                (false, _) => bmc.respond(seen),
+            }
+        })
+        .await;
+        let target = BmcTarget::Redfish(target(&server.origin, json!({})));
+        let gate = read_only_client();
+        drop(gate.call(&target, &Call::ReadFirmware, BUDGET).await);
+        assert!(gate.call(&target, &Call::ReadPower, BUDGET).await.is_err());
+        let mut seen = server.take_requests();
+        seen.retain(|one| one.method == "POST" || one.header("authorization").is_some());
+        assert_eq!(seen.len(), 2, "one accepted and one refused: {seen:?}");
+    }
+}
