@@ -251,7 +251,9 @@ impl Conversation<'_> {
         let Some(session) = self.link.session.take() else {
             return;
         };
-        if let Some(location) = session.location {
+        if let Some(location) = session.location
+            && (!self.is_read_only() || location.path().contains(SESSIONS_SEGMENT))
+        {
             let token = Some((X_AUTH_TOKEN, session.token));
             let ended = self.fetch(
                 &Method::DELETE,

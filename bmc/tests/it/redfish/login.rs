@@ -639,3 +639,22 @@ async fn a_read_only_client_remembers_a_refusal_that_a_read_ignores() {
         assert_eq!(seen.len(), 2, "one accepted and one refused: {seen:?}");
     }
 }
+
+#[tokio::test]
+async fn a_read_only_client_deletes_no_location_that_is_not_a_session() {
+    let bmc = FakeBmc::new();
+    let server = Server::plain(move |seen| match bmc.respond(seen) {
+        Reply::Bytes(bytes) if seen.method == "POST" => {
+            let text = String::from_utf8_lossy(&bytes);
+            Reply::Bytes(text.replace("/Sessions/", "/Accounts/").into())
+        }
+        other => other,
+    })
+    .await;
+    let target = BmcTarget::Redfish(target(&server.origin, json!({})));
+    let gate = read_only_client();
+    assert!(gate.call(&target, &Call::ReadPower, BUDGET).await.is_ok());
+    gate.close(BUDGET).await;
+    let seen = server.take_requests();
+    assert!(seen.iter().all(|one| one.method != "DELETE"), "{seen:?}");
+}
