@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use std::error::Error;
 use std::path::Path;
 use std::sync::Once;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt as _;
@@ -74,6 +75,8 @@ pub(crate) struct Client {
     pub(crate) unix_user: Option<String>,
     /// Completed when the user knows that the server is `baton observe`.
     pub(crate) observer_noted: Once,
+    /// Whether `send` has received status 401, with any body.
+    pub(crate) was_refused: AtomicBool,
 }
 
 impl Client {
@@ -110,6 +113,7 @@ impl Client {
             credentials: None,
             unix_user: None,
             observer_noted: Once::new(),
+            was_refused: AtomicBool::new(false),
         }
     }
 
@@ -162,6 +166,9 @@ impl Client {
         let request = self.request(&method, path, &body.unwrap_or_default());
         let exchange = async {
             let response = self.http.exchange(request).await?;
+            if response.status == 401 {
+                self.was_refused.store(true, Ordering::Relaxed);
+            }
             if response.headers.contains_key(OBSERVING_HEADER) {
                 self.observer_noted
                     .call_once(|| output::print_error(OBSERVING));

@@ -8,6 +8,7 @@ use baton_model::hardware::{DeployInterface, HardwareType, Slot, general_interfa
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 /// The fields of a node that are read again and again.
 const CHANGING: &str =
@@ -46,6 +47,12 @@ impl IronicReader {
 
     /// Returns the fields of all nodes that change in daily use.
     pub(crate) async fn states(&self) -> Result<Vec<Value>, ClientError> {
+        // Repeating a refused login could lock the account.
+        if self.client.client.was_refused.load(Ordering::Relaxed) {
+            return Err(ClientError::new(
+                "Ironic has refused the credentials; start the command again with valid ones",
+            ));
+        }
         let query = format!("{CHANGING}{}", self.children);
         self.client.list_all("nodes", &query).await
     }
@@ -146,6 +153,29 @@ impl IronicNode {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn credentials_that_ironic_refuses_are_not_sent_again() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            for (status, body) in [(503, "{}"), (200, "{}"), (401, "<html>"), (200, "{}")] {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
+                let response = format!("HTTP/1.1 {status} X\r\nConnection: close\r\n\r\n{body}");
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        let ironic = IronicReader {
+            client: IronicLogin::default().client(&url).unwrap(),
+            children: "",
+        };
+        for succeeds in [false, true, false, false] {
+            assert_eq!(ironic.states().await.is_ok(), succeeds);
+        }
+    }
 
     #[test]
     fn each_obstacle_to_a_move_is_named_and_the_machine_is_still_observed() {
