@@ -323,11 +323,13 @@ fn bad_input_ends_an_observation_before_any_login() {
         ("nodes", "--yes trusts the certificates"),
         ("http://127.0.0.1:1", "--username"),
         ("http://[ --username a", "the URL of Ironic"),
+        ("http://a:only-to-read@[ --username a", "OS_PASSWORD"),
+        ("a:only-to-read@ironic", "OS_PASSWORD"),
     ] {
         let output = fleet.command(arguments).output().unwrap();
         let text = String::from_utf8_lossy(&output.stderr);
         assert!(
-            output.status.code() == Some(1) && text.contains(cause),
+            output.status.code() == Some(1) && text.contains(cause) && !text.contains(PASSWORD),
             "{arguments}: {text}"
         );
     }

@@ -79,6 +79,12 @@ impl ObserveArgs {
     }
 
     pub(super) async fn read(&self) -> Result<Source, ClientError> {
+        // Errors and the report quote the source, also if it is a malformed URL.
+        if self.source.contains('@') && !Path::new(&self.source).exists() {
+            return Err(ClientError::new(
+                "the source must be an existing file, or a URL without `USER:PASSWORD@`; for Ironic, set OS_USERNAME and OS_PASSWORD",
+            ));
+        }
         if self.source.starts_with("http://") || self.source.starts_with("https://") {
             return self.read_ironic().await;
         }
