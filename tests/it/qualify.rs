@@ -274,6 +274,29 @@ fn refusals_change_nothing_and_a_power_off_wins() {
     assert_eq!((settings(&farm, 0), farm.edges()), (expected, 6));
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_child_that_is_added_meanwhile_stays_on() {
+    let site = Site::start("1");
+    let farm = site.farm(0, 2, "supermicro");
+    let [parent, child] = [0, 1].map(|number| site.enroll_machine(&farm, number));
+    start_from_disk(&site, &child);
+    let before = settings(&farm, 1);
+    // The qualification then waits in `one-time-boot`.
+    farm.inject(0, Fault::KeepsBootDevice).unwrap();
+    let mut command = site.command(&format!("{parent} --level boot -y"));
+    let waiting = Running(command.spawn().unwrap());
+    let node = site.node(&parent, |node| node["power_state"] == "power on");
+    let patch = json!([
+        {"op": "add", "path": "/parent_node", "value": node["uuid"]},
+        {"op": "add", "path": "/instance_uuid", "value": uuid::Uuid::from_u128(7)},
+    ]);
+    site.send("PATCH", &format!("/v1/nodes/{child}"), &patch);
+    send_signal(waiting.0.id(), Signal::KILL).unwrap();
+    restored_node(&site, &parent);
+    assert_eq!(settings(&farm, 1), before);
+}
+
 /// Gives each machine a fault, and asserts the checks that fail. The first `ipmi` have IPMI. Those
 /// that can log in are replayed too.
 fn assert_failures(ipmi: u32, cases: &[(Value, &str, &str)]) {

@@ -32,7 +32,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
-use subject::{RETRIES, Subject};
+use subject::{RETRIES, SHARES_POWER, Subject, shares_power};
 use tokio::sync::mpsc;
 
 /// Large servers need ten minutes from the power-on to the agent's call.
@@ -82,7 +82,6 @@ fn options(request: &QualifyRequest) -> Result<Options, String> {
 
 /// Returns why the node cannot be qualified at this level.
 fn obstacle(state: &ClusterState, node: &NodeRecord, level: Level) -> Option<&'static str> {
-    let is_supplied = |one: &NodeRecord| one.parent_node.is_some() && !one.has_own_supply();
     Some(if !PowerDriver::of(node).has_bmc() {
         "it has no BMC"
     } else if Saved::of(node).is_some() {
@@ -101,8 +100,8 @@ fn obstacle(state: &ClusterState, node: &NodeRecord, level: Level) -> Option<&'s
         "it is in maintenance"
     } else if node.disable_power_off {
         "it has disable_power_off"
-    } else if is_supplied(node) || state.children_of(node.id).next().is_some() {
-        "its parent or child nodes would be switched too"
+    } else if shares_power(state, node) {
+        SHARES_POWER
     } else {
         return None;
     })

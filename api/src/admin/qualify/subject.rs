@@ -14,6 +14,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use baton_model::precondition::Precondition;
 use baton_model::rollout::Guard;
+use baton_model::state::ClusterState;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,6 +29,13 @@ pub(super) const WORK_LIMIT: Duration = Duration::from_mins(15);
 pub(super) const RETRIES: Range<u8> = 0..3;
 /// Enough for one machine of each model. It bounds the memory for transcripts.
 const CLAIMS_MAX: usize = 16;
+
+pub(super) const SHARES_POWER: &str = "its parent or child nodes would be switched too";
+
+pub(super) fn shares_power(state: &ClusterState, node: &NodeRecord) -> bool {
+    let is_supplied = node.parent_node.is_some() && !node.has_own_supply();
+    is_supplied || state.children_of(node.id).next().is_some()
+}
 
 /// The nodes that this conductor qualifies or restores.
 #[derive(Default)]
@@ -219,7 +227,11 @@ impl Subject {
 
     /// Changes the power, and returns the time until the conductor saw the new state.
     pub(super) async fn switch(&self, request: PowerRequest) -> Result<Duration, Refused> {
-        self.idle().await?;
+        let node = self.idle().await?;
+        // The node can have got a parent or a child since the qualification began.
+        if shares_power(&self.ports().state.read(), &node) {
+            return Err(Refused::new(412, SHARES_POWER));
+        }
         let began = Instant::now();
         self.send(Request::Power(request)).await?;
         let (node, took) = (self.idle().await?, began.elapsed());
