@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Lower-case substrings of the names of sensitive properties, each with the kind of its value.
-const NAMES: [(&str, Kind); 31] = [
+const NAMES: [(&str, Kind); 42] = [
     ("imagename", Kind::Word),
     ("authorization", Kind::Word),
     ("httpheaders", Kind::Word),
@@ -33,13 +33,24 @@ const NAMES: [(&str, Kind); 31] = [
     ("wwn", Kind::Word),
     ("wwpn", Kind::Word),
     ("durablename", Kind::Word),
+    ("keystring", Kind::Word),
+    ("ipmikey", Kind::Word),
+    ("v3key", Kind::Word),
+    ("ppid", Kind::Word),
+    ("servername", Kind::Word),
+    ("racname", Kind::Word),
+    ("initiatorname", Kind::Word),
+    ("sasaddress", Kind::Word),
     ("uuid", Kind::Uuid),
+    ("guid", Kind::Uuid),
     ("macaddress", Kind::Mac),
     ("networkaddress", Kind::Mac),
     ("sku", Kind::Tag),
     ("address", Kind::Address),
     ("gateway", Kind::Address),
     ("nameserver", Kind::Address),
+    ("dns", Kind::Address),
+    ("userip", Kind::Address),
 ];
 
 /// Generic values that a sensitive property can also have. They identify nothing and are kept.
@@ -269,6 +280,28 @@ mod tests {
         }
         assert_eq!(system["MACAddress"], system["PermanentMACAddress"]);
         assert_eq!(system["SKU"], system["Oem"]["Dell"]["ServiceTag"]);
+    }
+
+    #[test]
+    fn the_identifiers_and_keys_of_vendors_are_replaced() {
+        for (name, value) in [
+            // Dell encodes the service tag in it.
+            ("smbiosGUID", "44454c4c-4200-1043-8031-c1c04f323334"),
+            ("PPID", "CN0ABC12345"),
+            ("NIC.1.DNSRacName", "idrac-db"),
+            ("ServerName", "db1.example.org"),
+            ("NvmeOfInitiatorName", "nqn.2015-02.com.hpe:uefi-cz1234567"),
+            ("SASAddress", "5000000000ABCDEF"),
+            ("KeyString", "DHHC-1:00:planted:"),
+            ("Users.2.IPMIKey", "0123ABCD"),
+            ("Users.2.SHA1v3Key", "0123ABCD"),
+            ("IPv4.1.DNS1", "10.1.2.3"),
+            ("UserIP", "10.1.2.3"),
+        ] {
+            let mut resource = json!({name: value});
+            Redactor::of(std::iter::once(&resource)).redact(&mut resource);
+            assert!(!resource.to_string().contains(value), "{resource}");
+        }
     }
 
     #[test]
