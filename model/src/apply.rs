@@ -43,6 +43,7 @@ use crate::object::Kind;
 use crate::object::rules::{check_lock, check_release};
 use crate::outbox::EventStatus;
 use crate::port::work::WorkRules;
+use crate::qualification::check_keeps_machine;
 use crate::state::{Change, ClusterState, ConductorStatus, OutboxEvent, Replied};
 use std::sync::Arc;
 
@@ -251,6 +252,11 @@ impl Entry<'_> {
             }
             change.apply(&mut record);
         }
+        if self.state.has(Feature::Qualification)
+            && let Some(old) = self.state.node(record.id)
+        {
+            check_keeps_machine(old, Some(&record)).map_err(Refusal::Rule)?;
+        }
         self.check_unique(&record)?;
         self.check_parent(&record)?;
         if record.chassis_uuid != before.1 {
@@ -275,6 +281,9 @@ impl Entry<'_> {
         if let Some(precondition) = command.precondition {
             let checked = self.state.check_precondition(precondition, &record);
             checked.map_err(Refusal::Rule)?;
+        }
+        if self.state.has(Feature::Qualification) {
+            check_keeps_machine(&record, None).map_err(Refusal::Rule)?;
         }
         check_deletable(&record, command.available_too).map_err(Refusal::Rule)?;
         check_lock(self.state, &record)?;

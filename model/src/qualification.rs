@@ -1,10 +1,13 @@
 //! Qualification tests one machine for what baton relies on (ADR 61). This module has its checks,
 //! and what it saves in the node record before it changes anything.
 
+use crate::endpoint::MachineKey;
+use crate::hardware::bmc_target;
 use crate::ids::WallMs;
 use crate::json::Json;
 use crate::machine::BootState;
-use crate::node::edit::{NodeEdit, QUALIFICATION};
+use crate::node::edit::{NodeEdit, QUALIFICATION, Refused};
+use crate::node::provision::ProvisionState::{CleanWait, Cleaning};
 use crate::node::record::NodeRecord;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -71,6 +74,8 @@ pub enum Verdict {
 pub struct Saved {
     /// When the qualification began, which also identifies it.
     pub since: WallMs,
+    /// The node's [`fingerprint`] at that time.
+    pub fingerprint: String,
     /// The operator's pin. A qualification pins the node to the conductor that runs it.
     pub pin: Option<Box<str>>,
     /// Set before the first change of the machine.
@@ -105,4 +110,33 @@ impl Saved {
     pub fn edit(&self) -> NodeEdit {
         NodeEdit::Qualification(json!(self).as_object().map(Json::from_map))
     }
+}
+
+/// Identifies the node's driver and the machine that it addresses, but not the credentials.
+#[must_use]
+pub fn fingerprint(node: &NodeRecord) -> String {
+    let target = bmc_target(node).ok();
+    let key = target.and_then(|target| MachineKey::of(node.id, &target));
+    format!("{} {:x}", node.driver, key.map_or(0, |key| key.0))
+}
+
+/// Refuses to separate a node from a machine that has yet to be restored, unless an operator has
+/// set maintenance. `new` is `None` for a deletion. `apply` runs this code.
+pub(crate) fn check_keeps_machine(
+    old: &NodeRecord,
+    new: Option<&NodeRecord>,
+) -> Result<(), Refused> {
+    let is_cleaning = matches!(old.provision_state, Cleaning | CleanWait);
+    if (old.maintenance && old.fault.is_none() && !is_cleaning)
+        || Saved::of(old).is_none_or(|saved| saved.machine.is_none())
+        || new.is_some_and(|new| fingerprint(new) == fingerprint(old))
+    {
+        return Ok(());
+    }
+    let text = format!(
+        "Node {} is being qualified; try again when its settings are restored. If they cannot be \
+         restored, abort any cleaning, and then set maintenance.",
+        old.id
+    );
+    Err(Refused::new(409, text))
 }

@@ -297,6 +297,28 @@ fn a_child_that_is_added_meanwhile_stays_on() {
     assert_eq!(settings(&farm, 1), before);
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_node_keeps_its_machine_unless_it_is_in_maintenance() {
+    let site = Site::start("1");
+    let farm = site.farm(0, 2, "supermicro");
+    let name = site.enroll_machine(&farm, 0);
+    farm.inject(0, Fault::KeepsBootDevice).unwrap();
+    let mut command = site.command(&format!("{name} --level boot -y"));
+    let _waiting = Running(command.spawn().unwrap());
+    site.node(&name, |node| node["power_state"] == "power on");
+    let (port, path) = (site.dev.api(1), format!("/v1/nodes/{name}"));
+    let other = farm.machine(1).unwrap().redfish;
+    let patch = json!([{"op": "add", "path": "/driver_info/redfish_address", "value": other}]);
+    assert!(exchange(port, "PATCH", &path, &patch.to_string()).is_none());
+    assert!(exchange(port, "DELETE", &path, "").is_none());
+    // The restoration cannot end now, so only the maintenance allows the change.
+    let broken = serde_json::from_value(json!({"kind": "internal-error"}));
+    farm.inject(0, broken.unwrap()).unwrap();
+    site.send("PUT", &format!("{path}/maintenance"), &json!({}));
+    site.send("PATCH", &path, &patch);
+}
+
 /// Gives each machine a fault, and asserts the checks that fail. The first `ipmi` have IPMI. Those
 /// that can log in are replayed too.
 fn assert_failures(ipmi: u32, cases: &[(Value, &str, &str)]) {

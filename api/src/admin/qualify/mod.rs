@@ -24,7 +24,7 @@ use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
-use baton_model::qualification::{Check, Level, Saved};
+use baton_model::qualification::{Check, Level, Saved, fingerprint};
 use baton_model::state::ClusterState;
 use futures_util::stream::poll_fn;
 use run::{Options, Run};
@@ -163,10 +163,11 @@ async fn admit(
     }
     let saved = Saved {
         since: caller.now().max(node.power_requested_at),
+        fingerprint: fingerprint(node),
         pin: node.pin.clone(),
         machine: None,
     };
-    let subject = Subject::claim(caller.clone(), node.id, saved.since).map_err(refuse)?;
+    let subject = Subject::claim(caller.clone(), node.id, &saved).map_err(refuse)?;
     if level > Level::Read || state.owner(node) != Some(me) {
         let edits = vec![NodeEdit::Pin(pinned.pin), saved.edit()];
         let stored = subject.edit(node, edits).await;

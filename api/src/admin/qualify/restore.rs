@@ -15,7 +15,7 @@ use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::qualification::{Saved, SavedMachine};
 use baton_model::state::Attribute;
-use serde_json::Map;
+use serde_json::{Map, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -34,7 +34,7 @@ pub(in crate::admin) async fn restore_abandoned(caller: Caller) {
         for node in state.nodes_with(Attribute::Pinned) {
             if state.owner(node) == Some(me)
                 && let Some(saved) = Saved::of(node)
-                && let Ok(subject) = Subject::claim(caller.clone(), node.id, saved.since)
+                && let Ok(subject) = Subject::claim(caller.clone(), node.id, &saved)
             {
                 tokio::spawn(Box::pin(async move {
                     drop(restore(&subject).await);
@@ -70,7 +70,11 @@ async fn attempt(subject: &Subject) -> Result<Option<Vec<String>>, Refused> {
     let mut left = None;
     if let Some(machine) = &saved.machine {
         end_cleaning(subject).await?;
-        left = Some(restore_machine(subject, machine).await?);
+        let node = subject.node()?;
+        left = Some(match subject.check_same_machine(&node) {
+            Ok(()) => restore_machine(subject, machine).await?,
+            Err(cause) => vec![format!("{cause}; the settings were {}", json!(machine))],
+        });
     }
     let edits = |node: &NodeRecord| {
         let pin = NodeEdit::Pin(saved.pin.clone());
@@ -79,7 +83,7 @@ async fn attempt(subject: &Subject) -> Result<Option<Vec<String>>, Refused> {
             edits.push(NodeEdit::ConsoleEnabled(machine.console_enabled));
             let mut interfaces = node.interfaces.clone();
             Slot::Boot.set(&mut interfaces, machine.boot_interface.clone());
-            if interfaces != node.interfaces {
+            if interfaces != node.interfaces && subject.check_same_machine(node).is_ok() {
                 edits.push(NodeEdit::Interfaces(Box::new(interfaces)));
             }
         }

@@ -139,6 +139,8 @@ impl Run {
         }
         if self.options.level > Level::Read {
             self.subject.check_undisturbed(&node)?;
+        } else {
+            self.subject.check_same_machine(&node)?;
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use baton_model::precondition::Precondition;
+use baton_model::qualification::{Saved, fingerprint};
 use baton_model::rollout::Guard;
 use baton_model::state::ClusterState;
 use std::collections::BTreeSet;
@@ -52,6 +53,7 @@ pub(super) struct Subject {
     pub(super) id: NodeId,
     /// As in `Saved`.
     pub(super) since: WallMs,
+    fingerprint: String,
 }
 
 impl Drop for Subject {
@@ -73,7 +75,7 @@ fn refused(error: impl Into<ApiError>) -> Refused {
 }
 
 impl Subject {
-    pub(super) fn claim(caller: Caller, id: NodeId, since: WallMs) -> Result<Self, &'static str> {
+    pub(super) fn claim(caller: Caller, id: NodeId, saved: &Saved) -> Result<Self, &'static str> {
         let mut claims = caller.admin.qualifications.lock();
         if claims.len() >= CLAIMS_MAX {
             return Err("this conductor runs too many qualifications");
@@ -82,7 +84,12 @@ impl Subject {
             return Err("another qualification is running");
         }
         drop(claims);
-        Ok(Self { caller, id, since })
+        Ok(Self {
+            caller,
+            id,
+            since: saved.since,
+            fingerprint: saved.fingerprint.clone(),
+        })
     }
 
     pub(super) fn ports(&self) -> &ApiPorts {
@@ -100,6 +107,16 @@ impl Subject {
         }
     }
 
+    pub(super) fn check_same_machine(&self, node: &NodeRecord) -> Result<(), Refused> {
+        if fingerprint(node) == self.fingerprint {
+            return Ok(());
+        }
+        Err(Refused::new(
+            412,
+            "the BMC address or the driver has changed",
+        ))
+    }
+
     /// Fails if somebody else has claimed the machine. The qualification's own requests carry the
     /// time `since`, and its failed cleanings set a `fault`.
     pub(super) fn check_undisturbed(&self, node: &NodeRecord) -> Result<(), Refused> {
@@ -110,7 +127,7 @@ impl Subject {
         } else if node.power_requested_at > self.since {
             "somebody else has sent a power or provision request"
         } else {
-            return Ok(());
+            return self.check_same_machine(node);
         };
         Err(Refused::new(412, cause))
     }
@@ -185,7 +202,8 @@ impl Subject {
     }
 
     pub(super) async fn command(&self, command: BmcCommand) -> Result<(), Refused> {
-        self.idle().await?;
+        let node = self.idle().await?;
+        self.check_same_machine(&node)?;
         self.request(NodeRequest::Command(command)).await?;
         self.idle().await.map(drop)
     }
