@@ -117,7 +117,11 @@ async fn save(run: &Run, found: &Found) -> Result<SavedMachine, NotPassed> {
     };
     let mut saved = Saved::of(&node).ok_or_else(unexpected)?;
     saved.machine = Some(machine.clone());
-    let edits = |_: &NodeRecord| vec![saved.edit()];
+    let edits = |node: &NodeRecord| {
+        run.subject
+            .check_undisturbed(node)
+            .map(|()| vec![saved.edit()])
+    };
     run.subject.edit_when_idle(edits).await?;
     Ok(machine)
 }
@@ -192,7 +196,7 @@ async fn open_console(run: &Run) -> Result<Cursor, NotPassed> {
         let cause = "needs the console_interface `ipmitool-socat` or `redfish-ssh`";
         return Err(not_tried(cause));
     }
-    let enable = |_: &NodeRecord| vec![NodeEdit::ConsoleEnabled(true)];
+    let enable = |_: &NodeRecord| Ok(vec![NodeEdit::ConsoleEnabled(true)]);
     run.subject.edit_when_idle(enable).await?;
     let (began, mut last) = (Instant::now(), None);
     loop {

@@ -87,7 +87,7 @@ async fn attempt(subject: &Subject) -> Result<Option<Vec<String>>, Refused> {
                 edits.push(NodeEdit::Interfaces(Box::new(interfaces)));
             }
         }
-        edits
+        Ok(edits)
     };
     subject.edit_when_idle(edits).await?;
     Ok(left)
@@ -128,7 +128,7 @@ async fn restore_machine(subject: &Subject, saved: &SavedMachine) -> Result<Vec<
     let mut left = Vec::new();
     if saved.has_empty_drives && subject.drives().await?.contains(&true) {
         let eject = BmcCommand::EjectMedia(Some("cd,dvd".into()));
-        subject.command(eject).await?;
+        subject.restore_setting(eject).await?;
         let began = Instant::now();
         while left.is_empty() && subject.drives().await?.contains(&true) {
             sleep(SCAN_INTERVAL).await;
@@ -175,7 +175,7 @@ async fn restore_boot(subject: &Subject, saved: BootState) -> Result<Option<Stri
     }
     let mut cause = String::new();
     for command in commands {
-        match subject.command(command).await {
+        match subject.restore_setting(command).await {
             Err(refused) if matches!(refused.status, 400 | 500) => cause = format!(" ({refused})"),
             result => result?,
         }

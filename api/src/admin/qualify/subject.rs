@@ -153,12 +153,13 @@ impl Subject {
     /// Makes the edits when the node is idle.
     pub(super) async fn edit_when_idle(
         &self,
-        edits: impl Fn(&NodeRecord) -> Vec<NodeEdit>,
+        edits: impl Fn(&NodeRecord) -> Result<Vec<NodeEdit>, Refused>,
     ) -> Result<(), Refused> {
         let mut retries = RETRIES;
         loop {
             let node = self.idle().await?;
-            let result = self.edit(&node, edits(&node)).await;
+            let changes = edits(&node)?;
+            let result = self.edit(&node, changes).await;
             if result.is_ok() || retries.next().is_none() {
                 return result;
             }
@@ -179,18 +180,24 @@ impl Subject {
         Err(failure("the node stays locked; see `baton lock list`"))
     }
 
+    /// Returns a guard against the interventions that are newer than `node`.
+    fn guard(&self, node: &NodeRecord, is_power_off: bool) -> Guard {
+        let confirmed = self.ports().state.read().confirm([node], self.since);
+        Guard {
+            precondition: Precondition {
+                confirmed,
+                is_power_off,
+            },
+            transition: None,
+        }
+    }
+
     /// Sends a request as the user, unless somebody else has claimed the machine.
     pub(super) async fn send(&self, request: Request) -> Result<(), Refused> {
         let node = self.node()?;
         self.check_undisturbed(&node)?;
-        let precondition = Precondition {
-            confirmed: self.ports().state.read().confirm([&*node], self.since),
-            is_power_off: matches!(request, Request::Power(PowerRequest::Off)),
-        };
-        let guard = Some(Guard {
-            precondition,
-            transition: None,
-        });
+        let is_power_off = matches!(request, Request::Power(PowerRequest::Off));
+        let guard = Some(self.guard(&node, is_power_off));
         let id = self.caller.request_id();
         self.caller.send(self.id, id, guard, request).await?;
         self.caller.barrier().await
@@ -201,7 +208,18 @@ impl Subject {
         response.map_err(refused)
     }
 
+    /// Sends a command, unless somebody else has claimed the machine.
     pub(super) async fn command(&self, command: BmcCommand) -> Result<(), Refused> {
+        let node = self.idle().await?;
+        self.check_undisturbed(&node)?;
+        let guarded = (self.guard(&node, false), NodeRequest::Command(command));
+        self.request(NodeRequest::Guarded(Box::new(guarded)))
+            .await?;
+        self.idle().await.map(drop)
+    }
+
+    /// Sends a command even after an intervention, which must not leave a boot override behind.
+    pub(super) async fn restore_setting(&self, command: BmcCommand) -> Result<(), Refused> {
         let node = self.idle().await?;
         self.check_same_machine(&node)?;
         self.request(NodeRequest::Command(command)).await?;
