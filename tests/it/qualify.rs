@@ -238,7 +238,7 @@ fn refusals_change_nothing_and_a_power_off_wins() {
     start_from_disk(&site, &name);
     let mut expected = settings(&farm, 0);
     farm.inject(0, Fault::KeepsBootDevice).unwrap();
-    let _waiting = Running(
+    let mut waiting = Running(
         site.command(&format!("{name} --level boot -y"))
             .spawn()
             .unwrap(),
@@ -272,6 +272,19 @@ fn refusals_change_nothing_and_a_power_off_wins() {
     restored_node(&site, &name);
     expected[0] = "off".into();
     assert_eq!((settings(&farm, 0), farm.edges()), (expected, 6));
+
+    // The qualification aborts its own cleaning after an intervention too.
+    waiting.0.wait().unwrap();
+    farm.inject(0, Fault::NoBoot).unwrap();
+    let skip = "one-time-boot,reboot,events,end-session";
+    let mut command = site.command(&format!("{name} --level boot -y --skip {skip}"));
+    let _cleaning = Running(command.spawn().unwrap());
+    eventually("the boot", || {
+        (site.dev.nodes(1).get(&name)?["provision_state"] == "clean wait").then_some(())
+    });
+    let off = json!({"target": "power off"});
+    site.send("PUT", &format!("{path}/states/power"), &off);
+    assert_eq!(restored_node(&site, &name)[0], "clean failed");
 }
 
 #[test]

@@ -316,7 +316,9 @@ async fn begin_cleaning(run: &Run, method: BootMethod, steps: &[&str]) -> Result
     let step = |name| json!({"interface": "deploy", "step": name});
     let arguments = Map::from_iter([("clean_steps".into(), steps.iter().map(step).collect())]);
     let request = Request::Provision(Verb::Clean, arguments);
-    subject.send(request).await
+    subject.send(request).await?;
+    subject.set_cleaning(true);
+    Ok(())
 }
 
 /// Boots the agent and runs steps. Their time is limited by the cleaning itself.

@@ -99,6 +99,12 @@ pub(super) async fn end_cleaning(subject: &Subject) -> Result<(), Refused> {
     let verb = |verb| Request::Provision(verb, Map::new());
     while began.elapsed() < WORK_LIMIT {
         let node = subject.node()?;
+        if !matches!(
+            node.provision_state,
+            ProvisionState::Cleaning | ProvisionState::CleanWait
+        ) {
+            subject.set_cleaning(false);
+        }
         match node.provision_state {
             // A step that cannot be aborted ends first.
             ProvisionState::CleanWait if !is_aborted => {

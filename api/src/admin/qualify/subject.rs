@@ -10,6 +10,7 @@ use baton_model::ids::{NodeId, WallMs};
 use baton_model::machine::{BmcCommand, BootState, Call, CallResponse, PowerReading};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use baton_model::precondition::Precondition;
@@ -18,6 +19,7 @@ use baton_model::rollout::Guard;
 use baton_model::state::ClusterState;
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -54,6 +56,8 @@ pub(super) struct Subject {
     /// As in `Saved`.
     pub(super) since: WallMs,
     fingerprint: String,
+    /// Whether this task has started a cleaning, and has not seen its end.
+    is_cleaning: AtomicBool,
 }
 
 impl Drop for Subject {
@@ -89,7 +93,12 @@ impl Subject {
             id,
             since: saved.since,
             fingerprint: saved.fingerprint.clone(),
+            is_cleaning: AtomicBool::new(false),
         })
+    }
+
+    pub(super) fn set_cleaning(&self, is_cleaning: bool) {
+        self.is_cleaning.store(is_cleaning, Ordering::Relaxed);
     }
 
     pub(super) fn ports(&self) -> &ApiPorts {
@@ -192,10 +201,15 @@ impl Subject {
         }
     }
 
-    /// Sends a request as the user, unless somebody else has claimed the machine.
+    /// Sends a request as the user, unless somebody else has claimed the machine. Even then, the
+    /// qualification can abort its own cleaning.
     pub(super) async fn send(&self, request: Request) -> Result<(), Refused> {
         let node = self.node()?;
-        self.check_undisturbed(&node)?;
+        let is_own =
+            self.is_cleaning.load(Ordering::Relaxed) || node.power_requested_at <= self.since;
+        if !(is_own && matches!(request, Request::Provision(Verb::Abort, _))) {
+            self.check_undisturbed(&node)?;
+        }
         let is_power_off = matches!(request, Request::Power(PowerRequest::Off));
         let guard = Some(self.guard(&node, is_power_off));
         let id = self.caller.request_id();
