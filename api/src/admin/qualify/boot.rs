@@ -35,11 +35,13 @@ pub(super) async fn check(run: &mut Run, found: Found) -> Result<(), NotPassed> 
     {
         return run.require(Check::PowerOff, Err(cause));
     }
-    let (console, events) = (open_console(run).await, await_event_source(run).await);
+    let console = open_console(run).await;
     let unreadable = || not_tried("boot-settings has not passed, so they could not be restored");
     let may_boot = found.boot.map(drop).ok_or_else(unreadable);
     let outcome = boot_device(run, may_boot.clone()).await;
     let has_device = run.report(Check::BootDevice, outcome);
+    // Only now, because the change of the boot device can cause an event too.
+    let events = await_event_source(run).await;
 
     let began = Instant::now();
     let outcome = switch(run, Check::PowerOn, PowerRequest::On).await;
@@ -268,9 +270,14 @@ async fn await_event_source(run: &Run) -> Result<(&'static str, u16), NotPassed>
     Err(cause)
 }
 
+/// The count of events returns to zero when the node's `driver_info` changes.
+fn has_risen(count: u16, last: &mut u16) -> bool {
+    count > std::mem::replace(last, count)
+}
+
 async fn event(run: &Run, source: Result<(&'static str, u16), NotPassed>) -> Outcome {
-    let ((way, before), began) = (source?, Instant::now());
-    while live(run).await?.events_received == before {
+    let ((way, mut last), began) = (source?, Instant::now());
+    while !has_risen(live(run).await?.events_received, &mut last) {
         if began.elapsed() > CONNECT_LIMIT.min(run.options.timeout) {
             return Err(failed(format!("the {way} has not reported the power-on")));
         }
@@ -353,5 +360,17 @@ async fn clean(run: &Run, method: BootMethod, steps: &[&str]) -> Outcome {
             }
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::has_risen;
+
+    #[test]
+    fn a_reset_of_the_count_is_no_event() {
+        let mut last = 3;
+        let seen = [3, 0, 1].map(|count| has_risen(count, &mut last));
+        assert_eq!(seen, [false, false, true]);
     }
 }
