@@ -196,13 +196,10 @@ async fn qualify(mut run: Run, is_recorded: bool) {
     if !is_whole {
         run.progress("the transcript has reached its size limit, and lacks the end");
     }
-    let (report, sender) = run.finish();
     let exchanges = exchanges.into_iter().filter_map(|one| match one {
         Value::Object(exchange) => Some(QualifyLine::Exchange { exchange }),
         _ => None,
     });
-    let lines = Vec::from_iter(exchanges.chain([QualifyLine::Report(report)]));
-    for line in lines {
-        drop(sender.send(line).await);
-    }
+    let transcript = Vec::from_iter(exchanges);
+    Box::pin(run.finish(transcript)).await;
 }

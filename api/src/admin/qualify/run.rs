@@ -11,10 +11,12 @@ use serde::Serialize;
 use serde_json::json;
 use std::time::Duration;
 use tokio::sync::mpsc::Sender;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// The time for a call that does not go through the node's actor, as for a periodic read.
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(60);
+/// The time for the largest transcript at 1 Mbit/s.
+const SEND_LIMIT: Duration = Duration::from_mins(5);
 /// Room for the error of a BMC and the advice.
 const DETAIL_CHARS_MAX: usize = 1000;
 
@@ -207,8 +209,39 @@ impl Run {
         self.result.stopped = stop;
     }
 
-    /// Releases the node for another qualification.
-    pub(super) fn finish(self) -> (Qualification, Sender<QualifyLine>) {
-        (self.result, self.lines)
+    /// Sends the transcript under the claim, which bounds the memory for transcripts. The report
+    /// follows the release, so that its client can start another qualification at once.
+    pub(super) async fn finish(self, transcript: Vec<QualifyLine>) {
+        let is_sent = send_all(&self.lines, transcript).await;
+        drop(self.subject);
+        if is_sent {
+            send_all(&self.lines, vec![QualifyLine::Report(self.result)]).await;
+        }
+    }
+}
+
+/// Returns whether the client has taken all lines in time.
+async fn send_all(sender: &Sender<QualifyLine>, lines: Vec<QualifyLine>) -> bool {
+    let deadline = Instant::now() + SEND_LIMIT;
+    for line in lines {
+        if !matches!(timeout_at(deadline, sender.send(line)).await, Ok(Ok(()))) {
+            return false;
+        }
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{QualifyLine, send_all};
+
+    #[tokio::test(start_paused = true)]
+    async fn sending_to_a_stalled_client_ends() {
+        let (sender, _stalled) = tokio::sync::mpsc::channel(1);
+        for has_room in [true, false] {
+            let progress = String::new();
+            let lines = vec![QualifyLine::Progress { progress }];
+            assert_eq!(send_all(&sender, lines).await, has_room);
+        }
     }
 }
