@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Lower-case substrings of the names of sensitive properties, each with the kind of its value.
-const NAMES: [(&str, Kind); 42] = [
+const NAMES: [(&str, Kind); 48] = [
     ("imagename", Kind::Word),
     ("authorization", Kind::Word),
     ("httpheaders", Kind::Word),
@@ -41,6 +41,12 @@ const NAMES: [(&str, Kind); 42] = [
     ("racname", Kind::Word),
     ("initiatorname", Kind::Word),
     ("sasaddress", Kind::Word),
+    ("emailaddress", Kind::Word),
+    ("ntpserver", Kind::Word),
+    ("networksuppliedservers", Kind::Word),
+    ("ntp1", Kind::Word),
+    ("ntp2", Kind::Word),
+    ("ntp3", Kind::Word),
     ("uuid", Kind::Uuid),
     ("guid", Kind::Uuid),
     ("macaddress", Kind::Mac),
@@ -117,6 +123,16 @@ impl Redactor {
         for resource in resources {
             all.learn("", resource);
         }
+        // A serial number also occurs in host names and paths, in another letter case.
+        for (value, substitute) in all.substitutes.clone() {
+            if is_replaced_everywhere(&value) {
+                for variant in [value.to_lowercase(), value.to_uppercase()] {
+                    all.substitutes
+                        .entry(variant)
+                        .or_insert_with(|| substitute.clone());
+                }
+            }
+        }
         all.longest_first = all.substitutes.keys().cloned().collect();
         let length = |value: &String| Reverse(value.len());
         all.longest_first.sort_by_key(length);
@@ -130,8 +146,8 @@ impl Redactor {
                 .for_each(|(name, value)| self.learn(name, value)),
             Value::Array(items) => items.iter().for_each(|item| self.learn(name, item)),
             Value::String(text) => {
-                self.add_substitute(name, text);
                 self.learn_addresses(name, text);
+                self.add_substitute(name, text);
             }
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
@@ -141,6 +157,12 @@ impl Redactor {
     /// like an IPv4 address.
     fn learn_addresses(&mut self, name: &str, text: &str) {
         let name = name.to_lowercase();
+        for word in text.split(|c: char| !(c.is_alphanumeric() || "@.-_+".contains(c))) {
+            let word = word.trim_end_matches('.');
+            if is_email(word) {
+                self.add_substitute("emailaddress", word);
+            }
+        }
         let has_hosts = WITH_HOSTS.iter().any(|part| name.contains(part));
         for word in text.split(|c: char| !c.is_ascii_alphanumeric() && c != '.' && c != ':') {
             let word = word.trim_end_matches(['.', ':']);
@@ -231,11 +253,20 @@ fn without_url(word: &str) -> String {
     }
 }
 
+/// A Redfish annotation, such as `Members@odata.count`, has the same form, and does not count.
+fn is_email(word: &str) -> bool {
+    let (user, domain) = word.split_once('@').unwrap_or_default();
+    let (first, rest) = domain.split_once('.').unwrap_or_default();
+    !user.is_empty()
+        && rest.ends_with(char::is_alphabetic)
+        && !matches!(first, "odata" | "Redfish" | "Message")
+}
+
 /// Whether the sensitive value `text` is also replaced where it occurs inside other properties.
-/// Returns false for a value that is short or has no digit, because such a value could be a common
-/// word.
+/// Returns false for a value that is short or has neither a digit nor `@`, because such a value
+/// could be a common word.
 fn is_replaced_everywhere(text: &str) -> bool {
-    text.len() >= LENGTH_MIN && text.contains(|c: char| c.is_ascii_digit())
+    text.len() >= LENGTH_MIN && text.contains(|c: char| c.is_ascii_digit() || c == '@')
 }
 
 #[cfg(test)]
@@ -252,6 +283,7 @@ mod tests {
             "MACAddress": "AA:BB:CC:00:11:22", "PermanentMACAddress": "AA:BB:CC:00:11:22",
             "IPv4Addresses": [{"Address": "10.1.2.3", "SubnetMask": "255.255.0.0"}],
             "Description": "NIC AA:BB:CC:00:11:22 of db-master-1", "BusAddress": "0000:3b:00",
+            "Name": "ilo-cz1234567", "MessageArgs": ["Members@odata.count"],
             "Oem": {"Dell": {"ServiceTag": "ABC1234"}},
             "Attributes": {"AdminPassword": "hunter", "PasswordStatus": "Enabled"}, "Status": {"State": "Enabled"},
         });
@@ -260,6 +292,7 @@ mod tests {
         let text = system.to_string();
         for gone in [
             "CZ1234567",
+            "cz1234567",
             "ABC1234",
             "12345678-",
             "db-master",
@@ -272,6 +305,7 @@ mod tests {
         for stays in [
             "PowerEdge R650",
             "0ABC12",
+            "Members@odata.count",
             "255.255.0.0",
             "0000:3b:00",
             "Status\":\"Enabled",
@@ -297,6 +331,10 @@ mod tests {
             ("Users.2.SHA1v3Key", "0123ABCD"),
             ("IPv4.1.DNS1", "10.1.2.3"),
             ("UserIP", "10.1.2.3"),
+            ("EmailAlert.1.Address", "ann@example.org"),
+            ("Destination", "mailto:ann@example.org"),
+            ("NTPServers", "time.example.org"),
+            ("NTPConfigGroup.1.NTP1", "time.example.org"),
         ] {
             let mut resource = json!({name: value});
             Redactor::of(std::iter::once(&resource)).redact(&mut resource);
