@@ -282,8 +282,11 @@ fn refusals_change_nothing_and_a_power_off_wins() {
     eventually("the boot", || {
         (site.dev.nodes(1).get(&name)?["provision_state"] == "clean wait").then_some(())
     });
-    let off = json!({"target": "power off"});
-    site.send("PUT", &format!("{path}/states/power"), &off);
+    site.send(
+        "PUT",
+        &format!("{path}/maintenance"),
+        &json!({"reason": "repair"}),
+    );
     assert_eq!(restored_node(&site, &name)[0], "clean failed");
 }
 

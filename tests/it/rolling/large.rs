@@ -2,6 +2,7 @@
 
 use super::{LAST_RELEASE, released};
 use crate::rack::{Conductor, Endpoint, Rack};
+use crate::reload::rewrite;
 use crate::support::{BATON, eventually};
 use serde_json::{Value, json};
 
@@ -42,7 +43,12 @@ fn large_records_stay_whole_in_a_rolling_upgrade() {
     let dir = tempfile::tempdir().unwrap();
     let old = released(LAST_RELEASE).display().to_string();
     let mut rack = Rack::configure(dir.path(), &[(); 3].map(|()| Endpoint::loopback()), None);
-    (1..=3).for_each(|number| rack.at_mut(number).start_program(&old));
+    for one in &mut rack.conductors {
+        let fake = "enabled_boot_interfaces = ['fake']\nenabled_deploy_interfaces = ['fake']\n\
+            enabled_network_interfaces = ['noop']\n[conductor]";
+        rewrite(&one.config(), "[conductor]", fake);
+        one.start_program(&old);
+    }
     rack.settle();
     assert!(rack.at(1).enroll("one"));
     for target in ["manage", "provide"].repeat(12) {
