@@ -3,6 +3,7 @@
 use crate::client::Client;
 use crate::{AdminClient, ClientError, error_text, list, trusted_in};
 use baton_model::secret::Secret;
+use baton_model::url::Url;
 use hyper::{Method, Uri};
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -50,6 +51,9 @@ fn secret(text: &str) -> Result<Secret<String>, Infallible> {
 impl IronicLogin {
     /// Creates a client of Ironic's API.
     pub(super) fn client(&self, address: &str) -> Result<AdminClient, ClientError> {
+        // A login in the URL is never sent, and errors would quote it.
+        let login = Url::split(address).login.map(|login| format!("{login}@"));
+        let address = address.replacen(&login.unwrap_or_default(), "", 1);
         let base = address.trim_end_matches('/');
         if !base.starts_with("http://") && !base.starts_with("https://") {
             let text =
@@ -216,6 +220,14 @@ mod tests {
     use super::*;
     use std::io::{Read, Write};
     use std::net::TcpListener;
+
+    #[test]
+    fn errors_have_no_password_from_the_url() {
+        let ironic = IronicLogin::default()
+            .client("http://a:secret@ironic:6385/")
+            .unwrap();
+        assert_eq!(ironic.client.base, "http://ironic:6385");
+    }
 
     #[tokio::test]
     async fn a_login_that_ironic_refuses_is_one_to_set_for_ironic() {
