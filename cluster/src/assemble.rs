@@ -63,7 +63,8 @@ fn raft_config(
         allow_log_reversion: Some(false),
         max_payload_entries: MESSAGE_ENTRIES_MAX,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(compaction.snapshot_every),
-        max_in_snapshot_log_to_keep: compaction.keep,
+        // `LogLimit` purges the log.
+        max_in_snapshot_log_to_keep: u64::MAX,
         // A member that lags by more entries than this gets a snapshot. Except under load, the log
         // is compacted before it has this many entries.
         replication_lag_threshold: compaction.snapshot_every + compaction.keep,
@@ -227,9 +228,13 @@ pub(crate) async fn assemble(
     let vitals = Vitals::new(move |what| failed.report(what));
     let serving = async move { drop(server.run(listener).await) };
     tasks.spawn(vitals.keep("the listener for peers", serving));
-    let compacting = log_limit
-        .clone()
-        .compact(raft.clone(), usage.clone(), applied.clone());
+    let compacting = log_limit.clone().compact(
+        raft.clone(),
+        peers.clone(),
+        compaction.keep,
+        usage.clone(),
+        applied.clone(),
+    );
     tasks.spawn(stop.clone().run_until_cancelled_owned(compacting));
     let storage = Arc::downgrade(&vault);
     let unreserved = move || Some(storage.upgrade()?.unreserved_bytes());

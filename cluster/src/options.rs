@@ -114,9 +114,7 @@ impl Default for Timing {
 /// The settings for snapshots and log compaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Compaction {
-    /// The number of log entries between snapshots. After each snapshot, old entries are purged,
-    /// and log writes stall meanwhile: for 390 ms if 20,000 entries are purged, and for 30 ms if
-    /// 2000 are.
+    /// The number of log entries between snapshots. After each snapshot, old entries are purged.
     pub snapshot_every: u64,
     /// The number of log entries that are kept although a snapshot already covers them. A briefly
     /// absent member can then catch up from the log, without a snapshot.

@@ -1,10 +1,11 @@
-//! Limits the Raft log in bytes; openraft counts only entries.
+//! Purges the Raft log. openraft would count only entries, and ignore snapshots that it is sending.
 //!
-//! Above the limit, the oldest entries are purged. That is impossible while they are not applied,
-//! or are being sent to a slow follower. So from twice the limit, new entries have to wait.
+//! Above a limit in bytes, the oldest entries are always purged. That is impossible while they are
+//! not applied, or are being sent to a slow follower. So from twice the limit, new entries wait.
 
 use super::core::Raft;
 use super::log_store::LogStore;
+use super::network::Peers;
 use super::usage::Usage;
 use crate::budget::SMALL_BYTES_MAX;
 use crate::codec::peer::{Hello, HelloResponse, LeaderError, Purpose, Request, Response};
@@ -24,6 +25,9 @@ const LIMIT_MAX: usize = 256 << 20;
 
 /// Pause between two purges, in which new entries are written. It allows 400 MiB/s.
 const PAUSE: Duration = Duration::from_millis(10);
+
+/// The most entries of one purge after a snapshot. They delay new entries by about 8 ms.
+const PURGE_ENTRIES: u64 = 500;
 
 #[derive(Clone)]
 pub(crate) struct LogLimit {
@@ -67,30 +71,39 @@ impl LogLimit {
         self.log.bytes() < 3 * self.limit || self.log.committed_bytes() < 3 * self.limit
     }
 
-    /// Takes snapshots and purges the log as needed, until Raft stops.
+    /// Takes snapshots and purges the log as needed, until Raft stops. `keep` entries stay before
+    /// the last snapshot.
     pub(crate) async fn compact(
         self,
         raft: Raft,
+        peers: Peers,
+        keep: u64,
         usage: Arc<Usage>,
         mut applied: watch::Receiver<u64>,
     ) {
+        let mut requested = 0;
         loop {
+            let [snapshot, purged] = {
+                let metrics = raft.metrics();
+                let metrics = metrics.borrow();
+                [metrics.snapshot, metrics.purged].map(|id| id.map_or(0, |id| id.index))
+            };
+            requested = purged.max(requested);
+            let covered = snapshot.saturating_sub(keep).min(requested + PURGE_ENTRIES);
             let oldest = (self.log.bytes() > self.limit)
-                .then(|| self.log.index_at(BATCH_BYTES_MAX.min(self.limit / 2)));
-            let is_snapshot_stale = usage.changed.load(Relaxed) > self.limit;
-            if oldest.is_none() && !is_snapshot_stale {
-                if applied.changed().await.is_err() {
-                    return;
-                }
+                .then(|| self.log.index_at(BATCH_BYTES_MAX.min(self.limit / 2)))
+                .map(|index| index.min(*applied.borrow()));
+            let triggered = if usage.changed.load(Relaxed) > self.limit || oldest > Some(snapshot) {
+                raft.trigger().snapshot().await
+            } else if covered > requested && !peers.needs_log() {
+                requested = covered;
+                raft.trigger().purge_log(covered).await
+            } else if let Some(index) = oldest {
+                raft.trigger().purge_log(index).await
+            } else if applied.changed().await.is_ok() {
                 continue;
-            }
-            let upto = oldest.map(|index| index.min(*applied.borrow()));
-            let snapshot = raft.metrics().borrow().snapshot.map(|id| id.index);
-            let triggered = match upto {
-                Some(index) if upto <= snapshot && !is_snapshot_stale => {
-                    raft.trigger().purge_log(index).await
-                }
-                _ => raft.trigger().snapshot().await,
+            } else {
+                return;
             };
             if triggered.is_err() {
                 return;

@@ -57,6 +57,8 @@ pub struct Peers {
     lease: Arc<LeaderLease>,
     /// See [`Peers::pause_term`].
     paused: Arc<Mutex<Option<(u64, Instant)>>>,
+    /// Until when each recipient of a snapshot needs the entries that follow it.
+    needs_log: Arc<Mutex<BTreeMap<RaftId, Instant>>>,
 }
 
 impl Peers {
@@ -71,6 +73,7 @@ impl Peers {
             transfers: Arc::new(AtomicU64::new(first_transfer)),
             lease,
             paused: Arc::default(),
+            needs_log: Arc::default(),
         }
     }
 
@@ -88,6 +91,17 @@ impl Peers {
     pub(crate) fn is_paused(&self, term: u64) -> bool {
         let paused = self.paused.lock().unwrap_or_else(PoisonError::into_inner);
         paused.is_some_and(|(paused, until)| paused == term && Instant::now() < until)
+    }
+
+    /// Whether a member is receiving a snapshot, or catching up after one. If the log were purged
+    /// meanwhile, that member would need the next snapshot, possibly without end.
+    pub(super) fn needs_log(&self) -> bool {
+        let mut all = self
+            .needs_log
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, until| Instant::now() < *until);
+        !all.is_empty()
     }
 
     /// Returns the transport that the links use.
@@ -209,11 +223,21 @@ impl Peer {
         Ok(voted)
     }
 
+    fn keep_log_for(&self, duration: Duration) {
+        let mut all = self
+            .peers
+            .needs_log
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        all.insert(self.link.peer(), Instant::now() + duration);
+    }
+
     async fn snapshot_part(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {
         let response = self.send_request(request, PART_LIMIT).await?;
         let Response::SnapshotGoOn = response else {
             return Err(unexpected(&response));
         };
+        self.keep_log_for(PART_LIMIT);
         Ok(())
     }
 
@@ -222,6 +246,7 @@ impl Peer {
         vote: Vote,
         snapshot: Snapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let began = Instant::now();
         let transfer = self.peers.transfers.fetch_add(1, Ordering::Relaxed);
         let head = SnapshotHead {
             vote: vote.into(),
@@ -258,7 +283,11 @@ impl Peer {
             records: total,
         };
         let for_records = INSTALL_LIMIT_PER_RECORD * u32::try_from(total).unwrap_or(u32::MAX);
-        let response = self.send_request(end, INSTALL_LIMIT + for_records).await?;
+        self.keep_log_for(INSTALL_LIMIT + for_records);
+        let response = self.send_request(end, INSTALL_LIMIT + for_records).await;
+        // The recipient applies the entries of this time faster than they were written.
+        self.keep_log_for(began.elapsed());
+        let response = response?;
         let Response::SnapshotInstalled(vote) = response else {
             return Err(unexpected(&response));
         };

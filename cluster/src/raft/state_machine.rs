@@ -11,7 +11,7 @@
 use crate::codec::blob::Blob;
 use crate::codec::state::{StateMeta, decode_proposals};
 use crate::kv::writer::FatalSender;
-use crate::kv::{BATCH_BYTES_MAX, Store};
+use crate::kv::{BATCH_BYTES_MAX, Op, Store};
 use crate::raft::records::{LoadedState, Records, check_level, offload};
 use crate::raft::snapshot::{Image, Snapshot};
 use crate::raft::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
@@ -287,7 +287,12 @@ impl StateMachine {
         };
         let mut records = Records::new(meta, self.store.values().clone());
         for batch in records.all_writes(&image.0) {
-            self.store.write_records(batch?, Vec::new()).await?;
+            let batch = batch?;
+            // Otherwise the growing store would seem to need a compaction.
+            self.usage
+                .total
+                .fetch_add(batch.iter().map(Op::bytes).sum(), Relaxed);
+            self.store.write_records(batch, Vec::new()).await?;
             // Encoding all records takes long, so let the other tasks of this thread run.
             tokio::task::yield_now().await;
         }

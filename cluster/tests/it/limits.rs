@@ -67,6 +67,44 @@ async fn the_log_stays_small_while_the_disk_of_a_follower_hangs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_slow_snapshot_is_followed_by_the_log_and_not_by_another_snapshot() {
+    let disks = std::array::from_fn::<_, 3, _>(|_| MemDisk::default());
+    let often = Compaction {
+        snapshot_every: 20,
+        keep: 5,
+    };
+    let mut founders = Founders::start(3, memory(&disks), often).await;
+    let leader = founders.leader().await;
+    let (cluster, slow) = (founders.get(leader).clone(), leader % 3 + 1);
+    let write = async |numbers: std::ops::Range<u64>| {
+        for number in numbers {
+            assert_eq!(status(&cluster, change(number)).await, 200);
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    // With this entry on disk, its next sync is that of the snapshot.
+    write(0..1).await;
+    eventually("the entry", || has(founders.get(slow), 0).then_some(())).await;
+    founders.stop(slow).await;
+    write(1..100).await;
+    let disk = &disks[usize::try_from(slow).unwrap() - 1];
+    disk.set_sync_delay(Duration::MAX);
+    let meanwhile = async {
+        write(100..400).await;
+        disk.set_sync_delay(Duration::ZERO);
+    };
+    tokio::join!(founders.restart(slow), meanwhile).0.unwrap();
+    eventually("it catch up", || has(founders.get(slow), 399).then_some(())).await;
+    assert_eq!(
+        founders.sinks[&slow]
+            .resets
+            .load(std::sync::atomic::Ordering::Relaxed),
+        1
+    );
+    founders.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn large_proposals_are_refused_while_too_many_wait_and_small_ones_overtake_them() {
     let disk = MemDisk::default();
     let cluster = single(Storage::Memory(disk.clone())).await.unwrap();
