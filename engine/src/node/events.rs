@@ -327,8 +327,14 @@ impl NodeCore {
         let source = match result {
             Ok(CallResponse::Events(source)) => source,
             Ok(_) => EventSource::NotOffered,
-            Err(error) if error.is_transient() || error.bmc().is_none() => {
-                return events.fail(now, error.to_string());
+            Err(error) if error.is_transient() => return events.fail(now, error.to_string()),
+            // The sync pool had no room for the call. Extra reads would leave it even less.
+            Err(error) if error.bmc().is_none() => {
+                events.stage = Stage::Waiting(now);
+                if events.coverage == Coverage::Polling {
+                    events.problem = Some(error.to_string().into());
+                }
+                return;
             }
             Err(error) => EventSource::Unavailable(error.to_string().into()),
         };

@@ -524,7 +524,7 @@ impl World {
                 })
             }
             Call::ReadLog(_) => Ok(self.hardware.log()),
-            Call::WatchEvents(request) => Ok(self.event_service.respond(&request)),
+            Call::WatchEvents(request) => self.event_service.respond(&request),
             Call::ReadSensors(source) => self.hardware.respond(&source),
             Call::Identify => {
                 self.identified += 1;

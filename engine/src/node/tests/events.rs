@@ -10,20 +10,26 @@ const SECOND: Duration = Duration::from_secs(1);
 pub(super) struct Service {
     has_stream: bool,
     has_subscription: bool,
+    is_pool_full: bool,
     calls: u32,
 }
 
 impl Service {
-    pub(super) fn respond(&mut self, request: &EventRequest) -> CallResponse {
+    pub(super) fn respond(&mut self, request: &EventRequest) -> Result<CallResponse, CallError> {
         self.calls += 1;
-        CallResponse::Events(if self.has_stream && request.wants_stream {
-            EventSource::Stream("/sse".into())
-        } else if request.destination.is_some() {
-            let is_new = !std::mem::replace(&mut self.has_subscription, true);
-            EventSource::Subscription { is_new }
-        } else {
-            EventSource::NotOffered
-        })
+        if self.is_pool_full {
+            return Err(CallError::QueueFull("full".into()));
+        }
+        Ok(CallResponse::Events(
+            if self.has_stream && request.wants_stream {
+                EventSource::Stream("/sse".into())
+            } else if request.destination.is_some() {
+                let is_new = !std::mem::replace(&mut self.has_subscription, true);
+                EventSource::Subscription { is_new }
+            } else {
+                EventSource::NotOffered
+            },
+        ))
     }
 }
 
@@ -314,6 +320,19 @@ fn a_stream_returns_although_a_starting_bmc_offers_none_at_first() {
     world.stream(Err("closed".into()));
     world.interval();
     world.event_service.has_stream = true;
+    world.interval();
+    assert!(world.core.event_stream().is_some());
+}
+
+#[test]
+fn a_call_that_the_sync_pool_refuses_waits_for_the_next_scheduled_read() {
+    let mut world = World::after_first_read(|world| {
+        world.event_service.has_stream = true;
+        world.event_service.is_pool_full = true;
+    });
+    world.advance(SECOND * 60);
+    assert_eq!((world.reads, world.event_service.calls), (1, 1));
+    world.event_service.is_pool_full = false;
     world.interval();
     assert!(world.core.event_stream().is_some());
 }
