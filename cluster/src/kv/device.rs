@@ -7,7 +7,6 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// The unit of `st_blocks` in bytes, regardless of the file system's block size (`stat(2)`).
 pub(super) const STAT_BLOCK: u64 = 512;
@@ -66,12 +65,7 @@ pub(super) fn available_bytes(path: &Path) -> u64 {
 impl Device for FileDevice {
     fn read(&self, offset: u64, size: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; size];
-        let mut read = || self.file.read_exact_at(&mut bytes, offset);
-        match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-            // Raft and the session share this thread, so another one takes them over meanwhile.
-            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read)?,
-            _ => read()?,
-        }
+        self.file.read_exact_at(&mut bytes, offset)?;
         Ok(bytes)
     }
 

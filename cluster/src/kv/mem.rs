@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How often a delayed sync checks whether the delay has changed.
+/// How often a delayed sync or read checks whether the delay has changed.
 const DELAY_CHECK: Duration = Duration::from_millis(10);
 
 type Pairs = BTreeMap<(Tree, Vec<u8>), Vec<u8>>;
@@ -28,6 +28,7 @@ struct Content {
     synced: Pairs,
     synced_values: Extents,
     value_reads: u64,
+    are_reads_hanging: bool,
     /// What is readable: `synced` with the buffered writes on top.
     current: Pairs,
     /// Buffered writes, oldest first.
@@ -96,6 +97,11 @@ impl MemDisk {
     #[must_use]
     pub fn value_reads(&self) -> u64 {
         self.content().value_reads
+    }
+
+    /// Sets whether reads of the value file block their thread.
+    pub fn set_reads_hanging(&self, hanging: bool) {
+        self.content().are_reads_hanging = hanging;
     }
 
     /// Simulates a power cut: the attached engine can no longer write, and only the `kept` oldest
@@ -265,6 +271,9 @@ impl MemDevice {
 impl Device for MemDevice {
     fn read(&self, offset: u64, _: usize) -> io::Result<Vec<u8>> {
         self.disk.content().value_reads += 1;
+        while self.disk.content().are_reads_hanging {
+            std::thread::park_timeout(DELAY_CHECK);
+        }
         Ok(self
             .cache()
             .get(&offset)

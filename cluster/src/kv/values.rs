@@ -19,6 +19,7 @@ use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// Extents share no disk block, so a torn write cannot damage a neighbour.
 const BLOCK: u64 = 4096;
@@ -220,7 +221,12 @@ impl Extent {
             digest,
             ..
         } = self.location;
-        let bytes = self.file.device.read(offset, self.location.stored_size());
+        let read = || self.file.device.read(offset, self.location.stored_size());
+        let bytes = match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+            // Raft and the session share this thread, so another one takes them over meanwhile.
+            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read),
+            _ => read(),
+        };
         let mut bytes = bytes.map_err(failed("read its value file"))?;
         let damaged =
             || KvError::damaged(format!("its value file fails a checksum at byte {offset}"));

@@ -143,6 +143,36 @@ async fn a_power_cut_loses_no_value_while_space_is_reused() {
     assert!((40_000..2_000_000).contains(&end), "{end}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_cluster_commits_while_reads_of_values_hang() {
+    let disk = MemDisk::default();
+    let storage = Storage::Memory(disk.clone());
+    let cluster = open(&storage, "").await.unwrap();
+    create(&cluster, 1, 0).await;
+    cluster.shutdown().await;
+    let cluster = open(&storage, "").await.unwrap();
+    disk.set_reads_hanging(true);
+    let readers = [(); 4].map(|()| {
+        let cluster = cluster.clone();
+        tokio::spawn(async move { assert_drive(&cluster, 1, 0) })
+    });
+    eventually("the reads", || (disk.value_reads() == 4).then_some(())).await;
+    for number in 2..4 * OFTEN.snapshot_every {
+        create(&cluster, number, number % 2).await;
+        edit(
+            &cluster,
+            1,
+            NodeEdit::ResourceClass(Some(number.to_string().into())),
+        )
+        .await;
+    }
+    disk.set_reads_hanging(false);
+    for reader in readers {
+        reader.await.unwrap();
+    }
+    cluster.shutdown().await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn equal_values_are_stored_once_and_read_only_on_demand() {
     let disk = MemDisk::default();
