@@ -178,7 +178,7 @@ tests:
       - {eval_time: 9m, alertname: BatonStoreTooLarge}
       - eval_time: 25m
         alertname: BatonStoreTooLarge
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "This conductor could not start again, because a start needs as much free space as its store has.", runbook: docs/reference/capacity.md}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "This conductor could not start again, because its disk has no room for the copy that a start makes.", runbook: docs/reference/capacity.md}}]
       - {eval_time: 9m, alertname: BatonMemoryFills}
       - eval_time: 25m
         alertname: BatonMemoryFills

@@ -356,7 +356,9 @@ fn a_conductor_starts_again_on_a_disk_that_has_filled_up() {
     rack.write(1);
     let reserve = disk.0.join("store.copying/reserve");
     eventually("the reserved space", || {
-        (std::os::unix::fs::MetadataExt::blocks(&reserve.metadata().ok()?) > 0).then_some(())
+        let blocks = std::os::unix::fs::MetadataExt::blocks(&reserve.metadata().ok()?);
+        // All of it, because tmpfs undoes an allocation that a kill interrupts.
+        (blocks * 512 > 16 << 20).then_some(())
     });
     rack.at_mut(1).kill();
     disk.fill();

@@ -22,7 +22,11 @@ fn first_catch(plan: impl Fn(u64) -> Plan, by: &[&str]) -> Option<Plan> {
 #[test]
 #[ignore = "slow"]
 fn conductors_that_act_without_a_lease_are_caught() {
+    // A conductor has to be cut off while a command waits for the previous one of its machine.
+    // With few machines and a long run, about every fourth seed has that.
     let plan = |seed| Plan {
+        machines: 3,
+        faults_ms: 100_000,
         fault_mix: FaultMix::Isolating,
         plant: Plant::SkipLeaseCheck,
         ..Plan::of(seed)

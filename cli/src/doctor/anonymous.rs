@@ -352,7 +352,7 @@ mod tests {
         Redactor::of(std::iter::once(&drive)).redact(&mut drive);
         let expected = json!({
             "Image": "https://removed.invalid/", "FirmwareVersion": "7.10.30.0",
-            "Message": "No route to 198.18.0.1:80 or 2001:db8::2 from 02:00:00:00:00:03 for nfs://removed.invalid/",
+            "Message": "No route to 198.18.0.2:80 or 2001:db8::3 from 02:00:00:00:00:04 for nfs://removed.invalid/",
             "location": "/redfish/v1/Tasks/1",
         });
         assert_eq!(drive, expected);
