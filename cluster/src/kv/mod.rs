@@ -150,7 +150,7 @@ impl KvError {
     }
 }
 
-fn failed(attempt: &'static str) -> impl FnOnce(io::Error) -> KvError {
+pub(crate) fn failed(attempt: &'static str) -> impl FnOnce(io::Error) -> KvError {
     move |source| KvError::Io { attempt, source }
 }
 

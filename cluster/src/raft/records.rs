@@ -7,7 +7,7 @@ use crate::codec::state::{
 };
 use crate::kv::values::{Extent, ValueFile};
 use crate::kv::writer::Opening;
-use crate::kv::{KvError, Op, Tree, batches};
+use crate::kv::{KvError, Op, Tree, batches, failed};
 use crate::raft::log_store::unreadable;
 use crate::raft::types::{LogId, StoredMembership};
 use crate::raft::usage::RecordSizes;
@@ -16,10 +16,13 @@ use baton_model::large;
 use baton_model::level::{Feature, LEVEL};
 use baton_model::state::{Change, ClusterState, Stored};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 const META_KEY: &[u8] = &[0x00];
 const RECORD_PREFIX: u8 = 0x01;
+
+/// The records that a start passes between its threads at once, so that they rarely wake each other.
+const LOAD_BATCH: usize = 1024;
 
 /// Returns an equal record whose large field is in the value file; `None` if nothing is to move.
 pub(crate) fn offload(
@@ -206,8 +209,16 @@ fn with_extent(record: Stored, extent: Arc<Extent>) -> Stored {
 /// [`KvError::Damaged`] if a record is unreadable.
 pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
     let mut records = Records::new(StateMeta::default(), opening.values.clone());
-    let mut state = ClusterState::default();
+    // Building the indexes takes as long as reading the records, so it has its own thread.
+    let (sender, receiver) = mpsc::sync_channel::<Vec<Stored>>(8);
+    let indexer = std::thread::Builder::new().spawn(move || {
+        let mut state = ClusterState::default();
+        receiver.iter().flatten().for_each(|one| state.load(one));
+        state
+    });
+    let indexer = indexer.map_err(failed("start a thread"))?;
     let (mut generation, mut by_offset, mut left_over) = (None, BTreeMap::new(), Vec::new());
+    let mut batch = Vec::new();
     // The metadata has the smallest key, so it is visited first.
     opening.load(Tree::State, &mut |key, value| {
         match *key {
@@ -219,9 +230,8 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
                 left_over.push((remove(key.to_vec()), value.len()));
             }
             [RECORD_PREFIX, _, _, _, _, REPLIES_KIND, ..] => {
-                for reply in decode_replies(value).map_err(unreadable)? {
-                    state.load(Stored::Reply(reply));
-                }
+                let replies = decode_replies(value).map_err(unreadable)?;
+                batch.extend(replies.into_iter().map(Stored::Reply));
             }
             [RECORD_PREFIX, _, _, _, _, _, ..] => {
                 let (mut record, location) = decode_local(value).map_err(unreadable)?;
@@ -239,7 +249,7 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
                     records.unmigrated.insert(record.key(), field.len());
                 }
                 records.sizes.update(record.key(), Some(&record));
-                state.load(record);
+                batch.push(record);
             }
             _ => {
                 return Err(KvError::damaged(
@@ -247,8 +257,15 @@ pub fn load(opening: &mut Opening) -> Result<LoadedState, KvError> {
                 ));
             }
         }
+        if batch.len() >= LOAD_BATCH {
+            drop(sender.send(std::mem::take(&mut batch)));
+        }
         Ok(())
     })?;
+    drop((sender.send(batch), sender));
+    let state = indexer
+        .join()
+        .map_err(|_| KvError::damaged("its records cannot be indexed"))?;
     check_level(&state)?;
     records.values.loaded(&by_offset)?;
     batches(left_over).try_for_each(|batch| opening.clean(batch))?;
