@@ -29,6 +29,32 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// The most entries of one purge after a snapshot. They delay new entries by about 8 ms.
 const PURGE_ENTRIES: u64 = 500;
 
+/// The highest indexes up to which a purge was requested.
+#[derive(Default)]
+struct Requested {
+    index: u64,
+    as_leader: u64,
+}
+
+impl Requested {
+    fn note(&mut self, index: u64, is_leader: bool) {
+        self.index = self.index.max(index);
+        if is_leader {
+            self.as_leader = self.index;
+        }
+    }
+
+    /// Returns the index to request for a purge up to `index`. A leader postpones the purge of
+    /// entries that it is sending. After it has stepped down, only a higher index resumes that.
+    fn effective(&self, index: u64, is_leader: bool) -> u64 {
+        if is_leader {
+            index
+        } else {
+            index.max(self.as_leader + 1)
+        }
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct LogLimit {
     log: LogStore,
@@ -81,24 +107,29 @@ impl LogLimit {
         usage: Arc<Usage>,
         mut applied: watch::Receiver<u64>,
     ) {
-        let mut requested = 0;
+        let mut requested = Requested::default();
         loop {
-            let [snapshot, purged] = {
+            let (is_leader, [snapshot, purged]) = {
                 let metrics = raft.metrics();
                 let metrics = metrics.borrow();
-                [metrics.snapshot, metrics.purged].map(|id| id.map_or(0, |id| id.index))
+                let ids = [metrics.snapshot, metrics.purged];
+                (
+                    metrics.state.is_leader(),
+                    ids.map(|id| id.map_or(0, |id| id.index)),
+                )
             };
-            requested = purged.max(requested);
-            let covered = snapshot.saturating_sub(keep).min(requested + PURGE_ENTRIES);
+            requested.note(purged, is_leader);
+            let covered = snapshot
+                .saturating_sub(keep)
+                .min(requested.index + PURGE_ENTRIES);
+            let covered = (covered > requested.index && !peers.needs_log()).then_some(covered);
             let oldest = (self.log.bytes() > self.limit)
                 .then(|| self.log.index_at(BATCH_BYTES_MAX.min(self.limit / 2)))
-                .map(|index| index.min(*applied.borrow()));
+                .map(|index| requested.effective(index, is_leader).min(*applied.borrow()));
             let triggered = if usage.changed.load(Relaxed) > self.limit || oldest > Some(snapshot) {
                 raft.trigger().snapshot().await
-            } else if covered > requested && !peers.needs_log() {
-                requested = covered;
-                raft.trigger().purge_log(covered).await
-            } else if let Some(index) = oldest {
+            } else if let Some(index) = covered.or(oldest) {
+                requested.note(index, is_leader);
                 raft.trigger().purge_log(index).await
             } else if applied.changed().await.is_ok() {
                 continue;
@@ -126,5 +157,21 @@ impl RequestHandler for LimitedHandler {
             Some(response) => Box::pin(std::future::ready(response)),
             None => self.1.handle(caller, request),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_former_leader_requests_one_entry_more_than_it_has_postponed() {
+        let mut requested = Requested::default();
+        requested.note(700, true);
+        assert_eq!(requested.effective(20, true), 20);
+        assert_eq!(requested.effective(20, false), 701);
+        requested.note(701, false);
+        assert_eq!(requested.effective(20, false), 701);
+        assert_eq!(requested.effective(900, false), 900);
     }
 }
