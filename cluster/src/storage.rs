@@ -23,6 +23,10 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use uuid::Uuid;
 
+/// With less free space, a start frees the unused blocks of the value file before it writes new
+/// ones. Otherwise that happens in the background: a conductor needs many seconds to write as much.
+const LOW_SPACE_BYTES: u64 = 1 << 30;
+
 /// The initial content of a store that is restored from a backup.
 pub(crate) struct Base {
     pub(crate) last_applied: LogId,
@@ -262,6 +266,9 @@ impl LockedStorage {
         }
         let failed = |error| self.failed(error);
         let (mut opening, log, mut state) = self.read(known.as_ref()).map_err(failed)?;
+        if opening.values.device.available_bytes() < LOW_SPACE_BYTES {
+            opening.discard_values();
+        }
         let had_old_keys = opening.reencrypt().map_err(failed)?;
         if state.reencrypt(&mut opening).map_err(failed)? || had_old_keys {
             tracing::info!(

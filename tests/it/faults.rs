@@ -255,7 +255,7 @@ fn drains(rack: &mut Rack) {
 /// A disk of its own for a conductor, small enough to be filled.
 struct SmallDisk(PathBuf, u64);
 
-/// Too small for a conductor to reserve the space for its next start.
+/// Too small for a conductor to reserve all the space for its next start.
 const SMALL_MIB: u64 = 48;
 
 impl SmallDisk {
@@ -355,14 +355,20 @@ fn a_conductor_starts_again_on_a_disk_that_has_filled_up() {
     rack.start_all();
     rack.write(1);
     let reserve = disk.0.join("store.copying/reserve");
-    eventually("the reserved space", || {
-        let blocks = std::os::unix::fs::MetadataExt::blocks(&reserve.metadata().ok()?);
-        // All of it, because tmpfs undoes an allocation that a kill interrupts.
-        (blocks * 512 > 16 << 20).then_some(())
-    });
+    let wait_for_reserve = |bytes: u64| {
+        eventually("the reserved space", || {
+            let blocks = std::os::unix::fs::MetadataExt::blocks(&reserve.metadata().ok()?);
+            (blocks * 512 > bytes).then_some(())
+        })
+    };
+    // All of it, because tmpfs undoes an allocation that a kill interrupts.
+    wait_for_reserve(16 << 20);
     rack.at_mut(1).kill();
     disk.fill();
     rack.start_all();
     rack.write(1);
+    // Room for the data file, which the start has extended, but not for the full reservation.
+    succeeds(Command::new("truncate").arg("-s-16M").arg(disk.filler()));
+    wait_for_reserve(0);
     rack.stop_all();
 }

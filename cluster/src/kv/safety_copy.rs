@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 /// sled's index and for the growth between two calls of [`SafetyCopy::reserve`].
 const START_BYTES: u64 = 16 << 20;
 
-/// The free space that a reservation or a compaction leaves: several batches of the largest size.
+/// The free space that a full reservation or a compaction leaves: several batches of the largest size.
 pub(super) const FREE_BYTES_MIN: u64 = 64 << 20;
 
 /// Manages the safety copy of the store at one path.
@@ -131,10 +131,16 @@ impl SafetyCopy {
         self.needed_bytes().saturating_sub(self.reserved_bytes())
     }
 
-    /// Reserves the space for the next start, if the disk has it.
+    /// Reserves the space for the next start. On a nearly full disk, that is only the space for the
+    /// data file, so that a start needs little more.
     pub(super) fn reserve(&self) -> io::Result<()> {
-        let missing = self.unreserved_bytes();
-        if missing == 0 || available_bytes(&self.store) < missing + FREE_BYTES_MIN {
+        let reserved = self.reserved_bytes();
+        let room = reserved + available_bytes(&self.store);
+        let bytes = match self.needed_bytes() {
+            all if all + FREE_BYTES_MIN <= room => all,
+            _ => self.store_bytes(),
+        };
+        if bytes <= reserved || bytes + START_BYTES / 2 > room {
             return Ok(());
         }
         let dir = beside(&self.store, "copying");
@@ -148,7 +154,7 @@ impl SafetyCopy {
             file,
             FallocateFlags::KEEP_SIZE,
             0,
-            self.needed_bytes(),
+            bytes,
         )?)
     }
 

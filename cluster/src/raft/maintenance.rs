@@ -28,13 +28,31 @@ pub(crate) async fn run(
     usage: Arc<Usage>,
     unreserved_bytes: impl Fn() -> Option<u64>,
 ) -> Option<()> {
-    let maintain = || store.maintain(usage.bytes() + log.bytes() as u64);
+    let maintain = async {
+        loop {
+            let has_more = store
+                .maintain(usage.bytes() + log.bytes() as u64)
+                .await
+                .ok()?;
+            sleep(if has_more { PAUSE } else { CHECK_EVERY }).await;
+        }
+    };
+    // Concurrently, because the migration waits while a snapshot is installed and the store grows.
+    tokio::select! {
+        biased;
+        stopped = maintain => stopped,
+        stopped = migrate(&raft, &store, unreserved_bytes) => stopped,
+    }
+}
+
+async fn migrate(
+    raft: &Raft,
+    store: &Store,
+    unreserved_bytes: impl Fn() -> Option<u64>,
+) -> Option<()> {
     let mut has_warned = false;
     loop {
         sleep(CHECK_EVERY).await;
-        while maintain().await.ok()? {
-            sleep(PAUSE).await;
-        }
         let bytes = raft
             .with_state_machine(|machine| Box::pin(std::future::ready(machine.unmigrated_bytes())));
         let bytes = bytes.await.ok()?;
@@ -45,7 +63,6 @@ pub(crate) async fn run(
         if store.values().device.available_bytes() >= needed_bytes {
             let step = || raft.with_state_machine(|machine| Box::pin(machine.migrate_some()));
             while step().await.ok()?.ok()? {
-                maintain().await.ok()?;
                 sleep(PAUSE).await;
             }
             tracing::info!(bytes, "moved large records to the value file");

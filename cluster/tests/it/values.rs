@@ -174,6 +174,22 @@ async fn the_cluster_commits_while_reads_of_values_hang() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_start_with_little_space_first_frees_unused_values() {
+    let disk = MemDisk::default();
+    let storage = Storage::Memory(disk.clone());
+    open(&storage, "").await.unwrap().shutdown().await;
+    // As after an interrupted snapshot.
+    let device = disk.device();
+    device.write(0, &vec![0; 1 << 20]).unwrap();
+    device.sync().unwrap();
+    disk.set_available_bytes(1 << 20);
+    let cluster = open(&storage, "").await.unwrap();
+    create(&cluster, 1, 0).await;
+    cluster.shutdown().await;
+    assert_eq!(disk.device().end().unwrap(), drive(0).len() as u64);
+}
+
+#[tokio::test(start_paused = true)]
 async fn equal_values_are_stored_once_and_read_only_on_demand() {
     let disk = MemDisk::default();
     let storage = Storage::Memory(disk.clone());
