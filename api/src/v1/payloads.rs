@@ -33,12 +33,12 @@ pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
     let (word, name, version, mut data) = match &notification.subject {
         Subject::Node(node) => {
             let (name, version, fields, mut data) = of_node(notification.action);
-            fill(
-                &mut data,
-                &NODES,
-                &Arc::clone(node).into(),
-                &[COMMON, NODE, fields],
-            );
+            let mut shown = Arc::clone(node);
+            // The config drive is masked, so it is not read from disk.
+            if let Some((summary, _)) = node.instance_info.as_offloaded() {
+                Arc::make_mut(&mut shown).instance_info = summary.clone();
+            }
+            fill(&mut data, &NODES, &shown.into(), &[COMMON, NODE, fields]);
             ("node".to_owned(), format!("{name}Payload"), version, data)
         }
         Subject::Object(object) => {

@@ -217,6 +217,17 @@ fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
     keys.map(|key| Secret::new(key.into())).collect()
 }
 
+/// Whether `key` opens any file of the node's ramdisk or deployment.
+fn has_key(node: &NodeRecord, level: u32, key: &str) -> bool {
+    let ramdisk = Ramdisk::of(node).filter(|ramdisk| !ramdisk.files_token().is_empty());
+    let is_agent = || {
+        agent_keys(node, level)
+            .iter()
+            .any(|own| is_same(key, own.expose()))
+    };
+    ramdisk.is_some_and(|ramdisk| is_same(key, ramdisk.files_token()) || is_agent())
+}
+
 /// Returns the node's `network_data`, for machines that get no address by DHCP.
 fn network_data(node: &NodeRecord) -> Json {
     let text = node.kept.get("network_data");
@@ -253,8 +264,9 @@ impl Attempts for Records {
         if let Some(served) = Served::of(&node).filter(|served| is_same(key, &served.token)) {
             return live::attempt(&node, served, &self.options.append).ok();
         }
-        Ramdisk::of(&node).filter(|ramdisk| !ramdisk.files_token().is_empty())?;
-        self.attempt(&node).ok()
+        let level = self.state.read().level();
+        // Otherwise anybody could make this conductor read the config drive from disk.
+        has_key(&node, level, key).then(|| self.attempt(&node).ok())?
     }
 
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>> {
@@ -330,6 +342,8 @@ mod tests {
         };
         let public = Secret::new("public".into());
         assert!(*own != public && !agent_keys(&deploying("b"), 3).contains(own));
+        let opens = ["public", own.expose(), "other", ""].map(|key| has_key(&node, 3, key));
+        assert_eq!(opens, [true, true, false, false]);
         assert_eq!(agent_keys(&node, 2), [public, own.clone()]);
         // The record keeps the config drive for the lifetime of the instance, but the URL key for
         // the drive must become invalid when the deployment ends.
