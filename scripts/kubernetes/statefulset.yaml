@@ -99,7 +99,7 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        # Records, 20 GiB of images (image_cache_size), and 2 GiB that baton leaves free.
+        # Records of up to 5,000 machines, 20 GiB of images (image_cache_size), and 2 GiB that baton leaves free.
         resources:
           requests: {storage: 25Gi}
 ---

@@ -54,10 +54,11 @@ section! {
     /// different sites, use 2500 ms.
     session_ttl_ms: Millis = 500, ours, range(200, 60_000);
     /// Number of Raft log entries between two snapshots. A larger number makes snapshots rarer, but
-    /// writes pause for longer while old entries are deleted.
+    /// the log gets longer, and disk space is given back later.
     snapshot_logs: u64 = 2000, ours, range(100, 20_000);
     /// Number of Raft log entries that are kept after a snapshot, for members that are behind.
-    /// Fewer are kept if the log would exceed an eighth of `quota_mib`, or 256 MiB.
+    /// More are kept while a member receives a snapshot, and fewer if the log would exceed an
+    /// eighth of `quota_mib`, or 256 MiB.
     snapshot_logs_kept: u64 = 1000, ours, range(0, 20_000);
     /// Size of all records, in MiB, from which this conductor refuses requests that add data.
     /// Deletions, power changes and running work continue. 0 means a third of the memory that the
