@@ -205,7 +205,7 @@ impl BmcState {
                     }
                 }
                 BmcFailureKind::Busy { until } if now < until => {
-                    if until + settings.left_min > job.deadline {
+                    if until > job.start_by(settings) {
                         return Gate::Shut(PoolRefusal::Busy {
                             last: Box::new(last.clone()),
                             retry_in: until.since(now),
@@ -219,7 +219,7 @@ impl BmcState {
         let free_at = self.free_at(job, settings);
         if free_at <= now {
             Gate::Open(lane)
-        } else if free_at + settings.left_min > job.deadline {
+        } else if free_at > job.start_by(settings) {
             Gate::Shut(PoolRefusal::Late {
                 operation: job.call.operation(),
                 waited: now.since(submitted),

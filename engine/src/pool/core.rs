@@ -215,7 +215,7 @@ impl<T> SyncPool<T> {
         // `deadlines` holds the time by which each job has to start, which depends on the settings.
         let waiting = self.jobs.iter().filter(|(_, entry)| entry.flight.is_none());
         self.deadlines = waiting
-            .map(|(id, entry)| (self.start_by(&entry.job), *id))
+            .map(|(id, entry)| (entry.job.start_by(&self.settings), *id))
             .collect();
         let blocks: Vec<BlockKey> = self.blocks.keys().copied().collect();
         for block in blocks {
@@ -252,7 +252,7 @@ impl<T> SyncPool<T> {
         let (node, endpoint, priority) = (job.node, job.endpoint, job.priority);
         let key = endpoint.bmc;
         self.waiting[priority.index()] += 1;
-        self.deadlines.insert((self.start_by(&job), id));
+        self.deadlines.insert((job.start_by(&self.settings), id));
         self.jobs.insert(
             id,
             Entry {
@@ -435,16 +435,12 @@ impl<T> SyncPool<T> {
             None if self.bmcs.len() >= self.settings.bmcs_max => {
                 Err(full(self.bmcs.len(), "for as many BMCs in this conductor"))
             }
-            Some(_) | None if now >= self.start_by(job) => Err(PoolRefusal::Late {
+            Some(_) | None if now >= job.start_by(&self.settings) => Err(PoolRefusal::Late {
                 operation: job.call.operation(),
                 waited: Duration::ZERO,
                 reason: "too little time was left before its deadline",
             }),
             Some(_) | None => Ok(()),
         }
-    }
-
-    fn start_by(&self, job: &Job) -> Mono {
-        job.deadline - self.settings.left_min
     }
 }

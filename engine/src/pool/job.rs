@@ -4,8 +4,13 @@ use baton_model::endpoint::Endpoint;
 use baton_model::env::Mono;
 use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
 use baton_model::machine::{BmcError, Call, CallResponse, ErrorClass};
+use baton_model::settings::PoolSettings;
 use std::num::NonZeroU64;
 use std::time::Duration;
+
+/// The least time that a periodic read gets: enough for a login and a few requests to a slow BMC.
+/// With a backlog, each job starts as late as it may, so with less they would all time out.
+const PERIODIC_LEFT_MIN: Duration = Duration::from_secs(10);
 
 /// The priority of a job, most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -65,6 +70,19 @@ pub struct Job {
     /// After the BMC has refused a job's login, the pool blocks further jobs, but lets a job with a
     /// higher index through.
     pub login_reason: LogIndex,
+}
+
+impl Job {
+    /// Returns the time at which the job is rejected if it is still waiting.
+    pub(super) fn start_by(&self, settings: &PoolSettings) -> Mono {
+        let is_periodic = self.priority >= Priority::Sync && !self.call.is_write();
+        self.deadline
+            - if is_periodic {
+                PERIODIC_LEFT_MIN
+            } else {
+                settings.left_min
+            }
+    }
 }
 
 /// The error of a job. Its text can end up in the node's `last_error`.

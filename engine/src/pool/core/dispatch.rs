@@ -129,7 +129,7 @@ impl<T> SyncPool<T> {
         self.counters.record_start(priority, waited);
         self.waiting[priority.index()] -= 1;
         self.deadlines
-            .remove(&(deadline - self.settings.left_min, id));
+            .remove(&(entry.job.start_by(&self.settings), id));
         self.starts += 1;
         self.sensors_in_flight += usize::from(class.is_sensors());
         self.in_flight[lane as usize] += 1;

@@ -28,7 +28,10 @@ impl<T> SyncPool<T> {
                         .count(),
                     1
                 );
-                assert!(self.deadlines.contains(&(self.start_by(&entry.job), *id)));
+                assert!(
+                    self.deadlines
+                        .contains(&(entry.job.start_by(&self.settings), *id))
+                );
             }
         }
         assert_eq!((in_flight, waiting), (self.in_flight, self.waiting));

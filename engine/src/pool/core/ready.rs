@@ -132,7 +132,7 @@ impl<T> SyncPool<T> {
         };
         let key = job.endpoint.bmc;
         self.waiting[job.priority.index()] -= 1;
-        self.deadlines.remove(&(self.start_by(&job), id));
+        self.deadlines.remove(&(job.start_by(&self.settings), id));
         let offered = self.bmcs.get(&key).and_then(|state| state.offer);
         if offered.is_some_and(|(_, offered)| offered == id) {
             self.retract(key);

@@ -123,7 +123,7 @@ fn a_job_whose_time_ran_out_says_what_it_waited_for() {
     let mut fixture = PoolFixture::new(PoolSettings::default());
     let first = fixture.submit(job(START, 1, Priority::Sync));
     fixture.submit(Job {
-        deadline: START + secs(1),
+        deadline: START + ms(10_750),
         ..job(START, 1, Priority::Sync)
     });
     assert_eq!(fixture.started(), [first]);

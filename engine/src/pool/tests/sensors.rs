@@ -91,3 +91,35 @@ fn only_the_first_call_for_sensors_is_charged_a_login() {
         fixture.run_job(job(fixture.now, 1, Priority::Sensors), Outcome::Answered);
     }
 }
+
+#[test]
+fn reads_that_start_from_a_backlog_have_time_to_succeed() {
+    for priority in [Priority::Sync, Priority::Sensors] {
+        let mut fixture = PoolFixture::new(PoolSettings {
+            limit_initial: 4,
+            limit_min: 4,
+            limit_max: 4,
+            ..PoolSettings::default()
+        });
+        let mut rejected = 0;
+        for round in 1..150 {
+            for bmc in 0..40 {
+                fixture.submit(job(fixture.now, (round * 40 + bmc) * 100, priority));
+            }
+            let effects = std::mem::take(&mut fixture.out);
+            fixture.pass(ms(700));
+            for effect in effects {
+                let Effect::Start { id, budget } = effect else {
+                    rejected += 1;
+                    continue;
+                };
+                assert!(budget > ms(700), "{priority:?} got {budget:?}");
+                let (now, out) = (fixture.now, &mut fixture.out);
+                fixture
+                    .pool
+                    .finished(now, id, ms(700), Outcome::Answered, out);
+            }
+        }
+        assert!(rejected > 0);
+    }
+}
