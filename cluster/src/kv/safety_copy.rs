@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 /// sled's index and for the growth between two calls of [`SafetyCopy::reserve`].
 const START_BYTES: u64 = 16 << 20;
 
-/// The free space that a full reservation or a compaction leaves: several batches of the largest size.
+/// The free space that a full reservation or a compaction leaves: several of the largest batches.
 pub(super) const FREE_BYTES_MIN: u64 = 64 << 20;
 
 /// Manages the safety copy of the store at one path.

@@ -21,7 +21,7 @@ use std::sync::{Arc, mpsc};
 const META_KEY: &[u8] = &[0x00];
 const RECORD_PREFIX: u8 = 0x01;
 
-/// The records that a start passes between its threads at once, so that they rarely wake each other.
+/// The records that a start passes between its threads at once, so that wake-ups are rare.
 const LOAD_BATCH: usize = 1024;
 
 /// Returns an equal record whose large field is in the value file; `None` if nothing is to move.
