@@ -132,8 +132,9 @@ class Scale:
         own = (node for node in self.cluster.listed("conductor,power_state") if node["conductor"] == by.host)
         states = {node["name"]: node["power_state"] for node in itertools.islice(own, SWITCHED)}
 
-        def written() -> list[int]:
-            return [proc_field(measured.pid, "io", name) for name in ("wchar", "write_bytes")]
+        def written() -> int:
+            # Not `write_bytes`, which counts a whole folio of the page cache, up to 2 MiB, for a small write.
+            return proc_field(measured.pid, "io", "wchar")
 
         before, begin = written(), time.monotonic()
         for _ in range(2):
@@ -144,8 +145,7 @@ class Scale:
                 until(f"{state} of {name}", functools.partial(settled, by, name, state), every=0.5)
         after = written()
         time.sleep(time.monotonic() - begin)
-        for name, start, end, later in zip(("written", "disk blocks written"), before, after, written(), strict=True):
-            yield Figure(f"power change: {name}", (end - start - (later - end)) / 2 / len(states), "bytes")
+        yield Figure("power change: written", (after - before - (written() - after)) / 2 / len(states), "bytes")
 
     def dashboard(self) -> Iterator[Figure]:
         admin = replace(self.target, ports=[self.cluster.conductors[0].admin.port])
