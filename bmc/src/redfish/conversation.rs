@@ -212,9 +212,11 @@ impl Conversation<'_> {
                     }
                     if had_session && !logged_in_again {
                         // The request was refused, so repeating it is safe. A 401 can also mean
-                        // that the account lacks a right, and a read-only client must not leave
-                        // that session open beside the new one.
-                        if is_over && !self.is_read_only() {
+                        // that the account lacks a right, and that session must not stay open. A
+                        // conductor's account may read the system, so there the session has ended.
+                        let reads_system =
+                            *method == Method::GET && self.link.system.as_ref() == Some(path);
+                        if is_over && reads_system && !self.is_read_only() {
                             self.link.session = None;
                         } else {
                             Box::pin(self.log_out()).await;

@@ -591,18 +591,35 @@ async fn a_read_only_client_sends_a_wrong_password_once() {
     }
 }
 
+/// Returns a server that responds with 401 for one resource, and the call that reads it.
+async fn denying_a_resource(bmc: &FakeBmc) -> (Server, Call) {
+    const PATH: &str = "/redfish/v1/Managers/BMC";
+    let handler = bmc.handler();
+    let server = Server::plain(move |seen| match seen.path.as_str() {
+        PATH => http_response(401, &[], ""),
+        _ => handler(seen),
+    });
+    (server.await, Call::ReadResource(PATH.into()))
+}
+
+#[tokio::test]
+async fn a_401_for_a_resource_does_not_fill_the_session_table() {
+    let bmc = FakeBmc::new();
+    let (server, denied) = denying_a_resource(&bmc).await;
+    let (client, target) = (client(), target(&server.origin, json!({})));
+    for _ in 0..3 {
+        assert!(client.power_state(&target, BUDGET).await.is_ok());
+        assert!(client.call_once(&target, denied.clone()).await.is_err());
+    }
+    assert_eq!(bmc.state().sessions.len(), 1);
+}
+
 #[tokio::test]
 async fn a_read_only_client_has_one_session_after_a_401_for_a_resource() {
     let bmc = FakeBmc::new();
-    let handler = bmc.handler();
-    let server = Server::plain(move |seen| match seen.path.as_str() {
-        "/redfish/v1/Managers/BMC" => http_response(401, &[], ""),
-        _ => handler(seen),
-    })
-    .await;
+    let (server, denied) = denying_a_resource(&bmc).await;
     let target = BmcTarget::Redfish(target(&server.origin, json!({})));
     let gate = read_only_client();
-    let denied = Call::ReadResource("/redfish/v1/Managers/BMC".into());
     for call in [&denied, &Call::ReadPower, &denied, &Call::ReadPower] {
         gate.call(&target, call, BUDGET).await.expect("no refusal");
     }
