@@ -45,8 +45,8 @@ pub(crate) trait Item: Sized + Send + Sync + 'static {
     /// Whether the pagination parameter `marker` of a list has to be a UUID.
     const MARKED_BY_UUID: bool = true;
 
-    /// Returns a copy of the state that has the records of `source`.
-    fn state(cluster: &Cluster, _: &Self::Source) -> ClusterState {
+    /// Returns a copy of the state that has the records of `source`, and that of the marker.
+    fn state(cluster: &Cluster, _: &Self::Source, _marker: Option<&str>) -> ClusterState {
         cluster.copy()
     }
 

@@ -44,10 +44,10 @@ pub(crate) async fn list<T: Item>(
     let sort = sort_field(call, resource)?;
     cluster.fresh().await?;
     let _permit = cluster.lists.acquire().await;
-    let state = &T::state(cluster, &filters.source);
+    let marker = call.query.get("marker");
+    let state = &T::state(cluster, &filters.source, marker);
     filters.read(state, call, resource.filters)?;
     T::narrow(&mut filters.source, &call.access);
-    let marker = call.query.get("marker");
     let marker = marker
         .map(|marker| marked(state, call, resource, marker))
         .transpose()?;

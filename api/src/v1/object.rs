@@ -143,15 +143,20 @@ impl Item for ObjectItem {
     type Draft = Draft;
 
     /// Most rows of a history are in pages, so it gets a state with only its node and its rows.
-    fn state(cluster: &Cluster, source: &Source) -> ClusterState {
+    /// The marker may be a row of a second node.
+    fn state(cluster: &Cluster, source: &Source, marker: Option<&str>) -> ClusterState {
         let state = cluster.copy();
         let Some(node) = source.node.filter(|_| source.kind == Kind::History) else {
             return state;
         };
-        let rows = history::of_node(&state, node)
-            .into_iter()
-            .map(Stored::Object);
-        ClusterState::restore(rows.chain(state.node(node).cloned().map(Stored::Node)))
+        let second = marker.and_then(|marker| history::node_of(&state, parse_uuid(marker)?, node));
+        let nodes = [Some(node), second.filter(|second| *second != node)];
+        ClusterState::restore(nodes.into_iter().flatten().flat_map(|node| {
+            let rows = history::of_node(&state, node)
+                .into_iter()
+                .map(Stored::Object);
+            rows.chain(state.node(node).cloned().map(Stored::Node))
+        }))
     }
 
     fn records<'a>(

@@ -465,6 +465,33 @@ async fn the_allocation_of_an_instance_has_its_uuid() {
 }
 
 #[tokio::test]
+async fn a_history_continues_after_a_row_of_another_node() {
+    let world = World::new();
+    let nodes = [
+        world.node_after("one", &[]).await,
+        world.node_after("two", &[]).await,
+    ];
+    // Enough for rows in pages and rows in memory.
+    for round in 0..25 {
+        for node in nodes {
+            let error = NodeChange::LastError(Some(format!("error {round}").as_str().into()));
+            world.cluster.act(node, vec![error]);
+        }
+    }
+    let list = world.get("/v1/nodes/one/history").await.json();
+    let rows = list["history"].as_array().expect("a list");
+    assert_eq!(rows.len(), 25);
+    for row in rows {
+        let marker = row["uuid"].as_str().expect("a uuid");
+        let path = format!("/v1/nodes/two/history?marker={marker}");
+        let rest = world.get(&path).await.expect(200).json();
+        assert_eq!(rest["history"][0]["event"], row["event"]);
+    }
+    let unknown = format!("/v1/nodes/two/history?marker={}", nodes[0]);
+    world.get(&unknown).await.expect(404);
+}
+
+#[tokio::test]
 async fn history_tells_what_happened() {
     let mut world = World::new();
     let node = world.node_after("one", &["manage"]).await;

@@ -2,7 +2,7 @@
 //! change, when the Raft log entry of that change is applied.
 
 use super::history_page::{self, Header};
-use super::{Kind, Object, SERIAL_BITS, derived_id};
+use super::{Kind, Object, SERIAL_BITS, derived_id, is_derived_from};
 use crate::command::UserAction;
 use crate::ids::{NodeId, WallMs};
 use crate::json::Json;
@@ -14,6 +14,7 @@ use crate::node::record::NodeRecord;
 use crate::state::ClusterState;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use uuid::Uuid;
 
 /// Most rows kept per node; the oldest go first. Ironic keeps 300 in its database.
 pub const ROWS_MAX: usize = 64;
@@ -70,6 +71,14 @@ pub fn of_node(state: &ClusterState, node: NodeId) -> Vec<Arc<Object>> {
     rows.retain(|row| limits[usize::from(has_user(row))].keeps_row(row));
     rows.reverse();
     rows
+}
+
+/// Returns the node that a row with this id belongs to, without reading a page. It visits all nodes
+/// unless that is `likely`.
+#[must_use]
+pub fn node_of(state: &ClusterState, row: Uuid, likely: NodeId) -> Option<NodeId> {
+    let mut nodes = std::iter::once(likely).chain(state.nodes().map(|node| node.id));
+    nodes.find(|node| is_derived_from(row, *node))
 }
 
 /// Returns the page for consecutive rows of users, or for other ones.

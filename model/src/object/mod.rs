@@ -273,6 +273,15 @@ pub(crate) fn derived_id(node: NodeId, serial: u64) -> Uuid {
     Builder::from_random_bytes(mixed.to_be_bytes()).into_uuid()
 }
 
+/// Whether `id` is a [`derived_id`] of this node.
+pub(crate) fn is_derived_from(id: Uuid, node: NodeId) -> bool {
+    /// The inverse of the multiplier modulo 2^64.
+    const INVERSE: u64 = 0xf1de_83e1_9937_733d;
+    let mixed = id.as_u64_pair().1 ^ node.0.as_u64_pair().1;
+    // The variant of the UUID has replaced the two highest bits, which no serial reaches.
+    derived_id(node, mixed.wrapping_mul(INVERSE) & (u64::MAX >> 2)) == id
+}
+
 /// A change of objects. Persisted in the log: append variants only.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ObjectCommand {

@@ -74,7 +74,8 @@ pub(crate) async fn event(cluster: Handle, call: Call) -> Result<Reply, ApiError
     let node = cluster.node(&call).await?.id;
     let event = call.segment(1);
     let source = HISTORY.source.of_node(node);
-    let found = ObjectItem::find(&ObjectItem::state(&cluster, &source), &source, &call, event);
+    let state = ObjectItem::state(&cluster, &source, None);
+    let found = ObjectItem::find(&state, &source, &call, event);
     let row = found.map_err(|_| {
         ApiError::not_found(format!("Node history record {event} could not be found."))
     })?;
