@@ -7,14 +7,13 @@
 //! version of the cluster's data format. A *session* is a conductor's right to manage nodes.
 
 mod attribute;
+mod bmc_index;
 mod power_index;
 
 pub use attribute::{Attribute, AttributeKey};
 
 use crate::command::{ProposalId, Reply, Session};
 use crate::corrections::Corrections;
-use crate::endpoint::{BlockPrefix, BmcKey, Endpoint, MachineKey};
-use crate::hardware;
 use crate::ids::{ConductorId, NodeId, WallMs};
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
@@ -29,6 +28,7 @@ pub use crate::ownership::{ConductorRecord, ConductorStatus, Conductors};
 use crate::rollout::{self, Rollout, Rollouts};
 use crate::shared_map::{SharedMap, SharedSet};
 use attribute::AttributeIndex;
+use bmc_index::BmcIndex;
 use power_index::PowerIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -165,9 +165,7 @@ pub struct ClusterState {
     by_state: BTreeMap<ProvisionState, u64>,
     /// The nodes in a provision state in which a deploy agent can run.
     expecting_agents: SharedSet<NodeId>,
-    by_machine: SharedSet<(MachineKey, NodeId)>,
-    /// The nodes that record refused BMC logins or a previous BMC password, by BMC.
-    by_logins: SharedSet<(BmcKey, NodeId)>,
+    bmcs: BmcIndex,
     /// Parent and child.
     by_parent: SharedSet<(NodeId, NodeId)>,
     attributes: AttributeIndex,
@@ -193,49 +191,6 @@ impl ClusterState {
         self.by_instance
             .get(&instance)
             .and_then(|id| self.nodes.get(id))
-    }
-
-    /// Returns the *rival* of `node`: another node that names the same `machine` and controls it.
-    /// If several nodes name one machine, nodes that have passed verification take precedence, and
-    /// among equals the oldest node controls it. A node with a rival must leave the machine alone,
-    /// or the two would fight over its power.
-    #[must_use]
-    pub fn rival(&self, machine: MachineKey, node: NodeId) -> Option<&Arc<NodeRecord>> {
-        let first = (machine, NodeId(Uuid::nil()));
-        let last = (machine, NodeId(Uuid::max()));
-        let mut naming = self.by_machine.range(first..=last).map(|((_, id), ())| *id);
-        let claimants = naming.clone();
-        // A fast path without record lookups: this function runs for every read of a BMC, and
-        // usually no other node names the machine.
-        if naming.next() == Some(node) && naming.next().is_none() {
-            return None;
-        }
-        let rightful = claimants
-            .filter_map(|id| self.nodes.get(&id))
-            .min_by_key(|claimant| {
-                let state = claimant.provision_state;
-                let unsure = matches!(
-                    state,
-                    ProvisionState::Verifying
-                        | ProvisionState::Adopting
-                        | ProvisionState::AdoptFailed
-                );
-                let standing = if state == ProvisionState::Enroll {
-                    2
-                } else {
-                    u8::from(unsure)
-                };
-                (standing, claimant.serial)
-            });
-        rightful.filter(|other| other.id != node)
-    }
-
-    /// The nodes of this BMC that have refused logins or a previous password.
-    pub fn with_logins(&self, bmc: BmcKey) -> impl Iterator<Item = &Arc<NodeRecord>> {
-        let (first, last) = ((bmc, NodeId(Uuid::nil())), (bmc, NodeId(Uuid::max())));
-        self.by_logins
-            .range(first..=last)
-            .filter_map(|((_, id), ())| self.nodes.get(id))
     }
 
     /// Returns the nodes whose `parent_node` is `parent`.
@@ -572,16 +527,7 @@ impl ClusterState {
         self.by_parent.rekey(from, to, ());
         let [from, to] = both.map(|node| allows_lookup(node?.provision_state).then_some(id));
         self.expecting_agents.rekey(from, to, ());
-        // Finding the machine or BMC means parsing `driver_info`, which most changes do not need.
-        if !old
-            .zip(new)
-            .is_some_and(|(old, new)| has_same_bmc_keys(old, new))
-        {
-            let [from, to] = both.map(|node| Some((machine_of(node?)?, id)));
-            self.by_machine.rekey(from, to, ());
-            let [from, to] = both.map(|node| logins_key(node?));
-            self.by_logins.rekey(from, to, ());
-        }
+        self.bmcs.replace(old, new);
         if let Some(new) = new {
             *self.by_state.entry(new.provision_state).or_default() += 1;
         }
@@ -652,26 +598,6 @@ impl ClusterState {
             replied,
         );
     }
-}
-
-/// Whether both records are equal in what [`machine_of`] and [`logins_key`] read.
-fn has_same_bmc_keys(old: &NodeRecord, new: &NodeRecord) -> bool {
-    old.driver_info == new.driver_info
-        && old.interfaces.power == new.interfaces.power
-        && old.logins.is_some() == new.logins.is_some()
-}
-
-/// The machine behind the node's BMC, if it has one and its `driver_info` can be read.
-fn machine_of(node: &NodeRecord) -> Option<MachineKey> {
-    let target = hardware::bmc_target(node).ok()?;
-    MachineKey::of(node.id, &target)
-}
-
-fn logins_key(node: &NodeRecord) -> Option<(BmcKey, NodeId)> {
-    node.logins.as_ref()?;
-    let target = hardware::bmc_target(node).ok()?;
-    let endpoint = Endpoint::of(node.id, &target, BlockPrefix::default());
-    Some((endpoint.bmc, node.id))
 }
 
 /// The state, shared by all threads of a process. Only the Raft state machine writes. Readers hold

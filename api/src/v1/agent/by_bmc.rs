@@ -1,7 +1,7 @@
 //! Identifies a machine without ports by the address of its BMC, which the agent reads in-band.
 
 use super::refusal::{Reason, Refusal};
-use crate::cluster::{Cluster, scan};
+use crate::cluster::Cluster;
 use baton_model::boot_report::{has_port, is_found_by_bmc};
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
@@ -57,22 +57,13 @@ pub(super) async fn find(
     Ok(Arc::clone(node))
 }
 
-/// Returns the first node that is `wanted` and whose BMC is one of `hosts`.
+/// Returns a node that is `wanted` and whose BMC is one of `hosts`.
 pub(super) fn first_with(
     cluster: &Cluster,
     hosts: &[String],
     wanted: impl Fn(&ClusterState, &NodeRecord) -> bool,
 ) -> Option<NodeId> {
-    let mut first = None;
     let state = &cluster.copy();
-    scan::each(state.nodes_by_serial(..), |node| {
-        // The substring search is a fast pre-check before parsing `driver_info`.
-        let info = node.driver_info.text();
-        let is_it = hosts.iter().any(|host| info.contains(host.as_str()))
-            && wanted(state, node)
-            && host_of(node).is_some_and(|host| hosts.contains(&host));
-        first = is_it.then_some(node.id);
-        !is_it
-    });
-    first
+    let mut nodes = hosts.iter().flat_map(|host| state.with_bmc_host(host));
+    nodes.find(|node| wanted(state, node)).map(|node| node.id)
 }
