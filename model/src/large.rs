@@ -3,11 +3,12 @@
 //! A record has at most one such field. Its *summary* stays in memory, and has what `apply`, lists
 //! and requests without a login need.
 
+use crate::command::Command;
 use crate::host_interface::is_host_interface;
 use crate::json::Json;
 use crate::node::system::{MARKER, is_marked};
-use crate::object::{Kind, history_page};
-use crate::state::Stored;
+use crate::object::{Kind, ObjectCommand, history_page};
+use crate::state::{ClusterState, Stored};
 use crate::url::MASK;
 use serde_json::{Map, json};
 use std::sync::Arc;
@@ -39,7 +40,19 @@ pub fn field(record: &Stored) -> Option<&Json> {
     (json.as_offloaded().is_some() || is_rarely_read && json.len() >= BYTES_MIN).then_some(json)
 }
 
-/// Replaces that field.
+/// Returns the record of which `apply` needs more than the summary for `command`.
+#[must_use]
+pub fn needed_by(state: &ClusterState, command: &Command) -> Option<Stored> {
+    let Command::Object(ObjectCommand::Allocate(request)) = command else {
+        return None;
+    };
+    let node = request.edited_node(state)?;
+    node.instance_info
+        .as_offloaded()
+        .map(|_| Stored::Node(node.clone()))
+}
+
+/// Replaces the [`field`].
 #[must_use]
 pub fn map_field(mut record: Stored, change: impl FnOnce(&Json) -> Json) -> Stored {
     let field = match &mut record {

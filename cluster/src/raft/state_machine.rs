@@ -20,11 +20,13 @@ use crate::watch;
 use baton_model::apply::apply;
 use baton_model::command::{Proposal, Refusal, Reply};
 use baton_model::ids::{ConductorId, LogIndex, Position, StartCount};
+use baton_model::json::Json;
+use baton_model::large;
 use baton_model::level::Feature;
 use baton_model::notification::apply_with_notifications;
 use baton_model::planted::planted;
 use baton_model::port::cluster::ChangeSink;
-use baton_model::state::{Change, ClusterState, StateView};
+use baton_model::state::{Change, ClusterState, StateView, Stored};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -191,7 +193,13 @@ impl StateMachine {
             return Reply::Refused(Refusal::NoSuchNode);
         }
         let applied = catch_unwind(AssertUnwindSafe(|| {
+            // The disk is read without the lock, which the session and all requests need.
+            let needed = large::needed_by(&self.view.read(), &proposal.command);
+            let loaded = needed
+                .clone()
+                .map(|one| large::map_field(one, Json::loaded));
             let state = &mut self.view.write();
+            loaded.into_iter().for_each(|one| state.load(one));
             let outcome = if self.notifies == Some((proposal.id.conductor, proposal.id.starts)) {
                 apply_with_notifications(state, position, proposal)
             } else {
@@ -199,6 +207,7 @@ impl StateMachine {
             };
             // Under the same lock, because a reader could keep the large field in memory for long.
             self.offload(state, &outcome.0.changes);
+            self.offload(state, needed.as_ref().map(Stored::key).as_slice());
             outcome
         }));
         let Ok((applied, notifications)) = applied else {

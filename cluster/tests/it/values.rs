@@ -14,7 +14,11 @@ use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::level::LEVEL;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::power::PowerState;
+use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
+use baton_model::object::allocation::Allocate;
+use baton_model::object::{Kind, Object, ObjectCommand};
 use baton_model::state::Stored;
 use std::io::Cursor;
 use std::os::unix::fs::MetadataExt as _;
@@ -170,6 +174,48 @@ async fn the_cluster_commits_while_reads_of_values_hang() {
     for reader in readers {
         reader.await.unwrap();
     }
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_state_is_readable_while_an_allocation_waits_for_a_config_drive() {
+    let disk = MemDisk::default();
+    let storage = Storage::Memory(disk.clone());
+    let cluster = open(&storage, "").await.unwrap();
+    commit(&cluster, Command::RaiseLevel(LEVEL)).await;
+    let mut node = record(1, 0);
+    (node.provision_state, node.power_state) = (ProvisionState::Available, Some(PowerState::Off));
+    commit(&cluster, Command::NodeCreate(Box::new(node))).await;
+    cluster.shutdown().await;
+    let cluster = open(&storage, "").await.unwrap();
+    let allocate = |backfill, body| {
+        let mut object = Object::new(Kind::Allocation, Uuid::max(), WallMs(1));
+        object.body = Json::parse(body).unwrap();
+        let (choices, failure) = (vec![id(1)], "".into());
+        Command::Object(ObjectCommand::Allocate(Box::new(Allocate {
+            object,
+            choices,
+            backfill,
+            failure,
+        })))
+    };
+    disk.set_reads_hanging(true);
+    let read_state = async {
+        eventually("the read", || (disk.value_reads() == 1).then_some(())).await;
+        let cluster = cluster.clone();
+        let read = tokio::task::spawn_blocking(move || offloaded(&cluster));
+        let read = tokio::time::timeout(IDLE, read).await;
+        disk.set_reads_hanging(false);
+        assert_eq!(read.unwrap().unwrap(), 1);
+    };
+    tokio::join!(commit(&cluster, allocate(None, "{}")), read_state);
+    assert_eq!(disk.value_reads(), 1);
+    // This one is refused for its UUID, after the drive was read.
+    let again = cluster.propose(allocate(Some(id(1)), r#"{"traits":["CUSTOM_A"]}"#));
+    assert!(matches!(again.await, Ok(Reply::Refused(_))));
+    assert_eq!(offloaded(&cluster), 1);
+    let mut stored = info(&cluster, 1).to_map();
+    assert!(stored.remove("traits").is_some() && stored == drive(0).to_map());
     cluster.shutdown().await;
 }
 

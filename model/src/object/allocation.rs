@@ -92,6 +92,26 @@ impl AllocationCriteria {
     pub fn fits_traits(&self, node: &NodeRecord) -> bool {
         self.traits.iter().all(|name| node.traits.contains(name))
     }
+
+    fn first_of<'a>(
+        &self,
+        state: &'a ClusterState,
+        choices: &[NodeId],
+    ) -> Option<&'a Arc<NodeRecord>> {
+        let mut nodes = choices.iter().filter_map(|id| state.node(*id));
+        nodes.find(|node| self.fits_class(node) && self.fits_traits(node))
+    }
+}
+
+impl Allocate {
+    /// Returns the node in whose `instance_info` [`decide`] would store the traits.
+    pub(crate) fn edited_node<'a>(&self, state: &'a ClusterState) -> Option<&'a Arc<NodeRecord>> {
+        let wanted = AllocationCriteria::of(&self.object.body.to_map());
+        match self.backfill {
+            Some(node) => state.node(node).filter(|_| !wanted.traits.is_empty()),
+            None => wanted.first_of(state, &self.choices),
+        }
+    }
 }
 
 /// An allocation and the node that it got, both as they are to be stored.
@@ -112,17 +132,12 @@ pub(crate) fn decide(
     let found = match request.backfill {
         Some(node) => backfill(state, node, object.id),
         None if request.choices.is_empty() => Err(request.failure.into_string()),
-        None => {
-            let first = request
-                .choices
-                .iter()
-                .filter_map(|id| state.node(*id))
-                .find(|node| wanted.fits_class(node) && wanted.fits_traits(node));
-            // Other allocations took all of the choices, so the proposer has to search again.
-            Ok(first.ok_or(Refusal::Moved {
+        // If other allocations took all of the choices, the proposer has to search again.
+        None => Ok(wanted
+            .first_of(state, &request.choices)
+            .ok_or(Refusal::Moved {
                 revision: object.revision,
-            })?)
-        }
+            })?),
     };
     let node = match found {
         Ok(found) => {
