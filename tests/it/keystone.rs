@@ -16,7 +16,7 @@ fn callers_may_do_what_their_roles_and_projects_grant() {
     let mut callers = Command::new(manage.with_file_name("python3"))
         .arg(root.join("tests/it/keystone.py"))
         .arg(dir.path())
-        .arg(root.join("openstack/tests/peers/run_keystone.py"))
+        .arg(root.join("crates/clients/openstack/tests/peers/run_keystone.py"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()

@@ -1,7 +1,7 @@
 //! Networks without Neutron: baton changes the VLAN of a switch port when the provision state of a
 //! simulated machine changes.
 
-#[path = "../../provision/tests/switch/peer.rs"]
+#[path = "../../crates/clients/provision/tests/switch/peer.rs"]
 mod peer;
 
 use crate::deploy::{machine, reaches};

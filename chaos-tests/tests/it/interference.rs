@@ -109,7 +109,7 @@ const QUIET_MS: u64 = 2500;
 
 #[test]
 fn every_kind_has_a_row() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fleet/src/kinds");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/core/fleet/src/kinds");
     let entries = folder.read_dir().expect("the folder of the kinds");
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let names: Vec<String> = names.filter(|name| name != "mod.rs").collect();

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const INTRODUCTION: &str = "\
 # Keys of `driver_info`
 
-<!-- Generated from the driver properties in model/ and scripts/xtask/src/driver_info.rs by `cargo run -p baton-xtask -- docs`. Edit there. -->
+<!-- Generated from the driver properties in crates/core/model/ and scripts/xtask/src/driver_info.rs by `cargo run -p baton-xtask -- docs`. Edit there. -->
 
 Set a key with `baremetal node set NODE --driver-info KEY=VALUE`. `baremetal node validate NODE`
 reports missing and invalid keys. baton stores other keys without using them. A default such as

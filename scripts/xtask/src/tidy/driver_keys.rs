@@ -14,7 +14,7 @@ use crate::driver_info;
 const READS: &[&str] = &["driver_info.to_map()", "driver_info[", "driver_info]"];
 
 /// The folder of the `driver_info` parsers. All functions in it count as readers.
-const PARSERS: &str = "model/src/driver/";
+const PARSERS: &str = "crates/core/model/src/driver/";
 
 /// Strings that occur in functions that read `driver_info`, but are not keys of `driver_info`.
 const NOT_KEYS: &[&str] = &[
@@ -85,8 +85,11 @@ mod tests {
             fn unrelated() { node.properties.to_map().get("cpu_arch") }
         "#;
         let tree = Tree::of(&[
-            ("provision/src/a.rs", code),
-            ("model/src/driver/b.rs", r#"fn parse() { get("ipmi_new") }"#),
+            ("crates/clients/provision/src/a.rs", code),
+            (
+                "crates/core/model/src/driver/b.rs",
+                r#"fn parse() { get("ipmi_new") }"#,
+            ),
         ]);
         let findings = check(&tree);
         let keys = findings.iter().filter_map(|one| one.text.split('`').nth(1));

@@ -5,7 +5,10 @@ use super::tree::Tree;
 use regex_lite::Regex;
 
 /// The table of features, and the check that this build can read a store at all.
-const EXEMPT: &[&str] = &["model/src/level.rs", "cluster/src/raft/records.rs"];
+const EXEMPT: &[&str] = &[
+    "crates/core/model/src/level.rs",
+    "cluster/src/raft/records.rs",
+];
 
 /// Matches a level that is compared with a fixed one, a constant for a level, and a number that is
 /// passed as a level. Two variable levels may be compared.
@@ -30,7 +33,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
             let line = line.split("//").next().unwrap_or_default();
             // The pattern is too slow for every line of the repository.
             if (line.contains("level") || line.contains("LEVEL")) && bare.is_match(line) {
-                let text = "a bare feature level: name a `Feature` of model/src/level.rs";
+                let text =
+                    "a bare feature level: name a `Feature` of crates/core/model/src/level.rs";
                 findings.push(Finding::line(path, number, text));
             }
         }
@@ -56,7 +60,10 @@ mod tests {
             ("if needed > level {", 0),
             ("raid_level == 5", 0),
         ] {
-            let tree = Tree::of(&[("api/src/a.rs", code), ("api/tests/a.rs", code)]);
+            let tree = Tree::of(&[
+                ("crates/interfaces/api/src/a.rs", code),
+                ("crates/interfaces/api/tests/a.rs", code),
+            ]);
             assert_eq!(check(&tree).len(), count, "{code}");
         }
     }

@@ -40,7 +40,7 @@ const ALLOWED: &[(&str, &str)] = &[
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let model = tree
         .production()
-        .filter(|(path, _)| path.starts_with("model/"));
+        .filter(|(path, _)| path.starts_with("crates/core/model/"));
     let shared: BTreeSet<_> = model
         .flat_map(|(_, code)| phrase_constants(code, "pub const "))
         .collect();
@@ -124,7 +124,7 @@ mod tests {
         ] {
             let tree = Tree::of(&[
                 (
-                    "model/src/power.rs",
+                    "crates/core/model/src/power.rs",
                     "pub const FAILED: &str =\n    \"It failed\";",
                 ),
                 ("a/src/lib.rs", code),

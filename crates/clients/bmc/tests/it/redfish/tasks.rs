@@ -1,0 +1,221 @@
+//! Tests of how the BMCs of several vendors report jobs: in tasks, lists and the firmware
+//! inventory. The resources follow the sources that `crates/clients/bmc/vendors/*.toml` names.
+
+use super::fake::{FakeBmc, json_response};
+use super::jobs::start;
+use super::server::{Server, http_response};
+use super::{Calls as _, client, target};
+use baton_model::machine::{BmcError, Call, CallResponse, Job, TaskState};
+use serde_json::{Value, json};
+
+pub(super) fn link(path: &str) -> Value {
+    json!({"@odata.id": path})
+}
+
+pub(super) fn members(paths: &[&str]) -> Value {
+    json!({"Members": paths.iter().copied().map(link).collect::<Value>()})
+}
+
+/// Makes a call to a BMC that serves `resources`, keyed by path, and responds to each update with
+/// a server error.
+async fn call(resources: Value, call: Call) -> Result<CallResponse, BmcError> {
+    let bmc = FakeBmc::new();
+    let system = bmc.state().system_path;
+    let root = json!({
+        "Systems": link("/systems"), "Tasks": link("/TaskService"), "JobService": link("/JobService"), "UpdateService": link("/update"),
+        "ProtocolFeaturesSupported": {"ExpandQuery": {"NoLinks": true}},
+    });
+    let server = Server::plain(move |seen| match (resources.get(&seen.path), &*seen.path) {
+        (Some(resource), _) => json_response(resource),
+        (_, "/redfish/v1/" | "/redfish/v1") => json_response(&root),
+        (_, "/systems") => json_response(&members(&[system])),
+        (_, "/TaskService") => json_response(&json!({"Tasks": link("/Tasks")})),
+        (_, "/JobService") => json_response(&json!({"Jobs": link("/Jobs")})),
+        (_, "/flash") => http_response(
+            500,
+            &[],
+            r#"{"error": {"message": "No updater takes this file."}}"#,
+        ),
+        (_, path) if path == system => json_response(
+            &json!({"PowerState": "On", "Links": {"ManagedBy": [link("/Managers/bmc")]}}),
+        ),
+        _ => bmc.respond(seen),
+    })
+    .await;
+    client()
+        .call_once(&target(&server.origin, json!({})), call)
+        .await
+}
+
+#[tokio::test]
+async fn each_way_to_report_an_outcome_or_ask_for_a_restart_is_understood() {
+    use TaskState::{Done, Failed, Running, Skipped, Waiting};
+    let said =
+        |state: &str, id: &str| json!({"TaskState": state, "Messages": [{"MessageId": id}, {}]});
+    let text = |text: &str| json!({"TaskState": "UserIntervention", "PercentComplete": 100, "Messages": [{"Message": text}]});
+    let dell = |state: &str, kind: &str| {
+        let mut task = said("Starting", "IDRAC.2.8.JCP001");
+        task["Oem"] = json!({"Dell": {"JobState": state, "JobType": kind}});
+        task
+    };
+    for (body, state, wants_restart) in [
+        (said("Stopping", "TaskEvent.1.0.TaskPaused"), Waiting, true),
+        (
+            said("Stopping", "TaskEvent.1.0.TaskStarted"),
+            Running,
+            false,
+        ),
+        (said("Completed", "Update.1.0.AwaitToActivate"), Done, true),
+        (
+            said("Completed", "Update.1.0.NoTargetsDetermined"),
+            Failed,
+            false,
+        ),
+        (said("Completed", "Update.1.0.1.ApplyFailed"), Failed, false),
+        (said("Interrupted", "Base.1.0.GeneralError"), Failed, false),
+        (
+            said("Completed", "Update.1.2.UpdateSkippedSameVersion"),
+            Skipped,
+            false,
+        ),
+        (
+            said("Exception", "NvidiaUpdate.1.0.ComponentUpdateSkipped"),
+            Skipped,
+            false,
+        ),
+        (
+            json!({"JobState": "Completed", "JobStatus": "Critical"}),
+            Failed,
+            false,
+        ),
+        (said("Suspended", "Base.1.0.GeneralError"), Failed, false),
+        (
+            json!({"TaskState": "Exception", "Messages": [{"MessageId": "ComponentUpdateSkipped"}, {"MessageId": "ResourceErrorsDetected"}]}),
+            Failed,
+            false,
+        ),
+        (text("Reboot the server."), Waiting, true),
+        (
+            text("Do a virtual AC cycle; a reboot does not help."),
+            Failed,
+            false,
+        ),
+        (dell("Scheduled", "RAIDConfiguration"), Waiting, true),
+        (
+            dell("Scheduled", "RealTimeNoRebootConfiguration"),
+            Waiting,
+            false,
+        ),
+        (dell("Running", "FirmwareUpdate"), Running, true),
+    ] {
+        let result = call(json!({"/Tasks/1": body}), Call::ReadTask("/Tasks/1".into())).await;
+        let Ok(CallResponse::Task(task)) = result else {
+            panic!("{result:?}")
+        };
+        assert_eq!(
+            (task.state, task.wants_restart),
+            (state, wants_restart),
+            "{body}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_lists_show_each_job_once_and_no_harmless_task() {
+    let handover = json!([{"MessageId": "Update.1.0.OperationTransitionedToJob", "MessageArgs": ["/Jobs/FW_Update_1"]}]);
+    let resources = json!({
+        "/Managers/bmc": {"Links": {"Oem": {"Dell": {"Jobs": link("/queue")}}}},
+        "/queue?$expand=.": {"Members": [{"@odata.id": "/queue/JID_1", "JobState": "Scheduled"}]},
+        "/Tasks": {"Members": [link("/Tasks/JID_1"), link("/Tasks/deleted")], "Members@odata.nextLink": "/Tasks?$skip=2"},
+        "/Tasks?$skip=2": members(&["/Tasks/2", "/Tasks/3"]),
+        "/Tasks/JID_1": {"TaskState": "Starting"},
+        "/Tasks/2": {"TaskState": "Completed", "Messages": handover},
+        "/Tasks/3": {"TaskState": "Running", "Name": "EventService - POST Event Notification Task"},
+        "/Jobs": members(&["/Jobs/PowerOff", "/Jobs/FW_Update_1"]),
+        "/Jobs/PowerOff": {"JobState": "Suspended", "Name": "Power Off", "Schedule": {}},
+        "/Jobs/FW_Update_1": {"JobState": "Running"},
+        "/update": {"Oem": {"Hpe": {"State": "Writing"}}},
+    });
+    let result = call(resources, Call::ReadTasks).await;
+    let Ok(CallResponse::Tasks(Some(listed))) = result else {
+        panic!("{result:?}")
+    };
+    let found = listed
+        .iter()
+        .map(|one| (&*one.path, one.task.state, one.task.handed_to.as_deref()));
+    assert_eq!(
+        found.collect::<Vec<_>>(),
+        [
+            ("/queue/JID_1", TaskState::Waiting, None),
+            ("/Tasks/2", TaskState::Done, Some("/Jobs/FW_Update_1")),
+            ("/Jobs/FW_Update_1", TaskState::Running, None),
+            ("/update", TaskState::Running, None),
+        ]
+    );
+    assert_eq!(
+        call(json!({}), Call::ReadTasks).await,
+        Ok(CallResponse::Tasks(None))
+    );
+}
+
+#[tokio::test]
+async fn only_a_running_task_outweighs_an_unreadable_one() {
+    for (state, is_listed) in [("Running", true), ("Paused", false), ("Completed", false)] {
+        let resources =
+            json!({"/Jobs": members(&["/1", "/2"]), "/1": {"JobState": state}, "/2": "broken"});
+        assert_eq!(
+            call(resources, Call::ReadTasks).await.is_ok(),
+            is_listed,
+            "{state}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_endless_list_is_refused() {
+    let endless = json!({"Members": [], "Members@odata.nextLink": "/Tasks"});
+    for list in [members(&["/Tasks/1"; 5000]), endless] {
+        let error = call(json!({"/Tasks": list}), Call::ReadTasks)
+            .await
+            .expect_err("too long");
+        assert!(
+            error
+                .to_string()
+                .contains("/Tasks has more than 512 entries"),
+            "{error}"
+        );
+        assert!(matches!(error, BmcError::Unsupported { .. }));
+    }
+}
+
+#[tokio::test]
+async fn a_server_error_is_passed_on_with_its_words() {
+    let service = json!({"Actions": {"#UpdateService.SimpleUpdate": {"target": "/flash"}}});
+    let flash = Job::Flash {
+        address: "http://conductor/node/token/firmware/a.bin".into(),
+        targets: None,
+    };
+    let result = call(json!({"/update": service}), start(flash)).await;
+    assert!(
+        matches!(&result, Ok(CallResponse::Task(task)) if task.state == TaskState::Failed && task.message.contains("No updater")),
+        "{result:?}"
+    );
+    assert!(matches!(result, Ok(CallResponse::Task(task)) if task.http_status == Some(500)));
+}
+
+#[tokio::test]
+async fn the_inventory_has_running_versions_and_the_target_for_a_bios() {
+    let resources = json!({
+        "/update": {"FirmwareInventory": link("/parts")},
+        "/parts": members(&["/parts/Backup_BIOS", "/parts/a1", "/parts/b2"]),
+        "/parts/Backup_BIOS": {"Name": "Image", "Version": "0.9", "RelatedItem": [link("/system/Bios")]},
+        "/parts/a1": {"Name": "Image", "Version": "2.15"},
+        "/parts/b2": {"Name": "Image", "Version": "1.0", "RelatedItem": [link("/system/Bios")]},
+    });
+    let result = call(resources, Call::ReadFirmwareInventory).await;
+    let Ok(CallResponse::FirmwareInventory(found)) = result else {
+        panic!("{result:?}")
+    };
+    assert_eq!(json!(found.parts), json!({"Image": "1.0, 2.15"}));
+    assert_eq!(found.bios_target.as_deref(), Some("/parts/b2"));
+}

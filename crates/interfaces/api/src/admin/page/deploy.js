@@ -1,0 +1,120 @@
+// The bulk action that installs an image, as `baton deploy --detach` does.
+// @ts-check
+
+/** @import { BulkPreview, DeployPreview, DeployRequest } from 'admin-api' */
+/** @import { Action, Form, Send } from './bulk.js' */
+
+import { listed } from './bulk.js';
+import { confirm, count, el, field, machines, table } from './draw.js';
+import { hasRole } from './user.js';
+
+/** `MACHINES_MAX` in crates/core/model/src/rollout.rs. */
+const ROLLOUT_MAX = 20000;
+/** `WAIT_MINUTES` in crates/interfaces/cli/src/deploy.rs. */
+const WAIT_MINUTES = 20;
+const IN_TAB = 'This deployment needs the tab to stay open, and does not begin with one machine of each model.';
+const ONLY_ADMINS = 'The cluster runs deployments by itself only for administrators.';
+const YES = 'Erase and deploy';
+const TEXT = { autocomplete: 'off', spellcheck: 'false' };
+
+// They keep their values, because a deployment is often repeated: after a correction, or for the next rack.
+const image = el('input', { ...TEXT, required: true, placeholder: 'https://images.example.org/debian.qcow2' });
+const checksum = el('input', { ...TEXT, placeholder: 'SHA-256 digits, or the URL of a checksum file' });
+const keys = el('textarea', {
+  ...TEXT,
+  rows: 3,
+  required: true,
+  placeholder: 'ssh-ed25519 AAAA…',
+  oninput: () => {
+    keys.setCustomValidity(keys.value.includes('PRIVATE KEY') ? 'This is a private key. Use the file that ends in .pub.' : '');
+  },
+});
+const firstBoot = el('select', {}, [
+  el('option', { value: '' }, 'Ignition for CoreOS and Flatcar, otherwise cloud-init'),
+  el('option', { value: 'cloud-init' }, 'cloud-init'),
+  el('option', { value: 'ignition' }, 'Ignition'),
+]);
+const userData = el('textarea', { ...TEXT, rows: 2, placeholder: '#cloud-config, a script, or JSON for Ignition' });
+
+/** @type {(input: HTMLInputElement, text: string, isShown: boolean) => HTMLElement | string} */
+const checkBox = (input, text, isShown) => (isShown ? el('label', { class: 'check' }, input, text) : '');
+
+/** @type {(preview: DeployPreview, total: number) => (HTMLElement | string)[]} */
+const previewOf = ({ machines: plans, warnings, raid }, total) => [
+  table(
+    [['Node'], ['Disk', 'wrap'], ['Port'], ['Address']],
+    plans.map((one) => [one.node, one.disk, one.port, one.address]),
+  ),
+  total > plans.length ? el('p', {}, `and ${count(total - plans.length)} more`) : '',
+  ...warnings.map(({ cause, nodes }) => el('p', { class: 'warning' }, `Warning: ${cause}. ${listed(nodes)}`)),
+  raid.length > 0 ? el('p', { class: 'warning' }, `Warning: only baton deploy --raid applies target_raid_config. ${listed(raid)}`) : '',
+];
+
+/**
+ * Why the deployment cannot be a rollout, as far as the preview shows it.
+ * @param {BulkPreview} plan
+ */
+const whyNoRollout = (plan) => {
+  if (!hasRole('admin')) return ONLY_ADMINS;
+  if (plan.as_of == null) return 'The cluster runs deployments by itself only from feature level 4.';
+  return plan.matching > ROLLOUT_MAX && `The cluster runs deployments by itself only for up to ${count(ROLLOUT_MAX)} machines.`;
+};
+
+/** @type {(send: Send, deploy: DeployRequest, canary: boolean) => Promise<void>} */
+const startRollout = async (send, deploy, canary) => {
+  const place = location.hash;
+  const { summary, refusal } = await send(
+    { deploy: { ...deploy, detach: true, canary }, failures: canary ? 0 : undefined },
+    'Keep this tab open until the image is checked. Then the cluster continues without it.',
+  );
+  if (refusal === 403) {
+    // The user has not agreed to erase many disks without a canary.
+    const text = `${ONLY_ADMINS} ${IN_TAB}`;
+    if (await confirm('Deploy from this tab?', el('p', {}, text), YES)) await send({ deploy });
+  }
+  // The check can take minutes. A user who has begun something else gets only the link in the panel.
+  const isWaiting = location.hash === place && !document.querySelector('dialog[open], .unfinished');
+  if (summary?.rollout && isWaiting) location.hash = `#/operations/${summary.rollout}`;
+};
+
+/** @type {Form} */
+const form = (plan) => {
+  // Required if the action would refuse every machine without it.
+  const overwrite = el('input', { type: 'checkbox', required: plan.active === plan.matching });
+  const canary = el('input', { type: 'checkbox', checked: true });
+  const canWait = plan.as_of != null;
+  const wait = el('input', { type: 'checkbox', checked: canWait });
+  const obstacle = whyNoRollout(plan);
+  return {
+    fields: [
+      field('Image', image),
+      field('Checksum', checksum),
+      field('Public SSH keys, one in each line', keys),
+      field('The image is configured by', firstBoot),
+      field('User data (optional)', userData),
+      ...(plan.deploy ? previewOf(plan.deploy, plan.matching) : []),
+      checkBox(wait, `Wait up to ${WAIT_MINUTES} minutes until each installed system reports its start.`, canWait),
+      obstacle
+        ? el('p', { class: 'check' }, `${obstacle} ${IN_TAB}`)
+        : checkBox(canary, 'Begin with one machine of each model, and stop at the first failure.', plan.matching > 1),
+      el('p', { class: 'warning' }, 'The disks of these machines are erased.'),
+      checkBox(overwrite, `Overwrite ${machines(plan.active)} in use. Without this, machines in use are left unchanged.`, plan.active > 0),
+    ],
+    async submit(send) {
+      /** @type {DeployRequest} */
+      const deploy = {
+        image: image.value.trim(),
+        checksum: checksum.value.trim() || undefined,
+        ssh_keys: [keys.value],
+        first_boot: firstBoot.value || undefined,
+        user_data: userData.value.trim() ? userData.value : undefined,
+        wait_minutes: wait.checked ? WAIT_MINUTES : undefined,
+        overwrite: overwrite.checked,
+      };
+      await (obstacle ? send({ deploy }) : startRollout(send, deploy, canary.checked));
+    },
+  };
+};
+
+/** @type {Action} */
+export const DEPLOY = { name: 'deploy', title: 'Deploy', role: 'member', yes: YES, did: 'deployed', first: 'Checking the image…', form };
