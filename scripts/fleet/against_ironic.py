@@ -28,11 +28,11 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from api import Target, load, load_tool
 from endpoint import Endpoint
 from figures import Figure, table
 from suite import collect
 
-from api import Target, load, load_tool
 from cluster import PAGE, Cluster, percentile, until
 
 # The Ironic that scripts/oracle runs.

@@ -11,13 +11,13 @@ import sys
 import time
 from collections.abc import Iterator
 
+from api import load_tool
 from farm import REDFISH_PORT, running
 from figures import Figure
 from power import bmc_load, is_steady
 from realistic import Realistic
 from suite import arguments, compare
 
-from api import load_tool
 from cluster import Cluster, cpu_of, until
 
 # A thread and milliseconds of CPU for each, so that more would not finish within the interval.

@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
+from api import Target, first_pages, latency, load
 from endpoint import Endpoint
 from figures import Figure, table
 from loader import NODES_OF_PROJECT
@@ -28,7 +29,6 @@ from suite import Wrong, arguments, collect, labelled
 from takeover import settled
 from tokens import keystone
 
-from api import Target, first_pages, latency, load
 from cluster import PAGE, Cluster, Conductor, cpu_of, memory_of, percentile, proc_field, reset_peak, until
 
 # Few, because a request may take seconds in a large fleet.
