@@ -9,6 +9,7 @@ mod edges;
 mod formats;
 mod headers;
 mod invariants;
+mod layout;
 mod levels;
 mod licences;
 mod menu;
@@ -64,6 +65,7 @@ impl fmt::Display for Finding {
 pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
     let tree = tree::Tree::read(root)?;
     let rules = [
+        layout::check,
         edges::check,
         circles::check,
         headers::check,
