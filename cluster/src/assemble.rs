@@ -57,20 +57,16 @@ fn raft_config(
         election_timeout_min: millis(timing.election_min),
         election_timeout_max: millis(timing.election_max),
         enable_pre_vote: Some(true),
-        // A restarted leader must win a new election, because log entries that it had applied might
-        // not have reached its own disk.
+        // A restarted leader does not campaign at once: it waits for a timeout and a pre-vote.
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),
         max_payload_entries: MESSAGE_ENTRIES_MAX,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(compaction.snapshot_every),
         // `LogLimit` purges the log.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A member that lags by more entries than this gets a snapshot. Except under load, the log
-        // is compacted before it has this many entries.
-        replication_lag_threshold: compaction.snapshot_every + compaction.keep,
         install_snapshot_timeout: millis(INSTALL_LIMIT),
         // Reconnect to a restarted peer within half a second.
-        backoff: "50ms 100ms 200ms ...500ms".to_owned(),
+        backoff: Some("50ms 100ms 200ms ...500ms".to_owned()),
         ..Config::default()
     };
     config
@@ -173,7 +169,7 @@ pub(crate) async fn assemble(
     // The id of the first snapshot transfer. Its upper 32 bits are the number of times that this
     // conductor was started, so the ids differ from those that its earlier processes used.
     let first_transfer = identity.starts.0 << 32;
-    let lease = Arc::new(LeaderLease::new(timing.election_max, env.clone()));
+    let lease = Arc::new(LeaderLease::new(timing.election_max, env.clock.clone()));
     let peers = Peers::new(dialer.clone(), first_transfer, lease.clone());
     let book = SessionBook::new(sessions, lease, env.clone(), view.clone(), applied.clone());
     let health = Health::new(clock, store.clone(), applied.clone(), timing.election_max);

@@ -2,22 +2,17 @@
 //! reserves an id and requests admission. `start.rs` decides when to join, and
 //! `membership/admit.rs` is the leader's side.
 
-use crate::codec::peer::{
-    ClusterInfo, FounderInfo, LeaderError, Process, Purpose, Request, Response,
-};
+use crate::codec::peer::{ClusterInfo, FounderInfo, LeaderError, Purpose, Request, Response};
 use crate::error::ClusterError;
-use crate::peer::Local;
-use crate::peer::incarnations::{AddressProbe, PeerProcesses};
+use crate::peer::incarnations::AddressProbe;
 use crate::peer::link::{Dialer, Link, LinkError};
 use crate::peer::transport::Transport;
 use crate::raft::types::{Member, RaftId};
 use baton_model::ids::ConductorId;
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 
 /// Timeout of a discovery request (`Request::Look`).
@@ -42,20 +37,7 @@ pub(crate) struct JoinClient {
 impl JoinClient {
     pub(crate) fn new(transport: Arc<dyn Transport>, host: &str) -> Self {
         Self {
-            dialer: Arc::new(Dialer {
-                transport,
-                local: Local {
-                    cluster: Uuid::nil(),
-                    id: 0,
-                    process: Process::non_member(),
-                },
-                host: host.to_owned(),
-                processes: Arc::new(PeerProcesses::default()),
-                member_lookup: OnceLock::new(),
-                retirement: None,
-                tasks: TaskTracker::new(),
-                stop: CancellationToken::new(),
-            }),
+            dialer: Arc::new(Dialer::non_member(transport, host)),
         }
     }
 

@@ -6,19 +6,24 @@
 //! quorums overlap. So the previous leader cannot have confirmed its leadership during that period
 //! (`crate::sessions` uses this).
 //!
-//! In two cases a voter cannot give this guarantee; it *waives* the lease. In a leadership
-//! transfer, openraft lets a voter vote immediately. And a voter that has just restarted does not
-//! know when it last heard from a leader before the restart. Each vote response therefore states
-//! whether the voter kept the lease.
+//! In these cases a voter cannot give this guarantee; it *waives* the lease:
+//!
+//! - In a leadership transfer, openraft lets a voter vote immediately. A leader whose transfer
+//!   times out steps down before its own lease has expired.
+//! - openraft also lets a voter vote immediately if its leader is the candidate.
+//! - A voter that has just restarted does not know when it last acknowledged a leader.
+//!
+//! Each vote response therefore states whether the voter kept the lease.
 
-use baton_model::env::{Env, Mono};
+use baton_model::env::{Clock, Mono};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Tracks whether this member, and the voters that elected it, have honoured the leader lease.
 pub(crate) struct LeaderLease {
     period: Duration,
-    env: Env,
+    clock: Arc<dyn Clock>,
     /// The last time at which the lease is known to have been waived.
     waived: AtomicU64,
 }
@@ -26,11 +31,11 @@ pub(crate) struct LeaderLease {
 impl LeaderLease {
     /// Creates the lease for a starting process. The lease begins as waived, because this process
     /// does not know when the previous process last heard from a leader.
-    pub(crate) fn new(period: Duration, env: Env) -> Self {
-        let waived = AtomicU64::new(env.clock.now().0);
+    pub(crate) fn new(period: Duration, clock: Arc<dyn Clock>) -> Self {
+        let waived = AtomicU64::new(clock.now().0);
         Self {
             period,
-            env,
+            clock,
             waived,
         }
     }
@@ -43,7 +48,7 @@ impl LeaderLease {
     /// Records that a vote was cast without waiting for the lease to expire, either by this member
     /// or by a voter that answered this member's vote request.
     pub(crate) fn waive(&self) {
-        let now = self.env.clock.now().0;
+        let now = self.clock.now().0;
         self.waived.fetch_max(now, Ordering::AcqRel);
     }
 
@@ -52,6 +57,6 @@ impl LeaderLease {
     /// a whole lease period.
     pub(crate) fn kept(&self) -> bool {
         let waived = Mono(self.waived.load(Ordering::Acquire));
-        self.env.clock.now().since(waived) >= self.period
+        self.clock.now().since(waived) >= self.period
     }
 }

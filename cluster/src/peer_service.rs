@@ -2,8 +2,8 @@
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::{
-    ClusterInfo, Founder, LeaderError, PeerCall, Purpose, Request, Response, TransferResult,
-    VoteResult, decode_message, encode_message,
+    ClusterInfo, Founder, LeaderError, PeerCall, Purpose, Request, RequestVote, Response,
+    TransferResult, VoteResult, decode_message, encode_message,
 };
 use crate::codec::state::{decode_proposals, encode_replies_of};
 use crate::health::Health;
@@ -24,7 +24,7 @@ use baton_model::port::peer::PeerHandler;
 use baton_model::port::provision::{FileHandler, FileResponse};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
@@ -33,10 +33,6 @@ use uuid::Uuid;
 
 /// Timeout for a join or reserve request that is forwarded to the leader.
 const ADMIT_LIMIT: Duration = Duration::from_secs(10);
-
-/// How long the response to a heartbeat waits for the disk. It must be well below the heartbeat
-/// interval.
-const HEARTBEAT_DISK_WAIT: Duration = Duration::from_millis(2);
 
 /// The server side of a member: handles Raft RPCs and other peer requests.
 pub(crate) struct PeerService {
@@ -190,19 +186,9 @@ impl PeerService {
                 Ok(append) => self.append(raft, caller, append).await,
                 Err(error) => failed(error),
             },
-            Request::Vote(vote_request) => {
-                if vote_request.waives_lease() {
-                    self.lease.waive();
-                }
-                let kept = self.lease.kept();
-                raft.vote(vote_request.into())
-                    .await
-                    .map_or_else(failed, |voted| {
-                        Response::Vote(VoteResult::new(voted, kept && self.lease.kept()))
-                    })
-            }
+            Request::Vote(vote_request) => self.vote(raft, vote_request).await,
             Request::PreVote(vote_request) => raft
-                .pre_vote(vote_request.into())
+                .pre_vote(vote_request.into_pre_vote())
                 .await
                 .map_or_else(failed, |voted| {
                     Response::Vote(VoteResult::new(voted, self.lease.kept()))
@@ -271,6 +257,22 @@ impl PeerService {
         }
     }
 
+    async fn vote(&self, raft: &Raft, request: RequestVote) -> Response {
+        let current = match raft.with_raft_state(|state| *state.vote_ref()).await {
+            Ok(current) => current,
+            Err(error) => return failed(error),
+        };
+        if request.waives_lease(current) {
+            self.lease.waive();
+        }
+        let kept = self.lease.kept();
+        raft.vote(request.into_request(current))
+            .await
+            .map_or_else(failed, |voted| {
+                Response::Vote(VoteResult::new(voted, kept && self.lease.kept()))
+            })
+    }
+
     async fn append(
         &self,
         raft: &Raft,
@@ -282,27 +284,13 @@ impl PeerService {
         if let Err(reason) = self.confirmed.check(raft, theirs) {
             return Response::Failed(reason);
         }
-        let vote = append.vote;
-        // openraft responds to a heartbeat only when all earlier entries are on disk. With slow
-        // disks, no leader could then confirm its leadership, and all sessions would end. But the
-        // response to a heartbeat acknowledges only the vote, and no entry. So it suffices that the
-        // vote is on disk, and is still the current one after openraft has seen the heartbeat.
-        let is_confirmed = async {
-            if caller.purpose != Purpose::Heartbeat {
-                return false;
-            }
-            tokio::time::sleep(HEARTBEAT_DISK_WAIT).await;
-            let current = raft.with_raft_state(|state| *state.vote_ref()).await;
-            let stored = raft.metrics().borrow_watched().vote;
-            current == Ok(vote) && stored == vote && self.health.is_disk_working()
-        };
-        tokio::select! {
-            biased;
-            done = raft.append_entries(append) => {
-                done.map_or_else(failed, |done| Response::Append(done.into()))
-            }
-            true = is_confirmed => Response::Append(AppendEntriesResponse::Success.into()),
+        let outcome = raft.append_entries(append).await;
+        // The response to a heartbeat acknowledges no new entry, so openraft does not wait for the
+        // disk. A member whose disk hangs must count as lost, so that a learner gets its vote.
+        if caller.purpose == Purpose::Heartbeat && self.health.is_disk_hung() {
+            return failed("its disk hangs");
         }
+        outcome.map_or_else(failed, |outcome| Response::Append(outcome.into()))
     }
 
     async fn snapshot_end(

@@ -2,7 +2,7 @@
 
 use crate::rack::{Conductor, Endpoint, Rack};
 use crate::reload::rewrite;
-use crate::rolling::{LAST_RELEASE, released};
+use crate::rolling::{LAST_RELEASE, THIRD_RELEASE, released};
 use crate::support::eventually;
 use rustix::process::Signal;
 use serde_json::json;
@@ -122,9 +122,19 @@ fn a_conductor_keeps_its_vote_if_another_fails_while_it_hands_over() {
 #[test]
 #[ignore = "needs history"]
 fn the_majority_is_also_checked_if_the_leader_runs_the_last_release() {
+    leave_with_a_leader_of(LAST_RELEASE);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn the_majority_is_also_checked_if_the_leader_runs_the_third_release() {
+    leave_with_a_leader_of(THIRD_RELEASE);
+}
+
+fn leave_with_a_leader_of(version: &str) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rack = three(dir.path());
-    let old = released(LAST_RELEASE).display().to_string();
+    let old = released(version).display().to_string();
     rack.at_mut(1).start_program(&old);
     rack.at_mut(2).start();
     rack.at_mut(3).start_program(&old);

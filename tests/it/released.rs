@@ -12,10 +12,16 @@ use std::process::Command;
 
 /// Each file of expected API responses, with the script that prints the actual responses, the
 /// offset of its port from that of the API, and the releases that are older than the file.
-const SCRIPTS: [(&str, &str, u16, &[&str]); 3] = [
+const SCRIPTS: [(&str, &str, u16, &[&str]); 4] = [
     ("expected.json", "records.py", 0, &[]),
     ("machines.json", "machines.py", 0, &["c7da276"]),
     ("fleet.json", "admin.py", 1, &["c7da276", "011b929"]),
+    (
+        "people.json",
+        "people.py",
+        1,
+        &["c7da276", "011b929", "fcc05a3"],
+    ),
 ];
 
 fn folder() -> PathBuf {

@@ -4,6 +4,7 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
+mod consensus;
 mod large;
 mod work;
 
@@ -17,7 +18,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The version that `scripts/released` builds by default.
-pub(crate) const LAST_RELEASE: &str = "fcc05a3";
+pub(crate) const LAST_RELEASE: &str = "ba382df";
+
+/// 0.3.0, which `scripts/released nightly` builds. A test is nightly if its name contains
+/// `third_release`.
+pub(crate) const THIRD_RELEASE: &str = "fcc05a3";
 
 /// The number of concurrent clients, each with machines of its own.
 const CLIENTS: usize = 4;
@@ -167,6 +172,12 @@ fn a_direct_upgrade_from_the_first_release_is_uneventful() {
 #[ignore = "needs history"]
 fn a_direct_upgrade_from_the_second_release_is_uneventful() {
     upgrade_under_load("011b929");
+}
+
+#[test]
+#[ignore = "needs history"]
+fn a_direct_upgrade_from_the_third_release_is_uneventful() {
+    upgrade_under_load(THIRD_RELEASE);
 }
 
 fn upgrade_under_load(version: &str) {

@@ -4,10 +4,10 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod recovery;
+mod released;
 
 use crate::namespace::Namespace;
 use crate::rack::Endpoint;
-use crate::rolling::{LAST_RELEASE, released};
 use crate::support::{BATON, Running, client, eventually};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -142,6 +142,29 @@ impl Lab {
                 .then_some(())
         });
         running
+    }
+
+    fn setup(&self, options: &str) -> Command {
+        self.baton(&format!("setup --dir {options}"))
+    }
+
+    /// Invites and starts the conductor with this number.
+    fn add(&self, inviter: &str, host: u8) -> Running {
+        succeeds(&mut self.setup(&format!("{inviter} --invite c{host}=127.0.0.{host}")));
+        succeeds(&mut self.setup(&format!("c{host} --join c{host}.invitation")));
+        self.run(&format!("c{host}"), host)
+    }
+
+    /// Makes a backup, and returns its path.
+    fn back_up(&self, name: &str) -> String {
+        let printed = succeeds(&mut self.setup(&format!("{name} --backup")));
+        let path = printed.lines().find_map(|line| line.strip_prefix("wrote "));
+        path.unwrap().to_owned()
+    }
+
+    fn has_node(&self, name: &str, host: u8, password: &str) -> bool {
+        self.api(name, host, password, "nodes/n1", "")
+            .ends_with("200")
     }
 
     fn wait_for_three_voters(&self) {
@@ -518,74 +541,6 @@ fn two_invited_conductors_join_and_outlast_the_first() {
     assert!(!succeeds(&mut lab.first("c1")).contains("created"));
     let _first = lab.run("c1", 1);
     assert!(lab.api("c1", 1, &password, "nodes/n1", "").ends_with("200"));
-}
-
-#[test]
-#[ignore = "needs history"]
-fn a_site_that_the_last_release_has_set_up_keeps_working() {
-    let mut lab = Lab {
-        program: released(LAST_RELEASE).display().to_string(),
-        ..Lab::new()
-    };
-    succeeds(&mut lab.first("c1"));
-    let first = lab.run("c1", 1);
-    succeeds(&mut lab.baton("setup --dir c1 --invite c2=127.0.0.2 --invite c3=127.0.0.3"));
-    succeeds(&mut lab.baton("setup --dir c2 --join c2.invitation"));
-    let second = lab.run("c2", 2);
-    let password = lab.password("c1");
-    let node = r#"-H content-type:application/json -d {"driver":"ipmi","name":"n1"}"#;
-    assert!(lab.api("c1", 1, &password, "nodes", node).ends_with("201"));
-
-    // This version accepts the old invitation, and joins the old conductors.
-    lab.program = BATON.to_owned();
-    succeeds(&mut lab.baton("setup --dir c3 --join c3.invitation"));
-    let _third = lab.run("c3", 3);
-    lab.wait_for_three_voters();
-    let [_first, mut second] = [("c1", 1, first), ("c2", 2, second)].map(|(name, host, old)| {
-        let checked = succeeds(&mut lab.baton(&format!("config check {name}/baton.toml")));
-        assert!(!checked.contains("warning"), "{checked}");
-        drop(old);
-        let running = lab.run(name, host);
-        assert!(
-            lab.api(name, host, &password, "nodes/n1", "")
-                .ends_with("200")
-        );
-        let before = lab.files(name);
-        succeeds(&mut lab.baton(&format!("setup --dir {name}")));
-        assert_eq!(lab.files(name), before);
-        running
-    });
-    let node = node.replace("n1", "n2");
-    assert!(lab.api("c2", 2, &password, "nodes", &node).ends_with("201"));
-    let script = format!(
-        "-sf --noproxy * http://127.0.0.1:{}/boot.ipxe",
-        lab.port + 3
-    );
-    assert!(succeeds(&mut lab.command("curl", &script)).starts_with("#!ipxe"));
-    // These need the admin token and the certificate authority.
-    succeeds(&mut lab.baton("cluster backup saved --config c1/baton.toml"));
-    succeeds(&mut lab.baton("setup --dir c1 --invite c4=127.0.0.4"));
-
-    // The others get the keys with a new invitation.
-    fails(
-        &mut lab.baton("setup --dir c3 --renew"),
-        "on a conductor that has it",
-    );
-    succeeds(&mut lab.baton("setup --dir c1 --keep-backups 7 --invite c3=127.0.0.3"));
-    for options in ["--join c3.invitation", "--renew", "--backup"] {
-        succeeds(&mut lab.baton(&format!("setup --dir c3 {options}")));
-    }
-    assert_eq!(lab.read("c3/backup.key"), lab.read("c1/backup.key"));
-
-    // After it has left, a conductor exits with the code at which the unit stops restarting it.
-    succeeds(&mut lab.baton("cluster leave --config c2/baton.toml"));
-    assert!(second.0.wait().unwrap().success());
-    let mut restarted = Running(lab.baton("run --config c2/baton.toml").spawn().unwrap());
-    let status = eventually("its end", || restarted.0.try_wait().unwrap());
-    assert_eq!(status.code(), Some(78));
-    succeeds(&mut lab.baton("setup --dir c2 --join c2.invitation"));
-    let _second = lab.run("c2", 2);
-    lab.wait_for_three_voters();
 }
 
 #[test]

@@ -34,7 +34,7 @@ fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Value {
     let baton = harness.with_file_name(program);
     assert!(
         baton.exists(),
-        "run `cargo build` and `scripts/released` first"
+        "run `cargo build` and `scripts/released nightly` first"
     );
     let summary = format!("{out}/summary.json");
     drop(std::fs::remove_file(&summary));

@@ -4,7 +4,7 @@
 use super::blob::Blob;
 use super::raft::{EntryRec, LogIdRec, StoredMembershipRec, VoteRec};
 use super::{CodecError, Schema, decode, encode};
-use crate::raft::types::{Member, RaftId, TypeConfig};
+use crate::raft::types::{AppendOutcome, LogId, Member, RaftId, TypeConfig, Vote};
 use baton_model::command::Session;
 use baton_model::ids::{StartCount, WallMs};
 use baton_model::level::LEVEL;
@@ -12,7 +12,7 @@ use baton_model::port::cluster::{HostFacts, Impairment};
 use baton_model::port::peer::Forwarded;
 use baton_model::port::provision::FileRequest;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
@@ -188,25 +188,35 @@ pub enum AppendResult {
     HigherVote(VoteRec),
 }
 
-impl From<AppendEntriesResponse<TypeConfig>> for AppendResult {
-    fn from(response: AppendEntriesResponse<TypeConfig>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::All,
-            AppendEntriesResponse::PartialSuccess(id) => Self::UpTo(id.map(Into::into)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote(vote.into()),
+impl From<AppendOutcome> for AppendResult {
+    fn from(outcome: AppendOutcome) -> Self {
+        match outcome {
+            // A follower accepts all entries of a request or none.
+            Ok(_) => Self::All,
+            // Without the hint, the leader finds the last common entry by binary search.
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote.into()),
         }
     }
 }
 
-impl From<AppendResult> for AppendEntriesResponse<TypeConfig> {
-    fn from(appended: AppendResult) -> Self {
-        match appended {
-            AppendResult::All => Self::Success,
-            AppendResult::UpTo(id) => Self::PartialSuccess(id.map(Into::into)),
-            AppendResult::Conflict => Self::Conflict,
-            AppendResult::HigherVote(vote) => Self::HigherVote(vote.into()),
-        }
+impl AppendResult {
+    /// Converts the response to a request with the entries after `previous`, up to `last`. Returns
+    /// `None` for a conflict at the start of the log, which no correct follower reports.
+    pub(crate) fn to_outcome(
+        &self,
+        previous: Option<LogId>,
+        last: Option<LogId>,
+    ) -> Option<AppendOutcome> {
+        Some(match *self {
+            Self::All => Ok(last),
+            Self::UpTo(id) => Ok(id.map(Into::into)),
+            Self::Conflict => Err(AppendError::Conflict {
+                log_id: previous?,
+                hint: None,
+            }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
+        })
     }
 }
 
@@ -219,10 +229,28 @@ pub struct RequestVote {
 }
 
 impl RequestVote {
-    /// Whether the election is a leadership transfer, in which case voters do not wait for the
-    /// leader lease to expire.
-    pub(crate) const fn waives_lease(&self) -> bool {
-        self.leadership_transfer
+    /// Whether a voter with the vote `current` does not wait for the leader lease to expire: in a
+    /// leadership transfer, or if the voter's own leader is the candidate.
+    pub(crate) fn waives_lease(&self, current: Vote) -> bool {
+        let candidate = Vote::from(self.vote).leader_id.node_id;
+        self.leadership_transfer || (current.committed && current.leader_id.node_id == candidate)
+    }
+
+    /// Converts the request for a voter with the vote `current`.
+    ///
+    /// The message does not name the leader that has ordered a transfer, so a transfer overrides
+    /// the lease of any leader. That is safe: baton serves no reads from the lease, and the
+    /// response says that the lease was waived.
+    pub(crate) fn into_request(self, current: Vote) -> VoteRequest<TypeConfig> {
+        VoteRequest {
+            leadership_transfer_from: self.leadership_transfer.then_some(current),
+            ..self.into_pre_vote()
+        }
+    }
+
+    /// Converts a pre-vote, which is never part of a leadership transfer.
+    pub(crate) fn into_pre_vote(self) -> VoteRequest<TypeConfig> {
+        VoteRequest::new(self.vote.into(), self.last.map(Into::into))
     }
 }
 
@@ -231,17 +259,7 @@ impl From<VoteRequest<TypeConfig>> for RequestVote {
         Self {
             vote: request.vote.into(),
             last: request.last_log_id.map(Into::into),
-            leadership_transfer: request.leadership_transfer,
-        }
-    }
-}
-
-impl From<RequestVote> for VoteRequest<TypeConfig> {
-    fn from(request: RequestVote) -> Self {
-        Self {
-            vote: request.vote.into(),
-            last_log_id: request.last.map(Into::into),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
@@ -628,4 +646,28 @@ pub fn encode_message<T: Serialize>(message: &T) -> Result<Vec<u8>, CodecError> 
 /// Any [`CodecError`].
 pub fn decode_message<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     decode(Schema::PEER, bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lease_is_waived_for_a_transfer_and_for_the_own_leader() {
+        let leader = Vote::new_committed(4, 1);
+        for (candidate, transfer_from, current, is_waived) in [
+            (2, None, leader, false),
+            (2, Some(leader), leader, true),
+            (1, None, leader, true),
+            (1, None, Vote::new(4, 1), false),
+        ] {
+            let sent = VoteRequest {
+                leadership_transfer_from: transfer_from,
+                ..VoteRequest::new(Vote::new(5, candidate), None)
+            };
+            let received = RequestVote::from(sent.clone());
+            assert_eq!(received.waives_lease(current), is_waived, "{sent}");
+            assert_eq!(received.into_request(current), sent);
+        }
+    }
 }

@@ -120,9 +120,9 @@ impl Health {
         self.state().impairment
     }
 
-    /// Whether the disk still completes writes, however slowly.
-    pub(crate) fn is_disk_working(&self) -> bool {
-        self.store.sync_time() < self.timeout * 2
+    /// Whether a write has been in progress for so long that the disk is not merely slow.
+    pub(crate) fn is_disk_hung(&self) -> bool {
+        self.store.write_age() >= self.timeout * 2
     }
 
     /// Records the outcome of a request to the leader.

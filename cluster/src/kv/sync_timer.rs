@@ -37,6 +37,11 @@ impl SyncTimer {
         }
     }
 
+    pub(super) fn age(&self) -> Duration {
+        let started = self.times().started;
+        started.map_or(Duration::ZERO, |started| started.elapsed())
+    }
+
     pub(super) fn read(&self) -> Duration {
         let times = self.times();
         let last = times.last.filter(|(end, _)| end.elapsed() < VALID_FOR);

@@ -363,6 +363,11 @@ impl Store {
         self.0.timer.read()
     }
 
+    /// Returns the age of the write in progress, or zero if there is none.
+    pub(crate) fn write_age(&self) -> Duration {
+        self.0.timer.age()
+    }
+
     /// Returns the disk usage in bytes. This blocks briefly, because it lists a directory of a few
     /// files.
     #[must_use]

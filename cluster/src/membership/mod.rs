@@ -37,7 +37,8 @@ pub(crate) fn leader_error(
             LeaderError::Unknown("the leader changed before the entry was committed".to_owned())
         }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(
-            error @ ChangeMembershipError::InProgress(_),
+            error @ (ChangeMembershipError::InProgress(_)
+            | ChangeMembershipError::UncommittedLeaderLog(_)),
         )) => LeaderError::Wait(error.to_string()),
         RaftError::APIError(
             error @ (ClientWriteError::ChangeMembershipError(_)
@@ -150,5 +151,27 @@ async fn remove(raft: &Raft, id: RaftId) -> Result<u64, LeaderError> {
             raft.change_membership(ChangeMembers::RemoveNodes(ids), true)
                 .await,
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::{LeaderId, LogId};
+    use openraft::error::UncommittedLeaderLog;
+
+    #[test]
+    fn a_change_waits_for_the_first_commit_of_a_new_leader() {
+        let leader_id = LeaderId {
+            term: 2,
+            node_id: 1,
+        };
+        let uncommitted = UncommittedLeaderLog {
+            committed: None,
+            leader_log_id: LogId::new(leader_id, 7),
+        };
+        let error = ClientWriteError::ChangeMembershipError(uncommitted.into());
+        let error = leader_error(RaftError::APIError(error));
+        assert!(matches!(error, LeaderError::Wait(_)), "{error:?}");
     }
 }

@@ -26,6 +26,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use uuid::Uuid;
 
 /// Capacity of the send queue of one connection. If it is full, the caller waits, within its own
 /// timeout.
@@ -140,6 +141,24 @@ pub struct Dialer {
 }
 
 impl Dialer {
+    /// Creates the dialer of a process that belongs to no cluster yet.
+    pub(crate) fn non_member(transport: Arc<dyn Transport>, host: &str) -> Self {
+        Self {
+            transport,
+            local: Local {
+                cluster: Uuid::nil(),
+                id: 0,
+                process: Process::non_member(),
+            },
+            host: host.to_owned(),
+            processes: Arc::default(),
+            member_lookup: OnceLock::new(),
+            retirement: None,
+            tasks: TaskTracker::new(),
+            stop: CancellationToken::new(),
+        }
+    }
+
     /// Returns the host name and address of a member, from this member's copy of the Raft
     /// membership.
     #[must_use]

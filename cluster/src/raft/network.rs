@@ -8,12 +8,12 @@ use crate::lease::LeaderLease;
 use crate::peer::link::{Dialer, Link, LinkError};
 use crate::peer::transport::Transport;
 use crate::raft::snapshot::{Image, Snapshot};
-use crate::raft::types::{Entry, Member, RaftId, TypeConfig, Vote};
+use crate::raft::types::{AppendOutcome, Entry, Member, RaftId, TypeConfig, Vote};
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, OptionalSend};
 use std::collections::BTreeMap;
@@ -192,7 +192,7 @@ fn unexpected(response: &Response) -> RPCError<TypeConfig> {
 }
 
 impl Peer {
-    /// Sends a request. openraft keeps using the same `Peer` even if the member's address changes.
+    /// Sends a request. A transfer in progress keeps its `Peer` if the member's address changes.
     /// So after a failure, this method switches the link to the address in the current membership.
     async fn send_request(
         &mut self,
@@ -302,17 +302,15 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         mut rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendOutcome, RPCError<TypeConfig>> {
         if self.peers.is_paused(rpc.vote.leader_id.term) {
             let reason = Unreachable::from_string("this leader is stepping down");
             return Err(RPCError::Unreachable(reason));
         }
-        let fitting = fitting(&rpc.entries);
-        let all = fitting == rpc.entries.len();
-        rpc.entries.truncate(fitting);
-        let last = rpc.entries.last().map(|entry| entry.log_id);
+        rpc.entries.truncate(fitting(&rpc.entries));
+        let (previous, last) = (rpc.prev_log_id, rpc.last_log_id());
         let limit = match self.purpose {
-            // As late as possible, but before openraft drops the request: only a timeout tells the
+            // As late as possible, but before the next heartbeat is due: only a timeout tells the
             // link that its connection may be dead.
             Purpose::Heartbeat => option.hard_ttl() * 15 / 16,
             // Also without entries, the response waits for the follower's disk.
@@ -323,18 +321,17 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let response = self.send_request(request, limit).await;
         match response {
             Err(RPCError::Unreachable(_)) => self.store_limit = STORE_LIMIT_MIN,
-            _ if last.is_none() => {}
+            _ if last == previous => {}
             // Entries can wait for the sync in progress, and then for their own.
             _ => self.store_limit = (sent.elapsed() * 3).clamp(STORE_LIMIT_MIN, STORE_LIMIT_MAX),
         }
         let response = response?;
-        let Response::Append(appended) = response else {
+        let Response::Append(appended) = &response else {
             return Err(unexpected(&response));
         };
-        Ok(match appended.into() {
-            AppendEntriesResponse::Success if !all => AppendEntriesResponse::PartialSuccess(last),
-            answer => answer,
-        })
+        appended
+            .to_outcome(previous, last)
+            .ok_or_else(|| unexpected(&response))
     }
 
     async fn vote(
@@ -342,7 +339,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if rpc.leadership_transfer {
+        if rpc.leadership_transfer_from.is_some() {
             self.peers.lease.waive();
         }
         let voted = self
@@ -383,6 +380,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         req: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        // If the transfer times out, this leader steps down before its lease has expired.
+        self.peers.lease.waive();
         let request = Request::Transfer(req.into());
         let response = self.send_request(request, option.soft_ttl()).await?;
         let Response::Transfer(transferred) = response else {
@@ -395,7 +394,39 @@ impl RaftNetworkV2<TypeConfig> for Peer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peer::tcp::Tcp;
     use crate::raft::types::{LeaderId, LogId};
+    use baton_model::env::{Clock, Mono};
+    use baton_model::ids::WallMs;
+
+    struct ManualClock(AtomicU64);
+
+    impl Clock for ManualClock {
+        fn now(&self) -> Mono {
+            Mono(self.0.load(Ordering::Relaxed))
+        }
+
+        fn wall(&self) -> WallMs {
+            WallMs(0)
+        }
+    }
+
+    #[tokio::test]
+    async fn a_leader_waives_its_lease_even_if_its_transfer_reaches_nobody() {
+        let clock = Arc::new(ManualClock(AtomicU64::new(0)));
+        let lease = Arc::new(LeaderLease::new(Duration::from_millis(500), clock.clone()));
+        clock.0.store(500, Ordering::Relaxed);
+        assert!(lease.kept());
+
+        let dialer = Dialer::non_member(Arc::new(Tcp::default()), "c1");
+        let peers = Peers::new(Arc::new(dialer), 0, lease.clone());
+        let mut without_address = peers.peer(2, &Member::default(), Purpose::Raft);
+        let request = TransferLeaderRequest::new(Vote::new_committed(1, 1), 2, None);
+        let option = RPCOption::new(Duration::from_millis(100));
+        let response = without_address.transfer_leader(request, option).await;
+        assert!(response.is_err());
+        assert!(!lease.kept());
+    }
 
     fn entry(bytes: usize) -> Entry {
         Entry {

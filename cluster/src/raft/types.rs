@@ -40,6 +40,8 @@ pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 /// A log entry.
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
+/// The last log id that a follower has accepted from `AppendEntries`, or why it has refused.
+pub type AppendOutcome = openraft::raft::AppendResult<TypeConfig>;
 /// A Raft membership: voters and learners.
 pub type Membership = openraft::Membership<RaftId, Member>;
 /// A membership and the id of the log entry that set it.

@@ -71,6 +71,27 @@ async fn a_leader_whose_disk_hangs_gives_up_its_session_and_its_leadership() {
     founders.stop_all().await;
 }
 
+/// The leader gives the vote of a silent member to a learner.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_follower_counts_as_silent_while_its_disk_hangs() {
+    let (founders, disks) = three(Arc::new(Tcp::default()), ENDLESS).await;
+    let id = founders.leader().await;
+    let (leader, follower) = (founders.get(id), id % 3 + 1);
+    let silent_ms = || {
+        let mut members = leader.report().members.into_iter();
+        members.find(|member| member.id.0 == follower)?.heard_ms
+    };
+    let disk = &disks[usize::try_from(follower).unwrap() - 1];
+    disk.set_sync_delay(Duration::MAX);
+    leader.propose(change(1)).await.unwrap();
+    eventually("its silence", || silent_ms().filter(|ms| *ms >= 2000)).await;
+
+    disk.set_sync_delay(Duration::ZERO);
+    eventually("its return", || silent_ms().filter(|ms| *ms < 1000)).await;
+    founders.stop_all().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_is_renewed_while_all_disks_are_busy() {
     let (founders, disks) = three(Arc::new(Tcp::default()), TTL * 20).await;

@@ -1,6 +1,7 @@
-//! A rolling upgrade moves config drives and old history to the value file.
+//! A rolling upgrade keeps config drives and old history. From 0.3.0, it moves them to the value
+//! file.
 
-use super::{LAST_RELEASE, released};
+use super::{LAST_RELEASE, THIRD_RELEASE, released};
 use crate::rack::{Conductor, Endpoint, Rack};
 use crate::reload::rewrite;
 use crate::support::{BATON, eventually};
@@ -40,8 +41,18 @@ fn history(by: &Conductor) -> Vec<Value> {
 #[test]
 #[ignore = "needs history"]
 fn large_records_stay_whole_in_a_rolling_upgrade() {
+    upgrade_large_records(LAST_RELEASE);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn large_records_of_the_third_release_move_to_the_value_file() {
+    upgrade_large_records(THIRD_RELEASE);
+}
+
+fn upgrade_large_records(version: &str) {
     let dir = tempfile::tempdir().unwrap();
-    let old = released(LAST_RELEASE).display().to_string();
+    let old = released(version).display().to_string();
     let mut rack = Rack::configure(dir.path(), &[(); 3].map(|()| Endpoint::loopback()), None);
     for one in &mut rack.conductors {
         let fake = "enabled_boot_interfaces = ['fake']\nenabled_deploy_interfaces = ['fake']\n\
@@ -65,7 +76,9 @@ fn large_records_stay_whole_in_a_rolling_upgrade() {
         |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).contains(&text);
 
     for (number, program) in [(1, BATON), (2, BATON), (2, &old), (2, BATON), (3, BATON)] {
-        assert!(!has_drive(rack.at(1).data().join("values")));
+        if version == THIRD_RELEASE {
+            assert!(!has_drive(rack.at(1).data().join("values")));
+        }
         rack.at_mut(number).stop();
         rack.at_mut(number).start_program(program);
         assert_eq!(history(rack.at(number)), rows);

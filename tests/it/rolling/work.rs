@@ -1,7 +1,7 @@
 //! Rolling upgrades and rollbacks in which a deployment and a firmware update are running each time
 //! a conductor is restarted with another version.
 
-use super::{LAST_RELEASE, released};
+use super::{LAST_RELEASE, THIRD_RELEASE, released};
 use crate::deploy::reaches;
 use crate::firmware::update;
 use crate::reload::rewrite;
@@ -128,6 +128,12 @@ fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
 #[ignore = "needs history"]
 fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_second_release() {
     upgrade_during_work("011b929");
+}
+
+#[test]
+#[ignore = "needs history"]
+fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_third_release() {
+    upgrade_during_work(THIRD_RELEASE);
 }
 
 fn upgrade_during_work(version: &str) {

@@ -2,7 +2,7 @@
 //! prevent that.
 
 use super::{Lab, RAMDISK, fails, outcome, succeeds};
-use crate::support::{BATON, Running, eventually};
+use crate::support::{BATON, eventually};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::process::Command;
@@ -12,29 +12,6 @@ const NODE: &str =
     r#"--json {"driver":"ipmi","name":"n1","driver_info":{"ipmi_password":"s3cret-of-bmc"}}"#;
 
 impl Lab {
-    fn setup(&self, options: &str) -> Command {
-        self.baton(&format!("setup --dir {options}"))
-    }
-
-    /// Invites and starts the conductor with this number.
-    fn add(&self, inviter: &str, host: u8) -> Running {
-        succeeds(&mut self.setup(&format!("{inviter} --invite c{host}=127.0.0.{host}")));
-        succeeds(&mut self.setup(&format!("c{host} --join c{host}.invitation")));
-        self.run(&format!("c{host}"), host)
-    }
-
-    /// Makes a backup, and returns its path.
-    fn back_up(&self, name: &str) -> String {
-        let printed = succeeds(&mut self.setup(&format!("{name} --backup")));
-        let path = printed.lines().find_map(|line| line.strip_prefix("wrote "));
-        path.unwrap().to_owned()
-    }
-
-    fn has_node(&self, name: &str, host: u8, password: &str) -> bool {
-        self.api(name, host, password, "nodes/n1", "")
-            .ends_with("200")
-    }
-
     /// Waits until `baton status` on c1 has exactly these problems.
     fn reports(&self, expected: &[&str]) {
         eventually(&format!("{expected:?}"), || {

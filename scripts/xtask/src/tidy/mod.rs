@@ -7,6 +7,7 @@ mod circles;
 mod driver_keys;
 mod edges;
 mod formats;
+mod frozen;
 mod headers;
 mod invariants;
 mod layout;
@@ -80,6 +81,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
         invariants::check,
         driver_keys::check,
         levels::check,
+        frozen::check,
         releases::check,
     ];
     let mut findings: Vec<_> = rules.iter().flat_map(|rule| rule(&tree)).collect();

@@ -1,0 +1,48 @@
+//! Checks that nothing is added to a released feature level, or removed from it. A field with a
+//! copied `Since` mark would compile, but the data of that release could no longer be read.
+
+use super::Finding;
+use super::tree::Tree;
+
+const TABLE: &str = "crates/core/model/src/level.rs";
+
+/// Each released level after the first, with the numbers of its `Since` marks and its features.
+const RELEASED: &[(u32, [usize; 2])] = &[(2, [45, 17]), (3, [46, 23]), (4, [50, 20])];
+
+pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
+    let finding = |&(level, released): &(u32, [usize; 2])| {
+        let found = count(tree, level);
+        let text = format!(
+            "feature level {level} was released with {released:?} `Since` marks and features, and \
+             has {found:?}: add only to the level `OWN`, and remove nothing"
+        );
+        (found != released).then(|| Finding::file(TABLE, text))
+    };
+    RELEASED.iter().filter_map(finding).collect()
+}
+
+/// Returns the numbers of the `Since` marks and of the features of `level`.
+fn count(tree: &Tree, level: u32) -> [usize; 2] {
+    let is_code = |line: &&str| !line.trim_start().starts_with("//");
+    let (mark, heading) = (format!("Since::<{level}>"), format!("{level} => {{"));
+    let lines = tree.production().flat_map(|(_, code)| code.lines());
+    let marks = lines.filter(|line| line.contains(&mark));
+    let table = tree.get(TABLE).unwrap_or_default().lines().map(str::trim);
+    let rows = table.skip_while(|line| *line != heading).skip(1);
+    let rows = rows.take_while(|line| *line != "}");
+    [marks.filter(is_code).count(), rows.filter(is_code).count()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_marks_and_features_of_the_level_count() {
+        let table = "4 => {\n/// One.\nA,\nB,\n}\n5 => {\nC,\n}";
+        let code = "// Since::<4>\n#[serde(with = \"Since::<4>\")]\nSince::<5>::variant";
+        let tree = Tree::of(&[(TABLE, table), ("src/a.rs", code)]);
+        assert_eq!(count(&tree, 4), [1, 2]);
+        assert_eq!(check(&tree).len(), RELEASED.len());
+    }
+}
