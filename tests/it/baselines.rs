@@ -11,7 +11,7 @@ use std::process::Command;
 #[ignore = "needs programs"]
 fn machines_are_compared_with_a_baseline_and_brought_to_it() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start(6, data.path());
+    let dev = Dev::start_with(6, data.path(), &["--conductors=1"]);
     let mut client = Client::start(&dev, 1);
     let mut baremetal = |line: &str| client.run(&line.split(' ').collect::<Vec<_>>());
     let baton = |line: &str, succeeds: bool, wanted: &[&str]| {

@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test of real processes")]
 
 use crate::deploy::{machine, reaches};
-use crate::support::{Client, Dev, eventually, exchange, get};
+use crate::support::{Dev, eventually, exchange, get};
 use serde_json::Value;
 
 fn printed(dev: &Dev, arguments: &[&str]) -> String {
@@ -61,7 +61,7 @@ fn logged(dev: &Dev, name: &str, cause: &str) -> usize {
 const OTHER_CONDUCTOR: u8 = 2;
 
 #[test]
-#[ignore = "needs programs"]
+#[ignore = "slow"]
 fn an_agent_without_tls_is_refused_with_that_cause() {
     const CAUSE: &str = "TLS is required";
     let data = tempfile::tempdir().unwrap();
@@ -70,14 +70,14 @@ fn an_agent_without_tls_is_refused_with_that_cause() {
         ("BATON__CONDUCTOR__INSPECT_WAIT_TIMEOUT", "16"),
     ];
     let dev = Dev::start_configured(2, data.path(), &["--redfish", "2"], &options);
-    let mut client = Client::start(&dev, 1);
-    let (waits, fails) = (machine(&dev, &mut client, "redfish"), "sim-00001");
+    let (waits, fails) = (machine(&dev, "redfish"), "sim-00001");
     dev.pin(&waits, OTHER_CONDUCTOR);
-    client.run(&["node", "set", &waits, "--boot-interface", "ipxe"]);
-    client.run(&["node", "deploy", &waits]);
-    client.run(&["node", "set", fails, "--inspect-interface", "agent"]);
-    client.run(&["node", "manage", fails, "--wait", "60"]);
-    client.run(&["node", "inspect", fails]);
+    dev.set(&waits, "/boot_interface", "ipxe");
+    dev.provision(&waits, "active");
+    dev.set(fails, "/inspect_interface", "agent");
+    dev.provision(fails, "manage");
+    reaches(&dev, 1, fails, "manageable");
+    dev.provision(fails, "inspect");
 
     assert_shown(&dev, &waits, "waiting_for", CAUSE);
     let error = reaches(&dev, 1, fails, "inspect failed")["last_error"].to_string();
@@ -92,19 +92,18 @@ fn an_agent_without_tls_is_refused_with_that_cause() {
 }
 
 #[test]
-#[ignore = "needs programs"]
+#[ignore = "slow"]
 fn a_machine_that_boots_its_disk_is_missed_with_that_cause() {
     const CAUSE: &str = "has not requested its boot script";
     let data = tempfile::tempdir().unwrap();
     let options = [("BATON__CONDUCTOR__DEPLOY_CALLBACK_TIMEOUT", "30")];
     let dev = Dev::start_configured(2, data.path(), &[], &options);
-    let mut client = Client::start(&dev, 1);
-    let name = machine(&dev, &mut client, "redfish");
+    let name = machine(&dev, "redfish");
     dev.pin(&name, OTHER_CONDUCTOR);
     // With `noop`, baton leaves the boot order as it is.
-    let interfaces = ["--boot-interface", "ipxe", "--management-interface", "noop"];
-    client.run(&[&["node", "set", &name][..], &interfaces].concat());
-    client.run(&["node", "deploy", &name]);
+    dev.set(&name, "/management_interface", "noop");
+    dev.set(&name, "/boot_interface", "ipxe");
+    dev.provision(&name, "active");
 
     assert_shown(&dev, &name, "waiting_for", CAUSE);
     let error = reaches(&dev, 1, &name, "deploy failed")["last_error"].to_string();

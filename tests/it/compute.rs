@@ -2,7 +2,7 @@
 //! conductor dies.
 
 use crate::support::{Dev, eventually, exchange, get};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const INSTANCE: &str = "11111111-2222-4333-8444-555555555555";
 
@@ -17,15 +17,16 @@ fn event_status(dev: &Dev, conductor: u8, node: &str) -> Option<Value> {
 }
 
 #[test]
-#[ignore = "needs programs"]
+#[ignore = "slow"]
 fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_was_killed() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start(2, data.path());
     let compute = dev.compute();
     let name = dev.nodes(1).into_keys().next().expect("two nodes");
-    dev.baremetal_quiet(1, &["node", "set", &name, "--instance-uuid", INSTANCE]);
+    dev.set(&name, "/instance_uuid", INSTANCE);
+    let power = format!("/v1/nodes/{name}/states/power");
 
-    dev.baremetal_quiet(2, &["node", "power", "on", &name]);
+    dev.send(2, "PUT", &power, &json!({"target": "power on"}));
     eventually("compute to hear that the machine is on", || {
         recorded(compute)?.then_some(())
     });
@@ -36,7 +37,7 @@ fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_w
     // While the compute service is down, the machine goes off; then the node's conductor is killed.
     let faults = |text| exchange(compute, "PUT", "/control/faults", text);
     faults(r#"{"down": true}"#).expect("the fault is set");
-    dev.baremetal_quiet(2, &["node", "power", "off", &name]);
+    dev.send(2, "PUT", &power, &json!({"target": "power off"}));
     let waits = eventually("the event to wait", || {
         event_status(&dev, 3, &name).filter(|told| told["status"] == "waiting")
     });

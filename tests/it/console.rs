@@ -4,7 +4,7 @@
 #![expect(clippy::expect_used, reason = "a test of real processes")]
 
 use crate::rack::{Conductor, Endpoint, Rack};
-use crate::support::{BATON, DEADLINE, Dev, Running, eventually, exchange, get, on_path};
+use crate::support::{BATON, Client, DEADLINE, Dev, Running, eventually, exchange, get, on_path};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -463,7 +463,7 @@ fn the_page_and_a_terminal_share_the_console_of_a_simulated_machine() {
         .status();
     assert!(status.expect("Python starts").success());
     // baton opens no TCP port for a console unless the operator configures one.
-    let shown = dev.baremetal(1, &["node", "console", "show", "sim-00000"]);
+    let shown = Client::start(&dev, 1).table(&["node", "console", "show", "sim-00000"]);
     assert_eq!(shown["console_info"]["type"], "baton");
     dev.stop();
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 
 /// Finds a node with this driver, sets its `image_source` to the image of `baton dev`, and returns
 /// the node's name.
-pub(crate) fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
+pub(crate) fn machine(dev: &Dev, driver: &str) -> String {
     let nodes = dev.nodes(1);
     let node = nodes.values().find(|node| node["driver"] == driver);
     let name = node.expect("one is enrolled")["name"]
@@ -15,8 +15,7 @@ pub(crate) fn machine(dev: &Dev, client: &mut Client, driver: &str) -> String {
         .expect("a name");
     let line = dev.line("image ");
     let image = line.split_whitespace().last().expect("it is told");
-    let source = format!("image_source={image}");
-    client.run(&["node", "set", name, "--instance-info", &source]);
+    dev.set(name, "/instance_info/image_source", image);
     name.to_owned()
 }
 
@@ -37,10 +36,10 @@ pub(crate) fn reaches(dev: &Dev, conductor: u8, name: &str, state: &str) -> Valu
 #[ignore = "needs programs"]
 fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--step-delay", "200"]);
+    let dev = Dev::start_with(2, data.path(), &["--conductors=1", "--step-delay", "200"]);
     let mut client = Client::start(&dev, 1);
     for driver in ["redfish", "ipmi"] {
-        let name = machine(&dev, &mut client, driver);
+        let name = machine(&dev, driver);
         let drive = r#"{"user_data": "hello"}"#;
         client.run(&["node", "deploy", &name, "--config-drive", drive]);
         let node = reaches(&dev, 1, &name, "active");
@@ -90,9 +89,9 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
 #[ignore = "needs programs"]
 fn machines_are_inspected_and_rescued_by_their_agent() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--step-delay", "200"]);
+    let dev = Dev::start_with(2, data.path(), &["--conductors=1", "--step-delay", "200"]);
     let mut client = Client::start(&dev, 1);
-    let name = machine(&dev, &mut client, "redfish");
+    let name = machine(&dev, "redfish");
     let agent = [
         "--inspect-interface",
         "agent",
@@ -125,7 +124,7 @@ fn a_deployment_survives_its_conductor() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--step-delay", "5000"]);
     let mut client = Client::start(&dev, 1);
-    let name = machine(&dev, &mut client, "redfish");
+    let name = machine(&dev, "redfish");
     client.run(&["node", "deploy", &name]);
     let owner = eventually("the image to be written", || {
         let node = dev.nodes(1).remove(&name)?;
@@ -168,9 +167,9 @@ fn strangers_get_nothing() {
 #[ignore = "needs programs"]
 fn a_machine_that_nobody_has_enrolled_gets_a_node_when_it_boots() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &[]);
+    let dev = Dev::start_with(2, data.path(), &["--conductors=1"]);
     let mut client = Client::start(&dev, 1);
-    let name = machine(&dev, &mut client, "ipmi");
+    let name = machine(&dev, "ipmi");
     let machine = dev.machine(&name);
     let (host, port) = machine["ipmi"]
         .as_str()

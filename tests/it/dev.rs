@@ -1,7 +1,7 @@
 //! A new user's first steps: start `baton dev`, list nodes, power machines on and off by hand, kill
 //! conductors.
 
-use crate::support::{BATON, Dev, eventually, exchange, get};
+use crate::support::{BATON, Client, Dev, eventually, exchange, get};
 use serde_json::Value;
 use std::process::Command;
 
@@ -18,7 +18,7 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
     let mut dev = Dev::start(6, data.path());
 
     // All machines are enrolled and have a power state; half use IPMI and half Redfish.
-    let listed = dev.baremetal(1, &["node", "list", "--long"]);
+    let listed = Client::start(&dev, 1).table(&["node", "list", "--long"]);
     let listed = listed.as_array().expect("a list");
     assert_eq!(listed.len(), 6);
     assert!(
@@ -57,7 +57,7 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
 
     // A user can power a machine on through any conductor, with both IPMI and Redfish.
     for (conductor, name) in [(2, ipmi), (3, redfish)] {
-        dev.baremetal_quiet(conductor, &["node", "power", "on", name]);
+        Client::start(&dev, conductor).run(&["node", "power", "on", name]);
         eventually("the node to be on", || {
             is_settled(&dev.nodes(1)[name], "power on").then_some(())
         });
@@ -96,8 +96,9 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
             .all(|node| node["conductor"].is_string() && node["conductor"] != dead.as_str());
         (nodes.len() == 6 && owned).then_some(())
     });
+    let mut client = Client::start(&dev, survivor);
     for name in &names {
-        dev.baremetal_quiet(survivor, &["node", "power", "on", name]);
+        client.run(&["node", "power", "on", name]);
     }
     eventually("every machine to be on", || {
         dev.nodes(survivor)
@@ -105,17 +106,14 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
             .all(|node| is_settled(node, "power on"))
             .then_some(())
     });
-    dev.baremetal_quiet(
-        survivor,
-        &[
-            "node",
-            "maintenance",
-            "set",
-            ipmi,
-            "--reason",
-            "while one was down",
-        ],
-    );
+    client.run(&[
+        "node",
+        "maintenance",
+        "set",
+        ipmi,
+        "--reason",
+        "while one was down",
+    ]);
 
     // The conductor comes back with all records, including the changes made while it was down.
     dev.restart(&command);

@@ -6,10 +6,10 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
 #[test]
-#[ignore = "needs programs"]
+#[ignore = "slow"]
 fn a_node_that_cannot_be_deployed_is_told_with_every_reason() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &[]);
+    let dev = Dev::start_with(2, data.path(), &["--conductors=1"]);
     let config = data.path().join("conductor-1/baton.toml");
     let run = |arguments: &[&str]| {
         let mut command = Command::new(BATON);
@@ -26,11 +26,9 @@ fn a_node_that_cannot_be_deployed_is_told_with_every_reason() {
         }
     }
 
-    let mut client = Client::start(&dev, 1);
-    let image = "image_source=http://127.0.0.1:9/debian.raw";
-    client.run(&["node", "set", "sim-00000", "--instance-info", image]);
-    let password = "ipmi_password=wrong";
-    client.run(&["node", "set", "sim-00000", "--driver-info", password]);
+    let image = "http://127.0.0.1:9/debian.raw";
+    dev.set("sim-00000", "/instance_info/image_source", image);
+    dev.set("sim-00000", "/driver_info/ipmi_password", "wrong");
     let (is_well, printed) = run(&["doctor", "sim-00000", "sim-00001"]);
     assert!(!is_well, "{printed}");
     for wrong in [
@@ -66,7 +64,11 @@ fn inspected(dev: &Dev, client: &mut Client, node: &str) -> Value {
 #[ignore = "needs programs"]
 fn a_recorded_machine_can_be_served_again_and_looks_the_same() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--personality", "dell-idrac10"]);
+    let dev = Dev::start_with(
+        2,
+        data.path(),
+        &["--conductors=1", "--personality", "dell-idrac10"],
+    );
     let config = data.path().join("conductor-1/baton.toml");
     let folder = data.path().join("recorded");
     let record = || {

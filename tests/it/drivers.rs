@@ -14,7 +14,7 @@ fn a_machine_describes_its_bios_settings_and_is_deployed_over_http_boot_and_as_i
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start_with(2, data.path(), &["--step-delay", "50", "--conductors", "1"]);
     let mut client = Client::start(&dev, 1);
-    let name = machine(&dev, &mut client, "redfish");
+    let name = machine(&dev, "redfish");
     let path = format!("/v1/nodes/{name}/bios/NumaNodesPerSocket");
     let described =
         |dev: &Dev| get(dev.api(1), &path)?["NumaNodesPerSocket"]["upper_bound"].as_u64();

@@ -2,25 +2,20 @@
 
 use crate::deploy::reaches;
 use crate::firmware::update;
-use crate::support::{Dev, eventually, exchange, get};
+use crate::support::{Dev, eventually, get};
 use serde_json::{Value, json};
 
 const NAMES: [&str; 2] = ["sim-00000", "sim-00001"];
 
-fn send(dev: &Dev, method: &str, path: &str, body: &Value) {
-    let sent = exchange(dev.api(1), method, path, &body.to_string());
-    assert!(sent.is_some(), "{method} {path} {body}");
-}
-
 fn set_target(dev: &Dev, name: &str, disks: &Value) {
     let path = format!("/v1/nodes/{name}/states/raid");
-    send(dev, "PUT", &path, &json!({"logical_disks": disks}));
+    dev.send(1, "PUT", &path, &json!({"logical_disks": disks}));
 }
 
 /// Requests a provision action that ends in `manageable`, and returns the volumes of the node.
 fn provision(dev: &Dev, name: &str, body: &Value) -> Value {
     let path = format!("/v1/nodes/{name}/states/provision");
-    send(dev, "PUT", &path, body);
+    dev.send(1, "PUT", &path, body);
     reaches(dev, 1, name, "manageable")["raid_config"]["logical_disks"].take()
 }
 
@@ -147,7 +142,7 @@ fn the_real_steps_do_what_a_dry_run_has_shown() {
 #[ignore = "slow"]
 fn a_baseline_skips_the_files_that_its_dry_run_skips() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--redfish=2"]);
+    let dev = Dev::start_with(2, data.path(), &["--conductors=1", "--redfish=2"]);
     let mut step = update(&dev, &["bios"], "takes_ms=1");
     step["order"] = 1.into();
     let extra = json!({"baseline": {"bios": "9.9"}});
@@ -156,9 +151,9 @@ fn a_baseline_skips_the_files_that_its_dry_run_skips() {
         reaches(&dev, 1, name, "available");
         provision(&dev, name, &json!({"target": "manage"}));
         let path = format!("/v1/nodes/{name}/traits");
-        send(&dev, "PUT", &path, &json!({"traits": ["CUSTOM_NEW"]}));
+        dev.send(1, "PUT", &path, &json!({"traits": ["CUSTOM_NEW"]}));
     }
-    send(&dev, "POST", "/v1/runbooks", &runbook);
+    dev.send(1, "POST", "/v1/runbooks", &runbook);
     let clean = json!({"target": "clean", "runbook": "CUSTOM_NEW"});
     provision(&dev, NAMES[0], &clean);
     let printed = dry_run(&dev, &["sim-*", "--runbook=CUSTOM_NEW"], 0);

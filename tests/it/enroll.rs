@@ -3,7 +3,7 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 use crate::deploy::{machine, reaches};
-use crate::support::{BATON, Client, Dev, Running, eventually, exchange, get};
+use crate::support::{BATON, Dev, Running, eventually, exchange, get};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustix::process::Signal;
@@ -182,11 +182,10 @@ fn a_spreadsheet_becomes_nodes_that_deploy_and_a_second_run_changes_nothing() {
     assert_eq!(red["driver_info"].get("redfish_auth_type"), None);
     assert!(red["properties"]["memory_mb"].as_u64() > Some(0));
 
-    let mut client = Client::start(&site.dev, 1);
-    let name = machine(&site.dev, &mut client, "redfish");
-    client.run(&["node", "provide", &name]);
+    let name = machine(&site.dev, "redfish");
+    site.dev.provision(&name, "provide");
     reaches(&site.dev, 1, &name, "available");
-    client.run(&["node", "deploy", &name]);
+    site.dev.provision(&name, "active");
     reaches(&site.dev, 1, &name, "active");
 
     assert_line(&site.enroll(1, &file, &[], 0), &["3 unchanged"]);

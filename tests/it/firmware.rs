@@ -64,7 +64,7 @@ fn jobs_received(dev: &Dev, number: usize) -> usize {
 }
 
 /// A node in the state `manageable`, and a client that is connected to a conductor other than the
-/// node's.
+/// node's, if there is one.
 struct Machine {
     name: String,
     info: Value,
@@ -81,7 +81,7 @@ impl Machine {
         let owner = conductors
             .find(|one| node["conductor"] == format!("conductor-{one}"))
             .expect("a conductor");
-        let other = owner % 3 + 1;
+        let other = dev.conductors().find(|one| *one != owner).unwrap_or(owner);
         let mut client = Client::start(dev, other);
         client.run(&["node", "manage", &name]);
         reaches(dev, other, &name, "manageable");
@@ -192,7 +192,7 @@ fn a_bios_is_updated_once_although_its_conductor_dies() {
 #[ignore = "needs programs"]
 fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(1, data.path(), &["--redfish", "1"]);
+    let dev = Dev::start_with(1, data.path(), &["--conductors=1", "--redfish", "1"]);
     let mut machine = Machine::new(&dev);
     let name = machine.name.clone();
     let outside = tempfile::NamedTempFile::new().expect("a file");

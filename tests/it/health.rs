@@ -68,7 +68,7 @@ fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
 fn power_sync_starts_a_machine_with_a_failed_disk_but_not_with_a_failed_fan() {
     let data = tempfile::tempdir().expect("a directory");
     // One machine uses IPMI, the other Redfish.
-    let dev = Dev::start_with(2, data.path(), &["--sync-interval=1"]);
+    let dev = Dev::start_with(2, data.path(), &["--conductors=1", "--sync-interval=1"]);
     let power = || ["sim-00000", "sim-00001"].map(|name| dev.machine(name)["power"].clone());
     let stops_with = |part: &str| {
         assert!(dev.baton(1, &["power", "on", "*"]).status.success());

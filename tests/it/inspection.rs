@@ -33,7 +33,7 @@ fn webhook(statuses: [u16; 2]) -> (String, Receiver<String>) {
 
 /// Prepares a node in `manageable` for inspection by the agent, and returns its name.
 fn inspectable(dev: &Dev, client: &mut Client, boot: &str) -> String {
-    let name = machine(dev, client, "redfish");
+    let name = machine(dev, "redfish");
     client.run(&[
         "node",
         "set",
@@ -211,7 +211,7 @@ fn a_node_without_ports_gets_them_from_an_inspection_and_can_be_deployed() {
     ];
     let dev = Dev::start_configured(2, data.path(), &["--step-delay", "200"], &options);
     let mut client = Client::start(&dev, 1);
-    let name = machine(&dev, &mut client, "ipmi");
+    let name = machine(&dev, "ipmi");
     // Simulated machines ask conductor 1 for their scripts.
     dev.pin(&name, 2);
     let port = ports(&dev, 1, &name).remove(0);

@@ -2,8 +2,9 @@
 //! same works on baton's log.
 
 use crate::reload::rewrite;
-use crate::support::{Client, Dev, eventually};
+use crate::support::{Dev, eventually};
 use rustix::process::Signal;
+use serde_json::json;
 use std::process::Command;
 
 /// Returns the `grep` pattern from `docs/how-to/break-a-lock.md`.
@@ -15,7 +16,6 @@ fn recipe() -> &'static str {
 }
 
 #[test]
-#[ignore = "needs programs"]
 fn the_recipe_for_locks_finds_them() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--conductors", "1"]);
@@ -29,17 +29,11 @@ fn the_recipe_for_locks_finds_them() {
     });
 
     let name = dev.nodes(1).into_keys().next().expect("a node");
-    let mut client = Client::start(&dev, 1);
-    client.run(&["node", "power", "on", &name]);
-    client.run(&[
-        "node",
-        "create",
-        "--driver",
-        "fake-hardware",
-        "--name",
-        "new",
-    ]);
-    client.run(&["node", "manage", "new"]);
+    let power = format!("/v1/nodes/{name}/states/power");
+    dev.send(1, "PUT", &power, &json!({"target": "power on"}));
+    let new = json!({"driver": "fake-hardware", "name": "new"});
+    dev.send(1, "POST", "/v1/nodes", &new);
+    dev.provision("new", "manage");
     let wanted = [
         "waiting for the lock",
         "locked the node",

@@ -156,7 +156,9 @@ fn the_commands_of_the_tutorial_work() {
 fn the_guides_enroll_two_machines_and_adopt_one_without_a_command_to_it() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(2, data.path(), &["--conductors", "1"]);
-    dev.baremetal_quiet(1, &["node", "delete", "sim-00000", "sim-00001"]);
+    for path in ["/v1/nodes/sim-00000", "/v1/nodes/sim-00001"] {
+        eventually("the deletion", || exchange(dev.api(1), "DELETE", path, ""));
+    }
     let (power, on) = ("/v1/machines/1/power", r#"{"state": "on"}"#);
     exchange(dev.control(), "PUT", power, on).expect("the machine is switched on");
 

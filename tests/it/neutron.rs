@@ -26,7 +26,7 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
     let mut dev = Dev::start_with(2, data.path(), &["--step-delay", "200"]);
     dev.join_cloud("", &sections(&cloud));
     let mut client = Client::start(&dev, 1);
-    let name = machine(&dev, &mut client, "redfish");
+    let name = machine(&dev, "redfish");
     client.run(&[
         "node",
         "set",
@@ -159,7 +159,7 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
         &["--step-delay", "200", "--conductors", "1"],
     );
     dev.join_cloud("", &sections(&cloud));
-    let name = machine(&dev, &mut Client::start(&dev, 1), "redfish");
+    let name = machine(&dev, "redfish");
     let node = format!("/v1/nodes/{name}");
     let send = |method: &str, path: &str, body: Value| {
         let response = exchange(dev.api(1), method, path, &body.to_string());

@@ -108,8 +108,8 @@ impl Site {
         let command = dev.terminate(1);
         dev.restart_with(&command, &options);
         eventually("the conductor", || dev.nodes(1).pop_first());
-        let mut client = Client::start(&dev, 1);
-        let node = machine(&dev, &mut client, "redfish");
+        let client = Client::start(&dev, 1);
+        let node = machine(&dev, "redfish");
         let mut random = StdRng::seed_from_u64(1);
         let noise: Vec<u64> = (0..60_000).map(|_| random.next_u64()).collect();
         let drive = data.path().join("drive.json").display().to_string();

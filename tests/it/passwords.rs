@@ -247,7 +247,7 @@ fn serve_short_passwords(mut stream: &TcpStream, password: &mut String) -> Optio
 #[ignore = "slow"]
 fn a_generated_password_is_as_short_as_the_bmc_demands() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start(1, data.path());
+    let dev = Dev::start_with(1, data.path(), &["--conductors=1"]);
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address");
     std::thread::spawn(move || {

@@ -4,7 +4,7 @@
 
 use crate::asked_for;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -316,40 +316,24 @@ impl Dev {
         self.line("everything has stopped");
     }
 
-    /// Runs Ironic's `baremetal` command-line client against a conductor, and returns its output as
-    /// JSON.
-    pub(crate) fn baremetal(&self, conductor: u8, arguments: &[&str]) -> Value {
-        let output = Command::new(client())
-            .args(arguments)
-            .args(["-f", "json"])
-            .env("OS_AUTH_TYPE", "none")
-            .env(
-                "OS_ENDPOINT",
-                format!("http://127.0.0.1:{}", self.api(conductor)),
-            )
-            .output()
-            .expect("the client is missing: run scripts/setup");
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(
-            output.status.success(),
-            "baremetal {arguments:?}: {text}{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        serde_json::from_str(&text).unwrap_or(Value::Null)
+    /// Sends a request to a conductor's API until it is accepted, as clients do while a node is
+    /// locked. For set-up, this saves the seconds that Python's client needs to start.
+    pub(crate) fn send(&self, conductor: u8, method: &str, path: &str, body: &Value) {
+        eventually(&format!("the success of {method} {path}"), || {
+            exchange(self.api(conductor), method, path, &body.to_string())
+        });
     }
 
-    /// Like `baremetal`, for commands that print no table.
-    pub(crate) fn baremetal_quiet(&self, conductor: u8, arguments: &[&str]) {
-        let status = Command::new(client())
-            .args(arguments)
-            .env("OS_AUTH_TYPE", "none")
-            .env(
-                "OS_ENDPOINT",
-                format!("http://127.0.0.1:{}", self.api(conductor)),
-            )
-            .status()
-            .expect("the client is missing: run scripts/setup");
-        assert!(status.success(), "baremetal {arguments:?}");
+    /// Starts a provision action, such as `manage`.
+    pub(crate) fn provision(&self, name: &str, target: &str) {
+        let path = format!("/v1/nodes/{name}/states/provision");
+        self.send(1, "PUT", &path, &json!({"target": target}));
+    }
+
+    /// Adds or replaces one field of a node, such as `/driver_info/ipmi_password`.
+    pub(crate) fn set(&self, name: &str, field: &str, value: &str) {
+        let patch = json!([{"op": "add", "path": field, "value": value}]);
+        self.send(1, "PATCH", &format!("/v1/nodes/{name}"), &patch);
     }
 
     /// Returns all nodes as a conductor's API shows them, by name; empty while the conductor does

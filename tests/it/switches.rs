@@ -18,7 +18,7 @@ fn the_vlan_follows_a_deployment_and_the_node_waits_for_its_switch() {
     let arguments = ["--conductors", "1", "--step-delay", "200"];
     let mut dev = Dev::start_with(2, data.path(), &arguments);
     let mut client = Client::start(&dev, 1);
-    let name = machine(&dev, &mut client, "redfish");
+    let name = machine(&dev, "redfish");
     let (command, file) = (dev.terminate(1), switch.file(""));
     let variables = [
         (

@@ -306,7 +306,7 @@ fn a_fake_machine_goes_through_every_state_and_fails_every_transition_once() {
 fn a_simulated_redfish_machine_goes_through_every_state_and_one_of_its_own_driver_hears_what_it_lacks()
  {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start(2, data.path());
+    let dev = Dev::start_with(2, data.path(), &["--conductors=1"]);
     let nodes = dev.nodes(1);
     let by = |driver: &str| {
         let found = nodes.values().find(|node| node["driver"] == driver);

@@ -37,7 +37,7 @@ fn foreign_disks_are_used_only_after_the_step_that_clears_them() {
     let dev = Dev::start_with(
         1,
         data.path(),
-        &["--redfish", "1", "--personality", "idrac"],
+        &["--conductors=1", "--redfish", "1", "--personality", "idrac"],
     );
     let mut machine = Machine::new(&dev);
     exchange(
@@ -85,6 +85,7 @@ fn raid_is_made_in_deployment_and_in_service_with_firmware() {
         1,
         data.path(),
         &[
+            "--conductors=1",
             "--redfish",
             "1",
             "--personality",
@@ -94,7 +95,7 @@ fn raid_is_made_in_deployment_and_in_service_with_firmware() {
         ],
     );
     let mut machine = Machine::new(&dev);
-    let name = deploy::machine(&dev, &mut machine.client, "redfish");
+    let name = deploy::machine(&dev, "redfish");
     machine.client.run(&["node", "provide", &name]);
     machine.reaches(&dev, "available");
     // With priority 90, the RAID step runs after the agent has booted and before the agent writes
@@ -123,7 +124,7 @@ fn raid_is_made_in_deployment_and_in_service_with_firmware() {
 #[ignore = "needs programs"]
 fn a_baseline_brings_its_firmware() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(1, data.path(), &["--redfish", "1"]);
+    let dev = Dev::start_with(1, data.path(), &["--conductors=1", "--redfish", "1"]);
     let mut client = Client::start(&dev, 1);
     reaches(&dev, 1, "sim-00000", "available");
     let mut step = update(&dev, &["bmc", "nic:1"], "takes_ms=1");
