@@ -53,7 +53,8 @@ pub enum LifecycleCommand {
         #[arg(long)]
         reason: Option<String>,
     },
-    /// Make machines available. This ends their instances, and cleans them.
+    /// Destroy the instances of the selected machines, and clean their disks. The machines then
+    /// become available.
     #[command(alias = "undeploy")]
     Release {
         /// The machines.
