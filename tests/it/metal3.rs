@@ -1,14 +1,16 @@
 //! Each kind of Metal3 host goes from registration to deletion, with the requests that the
-//! baremetal-operator sends and the options that Metal3 gives Ironic.
+//! baremetal-operator sends and the options of `docs/how-to/metal3.md`.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod operator;
 pub(crate) mod web;
 
+use crate::manual::page;
 use crate::support::{Dev, eventually};
 use operator::Host;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::process::Command;
 use web::{ISO, Web};
 
@@ -21,28 +23,60 @@ struct Site {
 /// The fields of a host's node, and what happens to the host.
 type Life = (Value, fn(&Site, Host<'_>));
 
+/// Returns the options in `toml` as environment variables. Each option must be on one line.
+fn as_variables(toml: &str) -> BTreeMap<String, String> {
+    let (mut section, mut variables) = ("DEFAULT", BTreeMap::new());
+    for line in toml.lines().map(str::trim) {
+        if line.starts_with('[') {
+            section = line.trim_matches(['[', ']']);
+        } else if let Some((key, value)) = line.split_once(" = ") {
+            let name = format!("BATON__{section}__{key}").to_uppercase();
+            variables.insert(name, value.replace(['[', ']', '"', ' '], ""));
+        }
+    }
+    variables
+}
+
+/// Returns the options of the guide as environment variables for `baton dev`.
+fn options_of_the_guide() -> BTreeMap<String, String> {
+    // `baton dev` enables more interfaces than the defaults, which would hide an option that the
+    // guide lacks. Only the rescue interface stays, because the nodes of `baton dev` have it.
+    let defaults: Vec<&str> = include_str!("../../config/baton.sample.toml")
+        .lines()
+        .filter_map(|line| line.strip_prefix('#'))
+        .filter(|line| line.starts_with("enabled_") && !line.starts_with("enabled_rescue"))
+        .collect();
+    let mut variables = as_variables(&defaults.join("\n"));
+
+    let guide = page("how-to/metal3.md");
+    let (_, block) = guide.split_once("```toml\n").unwrap();
+    variables.extend(as_variables(block.split_once("```").unwrap().0));
+    // The guide has example addresses here, and `baton dev` has its own.
+    for name in [
+        "BATON__CONDUCTOR__DEPLOY_KERNEL",
+        "BATON__CONDUCTOR__DEPLOY_RAMDISK",
+        "BATON__DEPLOY__LISTEN",
+        "BATON__DEPLOY__HTTP_URL",
+    ] {
+        variables.remove(name).unwrap();
+    }
+    variables
+}
+
 /// Runs the lives of the hosts at the same time.
 fn run(lives: Vec<Life>) {
     let (data, web) = (tempfile::tempdir().unwrap(), Web::start());
     let by_arch = |name: &str| format!("aarch64:{}", web.url(name));
-    let variables = [
-        (
-            "BATON__DEFAULT__ENABLED_DEPLOY_INTERFACES",
-            "autodetect,direct,ramdisk,bootc,custom-agent",
-        ),
-        ("BATON__DEPLOY__FAST_TRACK", "true"),
-        ("BATON__DEPLOY__ERASE_DEVICES_PRIORITY", "0"),
-        ("BATON__DEPLOY__RAMDISK_IMAGE_DOWNLOAD_SOURCE", "local"),
-        (
-            "BATON__CONDUCTOR__DEPLOY_KERNEL_BY_ARCH",
-            &by_arch("/arm.kernel"),
-        ),
-        (
-            "BATON__CONDUCTOR__DEPLOY_RAMDISK_BY_ARCH",
-            &by_arch("/arm.initramfs"),
-        ),
+    let (kernel, ramdisk) = (by_arch("/arm.kernel"), by_arch("/arm.initramfs"));
+    let guide = options_of_the_guide();
+    let mut variables = vec![
+        ("BATON__CONDUCTOR__DEPLOY_KERNEL_BY_ARCH", kernel.as_str()),
+        ("BATON__CONDUCTOR__DEPLOY_RAMDISK_BY_ARCH", ramdisk.as_str()),
         ("BATON__OCI__PERMIT_FALLBACK_TO_HTTP_TRANSPORT", "true"),
     ];
+    for (name, value) in &guide {
+        variables.push((name.as_str(), value.as_str()));
+    }
     let (count, ipmi) = (
         lives.len(),
         lives
@@ -61,7 +95,8 @@ fn run(lives: Vec<Life>) {
     let site = Site { dev, web };
     std::thread::scope(|scope| {
         for (fields, life) in lives {
-            let driver = fields["driver"].as_str().unwrap_or("redfish");
+            let is_ipmi = fields["driver"] == "ipmi";
+            let driver = if is_ipmi { "ipmi" } else { "redfish" };
             let free = nodes.iter().position(|node| node["driver"] == driver);
             let (site, node) = (&site, nodes.remove(free.unwrap()));
             scope.spawn(move || life(site, Host::new(&site.dev, &node, &fields)));
@@ -241,11 +276,21 @@ fn arm_machine_with_its_own_url(site: &Site, host: Host<'_>) {
     assert!(site.web.has_served("/arm.kernel") && site.web.has_served("/arm.initramfs"));
 }
 
+fn registered_only(_: &Site, host: Host<'_>) {
+    host.register(false);
+}
+
 #[test]
 #[ignore = "needs programs"]
 fn every_kind_of_host_is_provisioned_and_deprovisioned() {
     let ipxe = || json!({"boot_interface": "ipxe"});
     let arm = json!({"properties": {"cpu_arch": "aarch64"}});
+    let idrac = json!({
+        "driver": "idrac", "boot_interface": "idrac-redfish-virtual-media",
+        "bios_interface": "idrac-redfish", "management_interface": "idrac-redfish",
+        "power_interface": "idrac-redfish", "raid_interface": "idrac-redfish",
+        "vendor_interface": "idrac-redfish",
+    });
     run(vec![
         (json!({}), disk_image),
         (
@@ -263,6 +308,7 @@ fn every_kind_of_host_is_provisioned_and_deprovisioned() {
         (json!({"deploy_interface": "bootc"}), container),
         (json!({"deploy_interface": "autodetect"}), container),
         (arm, arm_machine_with_its_own_url),
+        (idrac, registered_only),
     ]);
 }
 

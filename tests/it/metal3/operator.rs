@@ -29,6 +29,12 @@ impl<'a> Host<'a> {
             "boot_interface": "redfish-virtual-media", "inspect_interface": "agent",
             "properties": {"capabilities": "boot_mode:uefi", "cpu_arch": "x86_64"},
         });
+        if driver == "redfish" {
+            body["firmware_interface"] = "redfish".into();
+            body["raid_interface"] = "redfish".into();
+        } else {
+            body["raid_interface"] = "no-raid".into();
+        }
         for (key, value) in fields.as_object().unwrap() {
             body[key] = value.clone();
         }
