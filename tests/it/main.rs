@@ -15,6 +15,7 @@ mod deploy;
 mod dev;
 mod disabled;
 mod doctor;
+mod documents;
 mod drivers;
 mod dry_run;
 mod enroll;
