@@ -37,6 +37,20 @@ jobs:
           # The upgrade tests build the releases from their commits.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Cargo rebuilds the workspace's own crates anyway. The cache saves the dependencies and the released versions.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /usr/local/cargo/bin/cargo-nextest
+            /usr/local/cargo/registry
+            target/debug/.fingerprint
+            target/debug/build
+            target/debug/deps/*
+            !target/debug/deps/it-*
+            !target/debug/deps/*baton*
+            target/released
+          key: test-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', 'scripts/released') }}
+          restore-keys: test-
       - if: github.event_name != 'schedule'
         run: .ci/run
       - if: github.event_name == 'schedule'
