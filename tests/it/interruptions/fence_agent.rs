@@ -120,7 +120,7 @@ fn a_running_deploy_command_starts_no_fenced_machine() {
 fn neither_a_rollout_nor_a_queued_start_starts_a_fenced_machine() {
     let data = tempfile::tempdir().unwrap();
     let pacing = [("BATON__CONDUCTOR__POWER_ON_INTERVAL_MS", "60000")];
-    let dev = &Dev::start_configured(2, data.path(), &["--conductors=1", "--redfish=2"], &pacing);
+    let dev = &Dev::start_configured(2, data.path(), &["--redfish=2"], &pacing);
     define_baseline(dev);
     let [first, next] = ["sim-00000", "sim-00001"].map(|name| Node { dev, name });
     let spawn = |line: &str| {

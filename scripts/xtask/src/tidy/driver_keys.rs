@@ -95,7 +95,7 @@ mod tests {
         let keys = findings.iter().filter_map(|one| one.text.split('`').nth(1));
         assert_eq!(
             keys.collect::<Vec<_>>(),
-            ["ipmi_new", "by_literal", "by_constant"]
+            ["by_literal", "by_constant", "ipmi_new"]
         );
     }
 }
