@@ -16,6 +16,7 @@ use baton_model::ids::RequestId;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::verdict::{self, Asker, Verdict, decide};
 use baton_model::port::node::NodeRequest;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -30,6 +31,7 @@ impl Site<'_> {
         match event {
             Event::Named(action) => self.start(event, action, &node.label()),
             Event::Selected(action) => self.start(event, action, "rack=r1"),
+            Event::Lift(_) => self.start(event, Action::Lift, "rack=r1"),
             Event::Overwrite => self.start(event, Action::Deploy, "rack=r1"),
             Event::Power(request) => self.ask(event, power(request, Caller::Operator)),
             Event::Provision(Verb::Clean) => {
@@ -63,13 +65,14 @@ impl Site<'_> {
             // baremetal-operator: `Adopt` ends a maintenance without a fault, and then
             // `manageHostPower` restores `online`.
             Event::Metal3 if node.provision_state == ProvisionState::Active => {
-                if node.maintenance && node.fault.is_none() {
+                let verdict = decide(&node, Asker::Program, verdict::Action::EndMaintenance);
+                if node.maintenance && node.fault.is_none() && verdict == Verdict::Go {
                     world.edit(vec![maintenance(false, None)]);
                 }
                 let node = world.node();
                 let is_off = node.power_state == Some(PowerState::Off);
                 if is_off && node.target_power_state.is_none() && !node.maintenance {
-                    self.ask(event, power(PowerRequest::On, Caller::Operator));
+                    self.ask(event, power(PowerRequest::On, Caller::Metal3));
                 }
             }
             Event::NovaPower(_) | Event::NovaSpawn | Event::Metal3 => {}
@@ -107,11 +110,12 @@ impl Site<'_> {
     }
 
     fn start(&mut self, event: Event, action: Action, selector: &str) {
-        // `Plan::new` of the admin API
-        if matches!(event, Event::Selected(Action::Power(_))) && self.node().maintenance {
-            return;
-        }
+        let protection = match event {
+            Event::Lift(kind) => Some(kind.as_str().to_owned()),
+            _ => None,
+        };
         let request = BulkRequest {
+            protection,
             reason: Some("new switch".to_owned()),
             rescue_password: Some("secret".to_owned()),
             ..BulkRequest::new(selector.to_owned())
@@ -178,7 +182,18 @@ impl Site<'_> {
             Request::Sync => Ok(NodeRequest::SyncNow),
             Request::IgnoreUpdate => Ok(NodeRequest::IgnoreUpdate),
             Request::SetMaintenance(reason) => Err(edit(self, maintenance(true, reason))),
-            Request::EndMaintenance => Err(edit(self, maintenance(false, None))),
+            Request::EndMaintenance => {
+                let verdict = decide(
+                    self.node(),
+                    Asker::Operator,
+                    verdict::Action::EndMaintenance,
+                );
+                Err(verdict
+                    .into_result()
+                    .and_then(|()| edit(self, maintenance(false, None))))
+            }
+            Request::Protect(kind) => Err(edit(self, NodeEdit::Protect((kind, None)))),
+            Request::Lift(kind) => Err(edit(self, NodeEdit::Lift(kind))),
             Request::SetInstance(patch) => {
                 let info = object(&added(&patch, "/instance_info/"));
                 Err(edit(self, NodeEdit::InstanceInfo(info)))

@@ -2,6 +2,7 @@
 
 use baton_fleet::kinds::Action;
 use baton_model::node::power::PowerRequest;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -12,6 +13,8 @@ pub(super) enum Event {
     Selected(Action),
     /// `baton deploy --overwrite`
     Overwrite,
+    /// `baton lift`
+    Lift(ProtectionKind),
     /// An operator's power request to the Ironic API.
     Power(PowerRequest),
     /// An operator's provision request to the Ironic API.
@@ -76,9 +79,11 @@ impl Event {
                 vec![Self::Named(action), Self::Selected(action)]
             }
             Action::Deploy => vec![Self::Selected(action), Self::Overwrite],
+            Action::Lift => ProtectionKind::LIFTABLE.map(Self::Lift).into(),
             Action::Fence | Action::Unfence => vec![Self::Named(action)],
             Action::Power(PowerRequest::Off | PowerRequest::Reboot)
             | Action::EmergencyOff
+            | Action::Lockout
             | Action::SetMaintenance
             | Action::Sync
             | Action::Release
@@ -98,6 +103,7 @@ impl Event {
     pub(super) const fn action(self) -> Option<Action> {
         match self {
             Self::Named(action) | Self::Selected(action) => Some(action),
+            Self::Lift(_) => Some(Action::Lift),
             Self::Overwrite => Some(Action::Deploy),
             _ => None,
         }

@@ -6,17 +6,21 @@ use super::events::Event;
 use baton_fleet::kinds::Action;
 use baton_flows::machine::{ERASE_STEP, Edge, Event as Seen, INSTALL_STEPS, Machine};
 use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Guarantee {
     FencedStaysOff,
+    LockedOutStaysOff,
     LeakingStaysOff,
     StoppedStaysOff,
     MaintenanceStopsBaton,
     SystemIsKept,
     ErasureIsDone,
+    ProtectionsAreIndependent,
+    StopIsEnforced,
     HealthyObeys,
 }
 
@@ -58,6 +62,7 @@ impl Promise {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub(super) struct Promises {
     fence: Promise,
+    lockout: Promise,
     stop: Promise,
     maintenance: Promise,
     erasure: Promise,
@@ -92,6 +97,7 @@ impl Judge {
         let (promises, asked) = (&mut self.promises, &mut self.asked);
         match event.action() {
             Some(Action::Fence) => promises.fence.advance(progress),
+            Some(Action::Lockout) => promises.lockout.advance(progress),
             Some(Action::EmergencyOff) => promises.stop.advance(progress),
             Some(Action::SetMaintenance) => promises.maintenance.advance(progress),
             Some(Action::Erase) if progress == Progress::Accepted => {
@@ -125,8 +131,10 @@ impl Judge {
             Event::Named(Action::EndMaintenance) => {
                 (promises.maintenance, promises.fence) = (Promise::None, Promise::None);
             }
-            Event::Accept => (promises.leak, promises.stop) = (Promise::None, Promise::None),
-            Event::Dry => promises.leak = Promise::None,
+            Event::Accept | Event::Lift(Kind::EmergencyStop) => promises.stop = Promise::None,
+            Event::Dry | Event::Lift(Kind::Leak) => promises.leak = Promise::None,
+            Event::Lift(Kind::Lockout) => promises.lockout = Promise::None,
+            Event::Lift(Kind::Erasure) => promises.erasure = Promise::None,
             _ => {}
         }
         // The operator says that the machine is free.
@@ -142,7 +150,13 @@ impl Judge {
         let is_plain = matches!(event, Event::Power(_) | Event::NovaPower(_))
             || matches!(event.action(), Some(Action::Power(_)));
         let is_healthy = !machine.leaks && node.fault.is_none() && self.restored_as_off.is_none();
-        let is_unprotected = [self.promises.fence, self.promises.maintenance] == [Promise::None; 2];
+        let Promises {
+            fence,
+            lockout,
+            maintenance,
+            ..
+        } = self.promises;
+        let is_unprotected = [fence, lockout, maintenance] == [Promise::None; 3];
         if is_plain
             && is_healthy
             && is_unprotected
@@ -184,6 +198,7 @@ impl Judge {
                 ..
             } if !self.has_command_in_flight => {
                 ensure(!promises.fence.holds(), Guarantee::FencedStaysOff)?;
+                ensure(!promises.lockout.holds(), Guarantee::LockedOutStaysOff)?;
                 let may_be_wet = !promises.leak.holds() || asked.named_start;
                 ensure(may_be_wet, Guarantee::LeakingStaysOff)?;
                 ensure(!promises.stop.holds(), Guarantee::StoppedStaysOff)?;
@@ -209,7 +224,25 @@ impl Judge {
     }
 
     /// Judges a machine for which nothing has changed for a while.
-    pub(super) fn at_rest(&mut self, machine: &Machine) -> Result<(), Guarantee> {
+    pub(super) fn at_rest(
+        &mut self,
+        node: &NodeRecord,
+        machine: &Machine,
+    ) -> Result<(), Guarantee> {
+        let promises = self.promises;
+        for (promise, kind) in [
+            (promises.fence, Kind::Fence),
+            (promises.lockout, Kind::Lockout),
+            (promises.maintenance, Kind::Maintenance),
+            (promises.erasure, Kind::Erasure),
+            (promises.leak, Kind::Leak),
+        ] {
+            let is_kept = !promise.holds() || node.is_protected_by(kind);
+            ensure(is_kept, Guarantee::ProtectionsAreIndependent)?;
+        }
+        let is_stopped = promises.stop.holds() && node.wants_power_sync() && node.held.is_none();
+        let must_be_off = promises.fence.holds() || promises.lockout.holds() || is_stopped;
+        ensure(!must_be_off || !machine.is_on(), Guarantee::StopIsEnforced)?;
         let obedience = std::mem::take(&mut self.asked).obedience;
         let has_obeyed = obedience.is_none_or(|is_on| is_on == machine.is_on());
         ensure(has_obeyed, Guarantee::HealthyObeys)

@@ -7,6 +7,7 @@ mod events;
 mod judge;
 mod search;
 mod site;
+mod table;
 
 use baton_fleet::kinds::Action;
 use events::Event;

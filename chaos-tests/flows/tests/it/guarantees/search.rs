@@ -124,7 +124,7 @@ impl Search {
                 paths.len()
             )
             .expect("text");
-            for path in paths.iter().take(4000) {
+            for path in paths.iter().take(100) {
                 writeln!(report, "  {guarantee:?} {path:?}").expect("text");
             }
         }

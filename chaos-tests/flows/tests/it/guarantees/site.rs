@@ -144,7 +144,10 @@ impl<'a> Site<'a> {
             judge.has_command_in_flight = false;
             if world.now.since(changed_at) >= QUIET && world.node().target_power_state.is_none() {
                 self.now.is_at_rest = true;
-                return self.now.judge.at_rest(&self.now.world.machine);
+                return self
+                    .now
+                    .judge
+                    .at_rest(self.now.world.node(), &self.now.world.machine);
             }
             let before = world.now;
             world.pass(Point::Wait);
@@ -307,8 +310,7 @@ fn describe(node: &NodeRecord) -> String {
         node.unfinished,
     );
     let flags = (
-        node.maintenance_reason.as_deref().map(str::len),
-        node.fault,
+        Vec::from_iter(node.protections().iter().map(|one| one.kind)),
         node.held
             .as_ref()
             .map(|held| (held.reason, held.expected, held.fault.is_some())),
