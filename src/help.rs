@@ -19,7 +19,6 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "password",
             "power",
             "maintenance",
-            "lift",
             "release",
             "rescue",
             "edit",

@@ -55,7 +55,6 @@ mod partitions;
 mod passwords;
 mod previews;
 mod probes;
-mod protections;
 mod qualify;
 mod quota;
 mod rack;

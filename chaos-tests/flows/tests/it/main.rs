@@ -5,7 +5,6 @@
 
 mod explore;
 mod faults;
-mod guarantees;
 mod operator;
 mod options;
 mod passwords;

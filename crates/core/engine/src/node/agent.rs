@@ -45,7 +45,6 @@ impl NodeCore {
             return if has_new_data {
                 Err(Refused::locked(node.id, context.host))
             } else {
-                self.free_restored(context, out);
                 Ok(())
             };
         };

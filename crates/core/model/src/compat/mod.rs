@@ -2,6 +2,5 @@
 
 pub(crate) mod broken_lock;
 pub mod forwarding;
-pub mod protections;
 pub(crate) mod rollout_request;
 pub mod texts;
