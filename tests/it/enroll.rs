@@ -477,7 +477,7 @@ fn a_factory_password_is_replaced_although_the_conductor_is_killed() {
             site.data.path().join("hold"),
             site.data.path().join("new.csv"),
         );
-        let command = site.dev.kill(3);
+        let command = site.dev.terminate(3);
         site.dev
             .restart_with(&command, &[("BATON_HOLD_WRITES", &hold)]);
         eventually("it to respond", || get(site.dev.api(3), "/v1/nodes"));

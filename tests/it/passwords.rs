@@ -67,7 +67,7 @@ fn a_rotation_survives_a_conductor_that_is_killed_after_the_command() {
         (1, ("BATON__LOG__AUDIT_FILE", &*audit)),
         (3, ("BATON_HOLD_WRITES", &*hold)),
     ] {
-        let command = dev.kill(conductor);
+        let command = dev.terminate(conductor);
         dev.restart_with(&command, &[variable]);
         eventually("it to respond", || dev.nodes(conductor).pop_first());
     }
