@@ -109,6 +109,7 @@ nav:
           - docs/reference/errors/CFG-201.md
   - Explanation:
       - docs/explanation/power-sync.md
+      - docs/explanation/guarantees.md
       - docs/explanation/takeover.md
       - docs/explanation/interruptions.md
       - docs/explanation/compute-events.md
@@ -179,3 +180,4 @@ nav:
           - docs/adr/0060-observe-through-one-read-only-gate.md
           - docs/adr/0061-qualify-in-the-conductor.md
           - docs/adr/0062-keep-large-fields-in-a-value-file.md
+          - docs/adr/0063-store-protections-as-a-set.md

@@ -19,6 +19,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "password",
             "power",
             "maintenance",
+            "lift",
             "release",
             "rescue",
             "edit",

@@ -55,6 +55,7 @@ mod partitions;
 mod passwords;
 mod previews;
 mod probes;
+mod protections;
 mod qualify;
 mod quota;
 mod rack;

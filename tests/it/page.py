@@ -226,7 +226,7 @@ with sync_playwright() as playwright:
     page.keyboard.press("Enter")
     page.get_by_role("button", name="Power on").click()
     expect(page.locator("#ask-text")).to_contain_text("2 machines: sim-00001, sim-00002")
-    expect(page.locator("#ask-text")).to_contain_text("Skipped because they are in maintenance: 1")
+    expect(page.locator("#ask-text")).to_contain_text("Skipped because they are in maintenance or leak: 1")
     page.locator("#ask-yes").click()
     expect(page.locator("#view")).to_contain_text("2 of 2 done", timeout=20000)
     # The picture follows without a reload.

@@ -221,7 +221,7 @@ impl Checker {
             Event::Step(step) if INSTALL_STEPS.contains(&step.as_str()) => {
                 (self.has_tenant_data, self.has_image) = (true, true);
             }
-            Event::Step(_) | Event::LoginRefused | Event::PasswordSet => {}
+            Event::Step(_) | Event::LeakReported | Event::LoginRefused | Event::PasswordSet => {}
             Event::EjectRefused => self.eject_was_refused = true,
             Event::LateRequest => self.awaits_repair = true,
         }

@@ -3,9 +3,11 @@
 use crate::farm::address;
 use crate::flows::FlowMachine;
 use baton_flows::machine::Event;
+use baton_model::compat::texts::FENCED;
 use baton_model::hardware::bmc_target;
-use baton_model::node::emergency::FENCED;
+use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState as State;
 use baton_model::node::record::NodeRecord;
 use data_encoding::BASE64;
@@ -35,6 +37,10 @@ pub enum Action {
     SoftReboot,
     /// `baton power off --emergency`
     Emergency,
+    /// The same with `--lockout`.
+    Lockout,
+    /// `baton lift lockout`
+    Lift,
     /// Fencing by a cluster manager.
     Fence,
     /// The end of fencing.
@@ -88,6 +94,7 @@ impl Action {
             | Self::Reboot
             | Self::SoftReboot
             | Self::Emergency
+            | Self::Lockout
             | Self::Fence => {
                 node.power_state = Some(PowerState::On);
             }
@@ -97,6 +104,7 @@ impl Action {
                 node.power_state = Some(PowerState::Off);
             }
             Self::EndMaintenance => node.maintenance = true,
+            Self::Lift => NodeEdit::Protect((ProtectionKind::Lockout, None)).apply(node),
             Self::Unretire => node.retired = true,
             Self::Unrescue => node.provision_state = State::Rescue,
             Self::Enroll => {
@@ -129,6 +137,11 @@ impl Action {
             Self::SoftOff => "bulk/soft-off",
             Self::SoftReboot => "bulk/soft-reboot",
             Self::Emergency => "bulk/emergency-off",
+            Self::Lockout => "bulk/lockout",
+            Self::Lift => {
+                body["protection"] = "lockout".into();
+                "bulk/lift"
+            }
             Self::Fence => "bulk/fence",
             Self::Unfence => "bulk/unfence",
             Self::SetMaintenance => "bulk/set-maintenance",
@@ -182,7 +195,8 @@ impl Action {
         match self {
             Self::On | Self::Reboot | Self::SoftReboot | Self::Unfence => has_started,
             Self::Off | Self::SoftOff | Self::Emergency => !hardware.is_on(),
-            Self::Fence => !hardware.is_on() && node.maintenance,
+            Self::Lift => !node.must_stay_off(),
+            Self::Fence | Self::Lockout => !hardware.is_on() && node.maintenance,
             Self::SetMaintenance => node.maintenance,
             Self::EndMaintenance => !node.maintenance,
             Self::Sync => machine.read_at > since,

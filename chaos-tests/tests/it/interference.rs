@@ -52,9 +52,11 @@ table! {
     soft_reboot     "power"       SoftReboot     "done/done  skip/skip  done*/skip  done/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
     emergency       "emergency"   Emergency      "done/done  done/done  done/done   done/done   done/done   gone/gone   skip/skip    (done)/(done)  (done)/(done)"
     fence           "fence"       Fence          "done/done  done/done  done/done   done/done   done/done   gone/gone   skip/skip    (done)/(done)  (done)/(done)"
+    lockout         "fence"       Lockout        "done/done  done/done  done/done   done/done   done/done   gone/gone   skip/skip    (done)/(done)  (done)/(done)"
     unfence         "fence"       Unfence        "done/done  skip/skip  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     set_maintenance "maintenance" SetMaintenance "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     end_maintenance "maintenance" EndMaintenance "done/done  skip/skip  skip/skip   skip/skip   skip/skip   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
+    lift            "maintenance" Lift           "done/done  skip/skip  skip/skip   skip/skip   skip/skip   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     sync            "sync"        Sync           "done/done  done/done  done/done   omit/omit   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     passwords       "passwords"   Passwords      "done/done  skip/done  done/done   done/done   done/done   skip/skip   skip/done*   (done)/(skip)  (skip)/(skip)"
     enroll          "enroll"      Enroll         "done/done  skip/skip  skip/skip   omit/omit   done*/done* done*/done* skip/skip    (skip)/(skip)  (skip)/(skip)"
@@ -169,6 +171,7 @@ impl Cell {
             // These take no lock.
             Action::SetMaintenance
             | Action::EndMaintenance
+            | Action::Lift
             | Action::Sync
             | Action::Edit
             | Action::Retire
@@ -180,7 +183,9 @@ impl Cell {
             | Action::Release
             | Action::Erase
             | Action::Rescue => fleet.with(nodes[0].id, |one| one.starts().count() > 0),
-            Action::Emergency | Action::Fence | Action::Enroll => is_locked(0) && is_locked(1),
+            Action::Emergency | Action::Lockout | Action::Fence | Action::Enroll => {
+                is_locked(0) && is_locked(1)
+            }
             _ => is_locked(0),
         }
     }

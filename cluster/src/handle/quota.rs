@@ -90,6 +90,8 @@ fn edits_add_data(edits: &[NodeEdit], node: &NodeRecord) -> bool {
         let is_operating = matches!(
             edit,
             NodeEdit::Maintenance { .. }
+                | NodeEdit::Protect(_)
+                | NodeEdit::Lift(_)
                 | NodeEdit::DriverInfo(_)
                 | NodeEdit::Pin(_)
                 | NodeEdit::System(_)

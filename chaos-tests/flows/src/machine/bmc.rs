@@ -4,7 +4,7 @@ use super::{Edge, Event, Machine, agent};
 use baton_model::json::Json;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, CallResponse, Findings,
-    FirmwareInventory, PowerAction, PowerRead, PowerReading,
+    FirmwareInventory, Health, PowerAction, PowerRead, PowerReading, Sensor, SensorKind,
 };
 use serde_json::{Map, json};
 
@@ -76,7 +76,7 @@ impl Machine {
                     ..FirmwareInventory::default()
                 }))
             }
-            Call::ReadFaults => CallResponse::Faults(Vec::new()),
+            Call::ReadFaults => CallResponse::Faults(self.faults()),
             Call::ReadStorage => CallResponse::Storage(self.jobs.controllers(self.is_on)),
             _ => {
                 return Err(BmcError::Unsupported {
@@ -98,6 +98,15 @@ impl Machine {
             self.record(Event::EjectRefused);
         }
         declined(call.operation(), "insufficient privilege")
+    }
+
+    fn faults(&mut self) -> Vec<Sensor> {
+        if !self.leaks {
+            return Vec::new();
+        }
+        self.record(Event::LeakReported);
+        let health = Some(Health::Critical);
+        vec![Sensor::of_part(SensorKind::Leak, "Cold plate", health)]
     }
 
     fn open_session(&mut self) -> u32 {

@@ -65,6 +65,8 @@ pub enum Event {
     EjectRefused,
     /// A delayed request of a previous conductor has changed networks or volumes.
     LateRequest,
+    /// The BMC has told a conductor of a leak.
+    LeakReported,
     /// The BMC has refused a login.
     LoginRefused,
     /// The BMC has changed its password.
@@ -102,6 +104,8 @@ pub struct Machine {
     pub account: Option<Account>,
     /// Whether the clock of the BMC has been set.
     pub is_clock_set: bool,
+    /// Whether its leak detector is wet. The machine starts all the same.
+    pub leaks: bool,
     durations: Durations,
     now: Mono,
     is_on: bool,
@@ -134,6 +138,7 @@ impl Machine {
         Self {
             account: None,
             is_clock_set: false,
+            leaks: false,
             durations,
             now: Mono(0),
             is_on,
@@ -212,6 +217,17 @@ impl Machine {
     /// Switches the machine off, as a person at the rack would.
     pub fn switch_off_by_hand(&mut self) {
         self.switch(Edge::Off, false);
+    }
+
+    /// Switches the machine on, as a person at the rack or its power restore policy would.
+    pub fn switch_on_by_hand(&mut self) {
+        self.switch(Edge::On, false);
+    }
+
+    /// Whether the deploy agent is going to fail at a step.
+    #[must_use]
+    pub const fn will_fail(&self) -> bool {
+        self.failing_step.is_some()
     }
 
     /// Lets time pass until `now`. Returns the heartbeat of its deploy agent, if one is due.

@@ -5,6 +5,7 @@
 
 mod explore;
 mod faults;
+mod guarantees;
 mod operator;
 mod options;
 mod passwords;

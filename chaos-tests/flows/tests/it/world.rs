@@ -7,12 +7,13 @@ use crate::operator::Operator;
 use crate::passwords::password_of;
 use crate::planted::Bug;
 use crate::scenarios::Scenario;
-use baton_engine::interface::{CallError, Context, Effect, Input};
+use baton_engine::EngineRules;
+use baton_engine::interface::{CallError, CallerId, Context, Effect, Input};
 use baton_engine::node::{FirstRead, NodeCore};
 use baton_engine::work::early_end;
 use baton_flows::invariants::{Checker, Invariant, Violation};
 use baton_flows::machine::Machine;
-use baton_model::apply::apply;
+use baton_model::apply::{apply, leave_backup};
 use baton_model::command::{
     ActOnNode, Command, ConductorUp, EditNode, Fence, Proposal, ProposalId, Reply, Session,
 };
@@ -22,9 +23,9 @@ use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::cleanup;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
-use baton_model::port::node::{NodeError, NodeRequest};
+use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use baton_model::settings::NodeSettings;
-use baton_model::state::ClusterState;
+use baton_model::state::{ClusterState, Stored};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,23 +79,31 @@ pub(crate) struct World {
     pub(crate) bug: Option<Bug>,
     /// The last refusal of a request.
     pub(crate) refusal: Option<NodeError>,
+    /// The responses to [`World::request_as`] that nobody has collected yet.
+    pub(crate) responses: Vec<(CallerId, Result<NodeResponse, NodeError>)>,
     /// A log of all effects, if tracing is enabled.
     pub(crate) trace: Option<Vec<String>>,
     pub(crate) checker: Option<Checker>,
+    /// What the core has requested, and has not been performed yet.
+    pub(crate) effects: VecDeque<Effect>,
     violation: Option<Violation>,
     index: u64,
     owner: Session,
     core: NodeCore,
     bmc_session: Option<u32>,
-    effects: VecDeque<Effect>,
     wake: Mono,
     /// The node does not count as stable before this time.
     busy_until: Mono,
 }
 
-fn context(settings: &NodeSettings, now: Mono, level: u32, random: u64) -> Context<'_> {
+fn context<'a>(
+    settings: &'a NodeSettings,
+    now: Mono,
+    state: &ClusterState,
+    random: u64,
+) -> Context<'a> {
     Context {
-        level,
+        level: state.level(),
         now,
         wall: WallMs(now.0),
         lease_until: Mono(u64::MAX),
@@ -102,7 +111,7 @@ fn context(settings: &NodeSettings, now: Mono, level: u32, random: u64) -> Conte
         is_locked_by_other: false,
         has_children: false,
         relative_flashes: false,
-        turn: None,
+        turn: state.node(NODE).and_then(|node| state.queue_status(node)),
         parent: None,
         usual_boot: None,
         objects: &[],
@@ -116,9 +125,10 @@ fn context(settings: &NodeSettings, now: Mono, level: u32, random: u64) -> Conte
 impl World {
     pub(crate) fn new(scenario: &Scenario) -> Self {
         let (node, settings) = (&scenario.node, Arc::new(scenario.settings.clone()));
-        let start = context(&settings, Mono(0), scenario.level, 0);
+        let state = ClusterState::default();
+        let start = context(&settings, Mono(0), &state, 0);
         let mut world = Self {
-            state: ClusterState::default(),
+            state,
             machine: scenario.machine(),
             operator: Operator::new(&scenario.script),
             core: NodeCore::new(Arc::new(node.clone()), start, FirstRead::Soon, 0),
@@ -130,6 +140,7 @@ impl World {
             heartbeat_races: false,
             bug: None,
             refusal: None,
+            responses: Vec::new(),
             trace: None,
             violation: None,
             index: 0,
@@ -207,7 +218,7 @@ impl World {
             version: "".into(),
             page: "".into(),
         }));
-        let context = context(&self.settings, self.now, self.state.level(), 0);
+        let context = context(&self.settings, self.now, &self.state, 0);
         self.core = NodeCore::new(
             self.node().clone(),
             context,
@@ -246,25 +257,47 @@ impl World {
     }
 
     pub(crate) fn request(&mut self, id: RequestId, request: NodeRequest) {
+        self.request_as(0, id, request);
+    }
+
+    /// Like `request`. Unless `caller` is 0, the response goes to `responses`.
+    pub(crate) fn request_as(&mut self, caller: CallerId, id: RequestId, request: NodeRequest) {
         self.step(Input::Request {
-            caller: 0,
+            caller,
             id,
             request,
         });
     }
 
+    /// Starts a new cluster from the records of a backup.
+    pub(crate) fn restore(&mut self, backup: &ClusterState) {
+        self.state = ClusterState::restore(backup.all_stored().filter_map(|record| match record {
+            Stored::Conductor(..) => None,
+            Stored::Node(mut node) => {
+                leave_backup(Arc::make_mut(&mut node), &EngineRules);
+                Some(Stored::Node(node))
+            }
+            other => Some(other),
+        }));
+        self.take_over();
+    }
+
     // --- The core --------------------------------------------------------------------------------
 
-    fn show_record(&mut self) {
+    pub(crate) fn show_record(&mut self) {
         self.step(Input::Record(self.node().clone()));
     }
 
     fn step(&mut self, input: Input) {
-        let context = context(&self.settings, self.now, self.state.level(), self.index);
+        let context = context(&self.settings, self.now, &self.state, self.index);
         for effect in self.core.step(context, input) {
             match effect {
                 Effect::WakeAt(at) => self.wake = at,
                 Effect::ForgetBmc => self.bmc_session = None,
+                Effect::Respond { caller, response } if caller != 0 => {
+                    self.log(|| format!("response: {response:?}"));
+                    self.responses.push((caller, response));
+                }
                 Effect::Respond {
                     response: Err(error),
                     ..

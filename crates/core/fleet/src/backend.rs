@@ -6,6 +6,7 @@ use baton_model::machine::CallResponse;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::port::BoxFuture;
 use baton_model::precondition::{Confirmation, Precondition};
@@ -23,10 +24,14 @@ pub enum Request {
     Provision(Verb, Map<String, Value>),
     /// A JSON patch of `instance_info`.
     SetInstance(Value),
-    /// Ends the maintenance.
+    /// Ends the maintenance, with every protection that an operator's request for one node ends.
     EndMaintenance,
     /// Sets maintenance, with a reason.
     SetMaintenance(Option<String>),
+    /// Adds a protection.
+    Protect(ProtectionKind),
+    /// Ends one protection.
+    Lift(ProtectionKind),
     /// A hard power-off that waits for no update.
     EmergencyOff,
     /// Records that it has failed.
@@ -90,10 +95,14 @@ impl Request {
     pub(crate) fn precondition(&self, confirmed: Confirmation) -> Option<Precondition> {
         let is_power_off = match self {
             Self::Power(request) => request.target() == PowerState::Off,
-            Self::Provision(..) | Self::SetInstance(_) | Self::EndMaintenance | Self::Delete => {
-                false
-            }
+            Self::Provision(..)
+            | Self::SetInstance(_)
+            | Self::EndMaintenance
+            | Self::Lift(_)
+            | Self::Protect(ProtectionKind::Erasure)
+            | Self::Delete => false,
             Self::SetMaintenance(_)
+            | Self::Protect(_)
             | Self::EmergencyOff
             | Self::EmergencyFailed
             | Self::BreakLock

@@ -28,7 +28,7 @@ use crate::ids::{
 };
 use crate::json::Json;
 use crate::level::Feature;
-use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable, clip};
+use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable};
 use crate::node::held::Held;
 use crate::node::intent::{Intent, IntentKind};
 #[cfg(feature = "next-version")]
@@ -73,6 +73,7 @@ pub fn apply(
         position: position.into(),
         at: proposal.at,
         by: proposal.id.conductor,
+        user: None,
         changes: Vec::new(),
         made: 0,
     };
@@ -98,6 +99,7 @@ mod emergency;
 mod events;
 mod guard;
 mod logins;
+mod protections;
 mod rollouts;
 
 struct Entry<'a> {
@@ -106,6 +108,8 @@ struct Entry<'a> {
     at: WallMs,
     /// The conductor that proposed the entry.
     by: ConductorId,
+    /// The user whose request the entry carries out.
+    user: Option<Box<str>>,
     changes: Vec<Change>,
     /// The number of objects (records other than nodes) that this log entry has created so far. The
     /// count makes the serial number of each new object unique; see `next_serial`.
@@ -226,6 +230,8 @@ impl Entry<'_> {
         let level = self.state.level();
         let is_flag = |edit: &NodeEdit| match edit {
             NodeEdit::Maintenance { .. }
+            | NodeEdit::Protect(_)
+            | NodeEdit::Lift(_)
             | NodeEdit::Pin(_)
             | NodeEdit::Rack(_)
             | NodeEdit::System(_)
@@ -250,7 +256,7 @@ impl Entry<'_> {
             if !self.state.has(Feature::FirstResourceClass) || !change.is_first_class(&record) {
                 change.check(&record).map_err(Refusal::Rule)?;
             }
-            change.apply(&mut record);
+            protections::apply_edit(&mut record, change);
         }
         if self.state.has(Feature::Qualification)
             && let Some(old) = self.state.node(record.id)
@@ -536,19 +542,9 @@ impl Entry<'_> {
             NodeChange::LastError(text) => record.set_last_error(text.as_deref(), None),
             NodeChange::Error((info, text)) => record.set_last_error(Some(&text), Some(info)),
             NodeChange::EnterMaintenance { fault, reason } => {
-                if !record.maintenance {
-                    record.maintenance = true;
-                    record.maintenance_reason = Some(clip(&reason));
-                    record.fault = Some(fault);
-                }
+                protections::enter_maintenance(record, fault, &reason);
             }
-            NodeChange::LeaveMaintenance(fault) => {
-                if record.maintenance && record.fault == Some(fault) {
-                    record.maintenance = false;
-                    record.maintenance_reason = None;
-                    record.fault = None;
-                }
-            }
+            NodeChange::LeaveMaintenance(fault) => protections::leave_maintenance(record, fault),
             NodeChange::LoginRefused(refusal) => record.login_refused = refusal,
             NodeChange::InternalInfo(info) => record.driver_internal_info = info,
             NodeChange::InstanceInfo(info) => record.instance_info = info,
@@ -581,7 +577,7 @@ impl Entry<'_> {
             NodeChange::Edit(edit) => {
                 let mut edited = record.clone();
                 let checked = edit.check(record).map_err(Refusal::Rule);
-                edit.apply(&mut edited);
+                protections::apply_edit(&mut edited, edit);
                 match checked.and_then(|()| self.check_unique(&edited)) {
                     Ok(()) => *record = edited,
                     Err(Refusal::Rule(refused)) => record.set_last_error(Some(&refused.text), None),
@@ -677,13 +673,13 @@ impl Entry<'_> {
     // --- Shared ----------------------------------------------------------------------------------
 
     fn record(&self, node: NodeId) -> Result<NodeRecord, Refusal> {
-        self.state
-            .node(node)
-            .map(|record| NodeRecord::clone(record))
-            .ok_or(Refusal::NoSuchNode)
+        let mut record = NodeRecord::clone(self.state.node(node).ok_or(Refusal::NoSuchNode)?);
+        self.migrate_protections(&mut record);
+        Ok(record)
     }
 
     fn put(&mut self, mut record: NodeRecord) -> Reply {
+        self.migrate_protections(&mut record);
         self.forget_report(&record);
         for id in crate::object::volume::former_connectors(self.state, &record) {
             self.remove_object(Kind::VolumeConnector, id);
@@ -707,7 +703,7 @@ impl Entry<'_> {
             if self.state.has(Feature::Preconditions) {
                 record.note_interventions(old, self.position.serial());
             }
-            record.update_hold(old);
+            protections::update_hold(old, &mut record);
             record.update_queued(old, self.state.level());
             if old.login_refused.is_some() && record.login_refused.is_none() {
                 record.login_reason = self.position.index;
@@ -724,6 +720,7 @@ impl Entry<'_> {
                 self.remove_object(Kind::Allocation, allocation);
             }
         }
+        record.sign_protections(self.at, self.user.as_deref());
         let reply = Reply::Done {
             index: self.position.index,
             revision: record.revision,
@@ -852,6 +849,7 @@ pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
             position: LogIndex(0).into(),
             at: node.provision_updated_at.unwrap_or(node.created_at),
             by: ConductorId(0),
+            user: None,
             changes: Vec::new(),
             made: 0,
         };

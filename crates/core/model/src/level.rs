@@ -208,6 +208,11 @@ features! {
         /// Stored records refer to their large fields in the value file.
         ValueFile,
     }
+    // Since baton 0.5.0.
+    5 => {
+        /// A node stores its protections as a set, and Metal3 is a caller of its own.
+        Protections,
+    }
 }
 
 impl Feature {

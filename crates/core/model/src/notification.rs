@@ -197,6 +197,12 @@ impl Collector {
                         | NodeEdit::TokenGiven,
                     ] => return,
                     [NodeEdit::Maintenance { .. }] => Action::MaintenanceSet,
+                    [NodeEdit::Protect((kind, _)) | NodeEdit::Lift(kind)] => {
+                        if !kind.is_maintenance() {
+                            return;
+                        }
+                        Action::MaintenanceSet
+                    }
                     _ => Action::Update,
                 };
                 self.whole(Subject::Node(Arc::clone(new)), action);

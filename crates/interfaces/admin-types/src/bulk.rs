@@ -14,7 +14,7 @@ pub struct BulkPreview {
     pub protected: usize,
     pub in_maintenance: usize,
     pub locked: usize,
-    /// Nodes in maintenance that are left out.
+    /// Nodes that are left out, because they are in maintenance or leak.
     pub skipped: usize,
     pub digest: String,
     /// For the request. Null below feature level 4.
@@ -70,6 +70,12 @@ pub struct BulkRequest {
     /// Since 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub edit: Option<EditRequest>,
+    /// For `lift`: `lockout`, `emergency-stop`, `leak` or `erasure`. Since 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub protection: Option<String>,
+    /// For power actions: treat named machines like those of a pattern or a filter. Since 0.5.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_protected: bool,
     #[serde(default = "default_at_once")]
     pub at_once: usize,
     /// After more failures than this, no further machine is started.
@@ -89,6 +95,8 @@ impl BulkRequest {
             deploy: None,
             rescue_password: None,
             edit: None,
+            protection: None,
+            skip_protected: false,
             at_once: default_at_once(),
             failures: default_failures(),
         }

@@ -45,6 +45,21 @@ pub struct Node {
     pub live_unknown_because: Option<String>,
     /// Null unless `baton deploy` has installed the instance. Since 0.4.0.
     pub system: Option<InstalledSystem>,
+    /// Since 0.5.0.
+    #[serde(default)]
+    pub protections: Vec<Protection>,
+}
+
+/// A reason to leave a machine alone.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Protection {
+    pub kind: String,
+    /// The user who has set it; null for baton itself, and for a user without a login.
+    pub holder: Option<Box<str>>,
+    pub since: Option<String>,
+    pub reason: Option<Box<str>>,
+    /// How to end it.
+    pub help: String,
 }
 
 /// The time and the address are null until the system has reported its first start.

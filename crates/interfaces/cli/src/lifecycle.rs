@@ -9,6 +9,7 @@ use super::screen::{ask, ask_hidden, password_in};
 use super::status::display_text;
 use super::{ClientError, with_query};
 use baton_admin_types as wire;
+use baton_model::node::protection::ProtectionKind;
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCompleter;
 use serde_json::{Value, json};
@@ -52,6 +53,15 @@ pub enum LifecycleCommand {
         /// With `on`: why.
         #[arg(long)]
         reason: Option<String>,
+    },
+    /// End one protection of the selected machines, such as a lockout. No machine is started.
+    Lift {
+        /// The protection. Lifting `erasure` leaves the data of the last user on the disks.
+        #[arg(value_parser = ProtectionKind::LIFTABLE.map(ProtectionKind::as_str))]
+        protection: String,
+        /// The machines.
+        #[command(flatten)]
+        machines: Selection,
     },
     /// Destroy the instances of the selected machines, and clean their disks. The machines then
     /// become available.
@@ -170,6 +180,13 @@ impl LifecycleCommand {
             }
             Self::Maintenance { machines, .. } => {
                 (machines, "end-maintenance", "end maintenance", ForSeveral)
+            }
+            Self::Lift {
+                protection,
+                machines,
+            } => {
+                body.protection = Some(protection);
+                (machines, "lift", "lift the protection", ForSeveral)
             }
             Self::Release {
                 machines,

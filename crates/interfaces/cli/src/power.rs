@@ -66,6 +66,12 @@ pub struct PowerArgs {
     /// its local records.
     #[arg(long, requires = "emergency")]
     without_majority: bool,
+    /// With `--emergency`: keep the machines off against every request, until `baton lift lockout`.
+    #[arg(long, requires = "emergency", conflicts_with = "without_majority")]
+    lockout: bool,
+    /// Leave a machine alone that is in maintenance or leaks, even if you give its exact name.
+    #[arg(long, conflicts_with = "emergency")]
+    skip_protected: bool,
     /// Skip the confirmation prompt, which appears for more than one machine. There is no prompt if
     /// standard input is not a terminal, as in a pipe or with `ssh HOST baton power`.
     #[arg(long, short)]
@@ -84,6 +90,9 @@ impl PowerArgs {
     }
 
     fn path(&self) -> String {
+        if self.lockout {
+            return "/admin/v1/bulk/lockout".to_owned();
+        }
         let action = self.action.to_possible_value();
         let action = action.as_ref().map_or("", |value| value.get_name());
         let emergency = if self.emergency { "emergency-" } else { "" };
@@ -104,7 +113,7 @@ impl PowerArgs {
         }
         if preview.skipped > 0 {
             warn(&format!(
-                "skipped machines in maintenance: {}; name a machine to include it",
+                "skipped machines in maintenance or with a leak: {}; name a machine to include it",
                 preview.skipped
             ));
         }
@@ -186,7 +195,11 @@ impl AdminClient {
         let (select, limit) = (args.selector(), (!args.dry_run).then_some(0));
         let query = with_query(&path, &wire::SelectQuery { select, limit });
         let (status, preview) = self.send(Method::GET, &query, None).await?;
-        if is_unknown_path(status, &preview) && !out.is_json() {
+        if is_unknown_path(status, &preview)
+            && !out.is_json()
+            && !args.lockout
+            && !args.skip_protected
+        {
             return self.power_by_node(&args, print, warn).await;
         }
         let preview = parse(&self.checked(status, preview)?)?;
@@ -203,6 +216,7 @@ impl AdminClient {
             digest: is_confirmed.then_some(preview.digest),
             as_of: preview.as_of,
             without_majority: args.without_majority,
+            skip_protected: args.skip_protected,
             at_once: args.at_once,
             failures: args.failures,
             ..wire::BulkRequest::new(args.selector())

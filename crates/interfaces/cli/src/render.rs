@@ -143,6 +143,17 @@ pub(super) fn node(
             format!("yes, fault: {fault}{}", reason("maintenance_reason")),
         );
     }
+    for protection in &node.protections {
+        let holder = protection.holder.as_deref();
+        let holder = holder.map_or_else(String::new, |user| format!(" by {user}"));
+        let reason = protection.reason.as_deref();
+        let reason = reason.map_or_else(String::new, |reason| format!(": {reason}"));
+        let (kind, since) = (&protection.kind, display_text(&protection.since));
+        line(
+            "protection",
+            format!("{kind}{holder} since {since}{reason}. {}", protection.help),
+        );
+    }
     if record["retired"] == true {
         line("retired", format!("yes{}", reason("retired_reason")));
     }

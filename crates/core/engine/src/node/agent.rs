@@ -45,6 +45,7 @@ impl NodeCore {
             return if has_new_data {
                 Err(Refused::locked(node.id, context.host))
             } else {
+                self.free_restored(context, out);
                 Ok(())
             };
         };

@@ -13,7 +13,7 @@ use baton_model::node::edit::Refused;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::{emergency, hold_rules};
+use baton_model::node::verdict::{Action, Asker, decide};
 use baton_model::port::node::NodeRequest;
 use baton_model::qualification::Saved;
 
@@ -26,7 +26,7 @@ pub fn check_request(
     request: &NodeRequest,
     rules: Rules,
 ) -> Result<(), Refused> {
-    check_not_fenced(node, request)?;
+    check_protections(node, request)?;
     match request {
         NodeRequest::SyncNow
         | NodeRequest::Inspect
@@ -61,24 +61,19 @@ pub fn check_request(
     }
 }
 
-/// Refuses the requests that could start a fenced machine. The cleaning after an undeployment does
-/// not run during maintenance.
-fn check_not_fenced(node: &NodeRecord, request: &NodeRequest) -> Result<(), Refused> {
-    let may_start = match request {
-        NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => {
-            request.target() == PowerState::On
+fn check_protections(node: &NodeRecord, request: &NodeRequest) -> Result<(), Refused> {
+    let starts = |request: PowerRequest| request.target() == PowerState::On;
+    let (asker, action) = match *request {
+        NodeRequest::Power {
+            request, caller, ..
+        } if starts(request) => (caller.into(), Action::Start),
+        NodeRequest::PacedPower((request, _)) if starts(request) => {
+            (Asker::Operator, Action::Start)
         }
-        NodeRequest::Provision { verb, .. } => !matches!(verb, Verb::Manage | Verb::Delete),
-        _ => false,
+        NodeRequest::Provision { verb, .. } => (Asker::Program, Action::Provision(verb)),
+        _ => return Ok(()),
     };
-    if !may_start || !emergency::is_fenced(node) {
-        return Ok(());
-    }
-    let text = format!(
-        "Node {} is fenced. Start it with `fence_baton -o on`, or run `baton maintenance off` first.",
-        node.id
-    );
-    Err(Refused::new(400, text))
+    decide(node, asker, action).into_result()
 }
 
 /// Runs the checks that are common to all provision verbs.
@@ -87,7 +82,6 @@ fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     if !verb.is_for_users(state) || state.after(verb).is_none() {
         return Err(illegal(node, verb));
     }
-    hold_rules::check_verb(node, verb)?;
     // The three verbs are those that a qualification uses itself.
     if !matches!(verb, Verb::Clean | Verb::Abort | Verb::Manage)
         && Saved::of(node).is_some_and(|saved| saved.machine.is_some())

@@ -5,6 +5,7 @@
 //! *hold* is a correction that is held back until an operator decides. An *outage* is a time in
 //! which the BMC did not respond.
 
+use super::protections::LeakReport;
 use super::{NodeCore, compat};
 use crate::interface::{Context, Effect};
 use crate::work::safety;
@@ -14,6 +15,7 @@ use baton_model::level::Feature;
 use baton_model::machine::{Call, Sensor};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
+use baton_model::node::protection::ProtectionKind;
 
 impl NodeCore {
     /// Proposes a correction after two reads have both differed from `expected`. The Raft state
@@ -82,19 +84,21 @@ impl NodeCore {
         })
     }
 
-    fn may_have_fault(&self, context: Context<'_>) -> bool {
+    pub(super) fn may_have_fault(&self, context: Context<'_>) -> bool {
         context.has_safeguards() && safety::may_have_fault(&self.record, self.health)
     }
 
     /// Asks the BMC for the faults of a held machine that should be on: once, and then for as long
-    /// as it has one.
+    /// as it has one. A leak is read until it is dry.
     pub(super) fn read_faults(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let is_due = |held: &Held| {
             held.expected == PowerState::On && (held.fault.is_some() || self.faults.is_none())
         };
         if !self.may_have_fault(context) {
             self.faults = None;
-        } else if self.record.held.as_deref().is_some_and(is_due) {
+        } else if self.record.held.as_deref().is_some_and(is_due)
+            || self.record.is_protected_by(ProtectionKind::Leak)
+        {
             self.start_side_read(None, Call::ReadFaults, out);
         }
     }
@@ -106,6 +110,8 @@ impl NodeCore {
         is_idle: bool,
         out: &mut Vec<Effect>,
     ) {
+        let report = safety::leak(found).map_or(LeakReport::Dry, LeakReport::Wet);
+        self.leak = Some(Box::new(report));
         self.faults = self.record.held.is_some().then(|| found.into());
         if is_idle && let Some(change) = self.update_fault(context) {
             self.propose_if_unchanged(vec![change], out);

@@ -24,6 +24,7 @@ mod login;
 mod login_budget;
 mod problem;
 mod proposed;
+mod protections;
 mod query;
 mod record;
 mod requests;
@@ -144,6 +145,8 @@ enum ReadPurpose {
     /// Power sync must not act on the machine now (`Context::is_only_observed`), so the read can
     /// only confirm the record.
     Observe,
+    /// The machine is fenced or locked out.
+    KeepOff,
 }
 
 /// The continuation that runs once a proposal has been applied.
@@ -227,6 +230,7 @@ pub struct NodeCore {
     health: Option<Health>,
     /// The response to `Call::ReadFaults`, while the node is held.
     faults: Option<Box<[Sensor]>>,
+    leak: Option<Box<protections::LeakReport>>,
     /// The most recent actions and observations.
     timeline: NodeTimeline,
 }
@@ -300,6 +304,7 @@ impl NodeCore {
             login: LoginStatus::default(),
             health: None,
             faults: None,
+            leak: None,
             timeline: NodeTimeline::default(),
         }
     }

@@ -37,6 +37,7 @@ impl NodeCore {
         self.log_transitions(old.provision_state, out);
         self.log_step(&old, out);
         self.log_power_change(&old, out);
+        self.look_for_leak(context, &old, out);
         let reconfigured = old.driver_info != self.record.driver_info
             || old.interfaces.power != self.record.interfaces.power;
         self.update_side_reads(context.now, &old, reconfigured, out);

@@ -215,6 +215,9 @@ impl NodeCore {
     /// Proposes the buffered results, or else reads the registry if that is due. Runs when the core
     /// is idle. Returns whether anything was proposed.
     pub(super) fn store_side_reads(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        if self.store_leak(context, out) {
+            return true;
+        }
         let (node, reads) = (&self.record, &mut self.side_reads);
         let boot_state = reads.boot_state.take();
         let mut changes = Vec::from_iter(boot_state.and_then(|state| boot::change(node, state)));

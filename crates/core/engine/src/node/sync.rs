@@ -11,6 +11,7 @@ use crate::work::{self, RETRY_AFTER};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcError, Call, CallResponse, PowerReading};
 use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::held::HoldReason;
@@ -63,7 +64,14 @@ impl NodeCore {
     /// Starts the scheduled read for power sync or recovery, if the node needs one.
     pub(super) fn scheduled_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         self.end_extra_reads(context.now);
-        let purpose = if needs_recovery(&self.record) {
+        if self.awaits_protections(context) {
+            self.due = context.now + RETRY_AFTER;
+            return;
+        }
+        let purpose = if context.has(Feature::Protections) && self.record.must_stay_off() {
+            let interval = context.settings.sync_interval;
+            interval.map(|_| ReadPurpose::KeepOff)
+        } else if needs_recovery(&self.record) {
             let interval = context.settings.recovery_interval;
             interval.map(|_| ReadPurpose::Recovery)
         } else if self.record.wants_power_sync() {
@@ -100,7 +108,10 @@ impl NodeCore {
     ) {
         let priority = match purpose {
             ReadPurpose::Recovery => Priority::Recovery,
-            ReadPurpose::Sync | ReadPurpose::Confirm(_) | ReadPurpose::Observe => Priority::Sync,
+            ReadPurpose::Sync
+            | ReadPurpose::Confirm(_)
+            | ReadPurpose::Observe
+            | ReadPurpose::KeepOff => Priority::Sync,
         };
         let ticket = self.contact.call(Call::ReadPower, priority, out);
         self.phase = Phase::Reading {
@@ -129,6 +140,8 @@ impl NodeCore {
             // schedule again.
             _ if !self.purpose_applies(context, purpose) => self.due = context.now,
             _ if purpose == ReadPurpose::Observe => self.observed(context, &result),
+            // The node is in maintenance already, so a power fault would add nothing.
+            Err(_) if purpose == ReadPurpose::KeepOff => self.due = self.next_due(context),
             Err(error) if self.is_not_yet_reachable(&error) => self.due = self.next_due(context),
             Err(error) => {
                 if !is_extra {
@@ -137,6 +150,8 @@ impl NodeCore {
                 self.read_failed(context, purpose, &error.to_string(), out);
             }
             Ok(reading) => match (purpose, PowerState::from_reading(reading)) {
+                (ReadPurpose::KeepOff, Some(actual)) => self.keep_off(context, actual, out),
+                (ReadPurpose::KeepOff, None) => self.due = self.next_due(context),
                 (ReadPurpose::Recovery, Some(actual)) => self.recovered(context, actual, out),
                 (
                     ReadPurpose::Sync | ReadPurpose::Confirm(_) | ReadPurpose::Observe,
@@ -174,6 +189,7 @@ impl NodeCore {
             }
             ReadPurpose::Observe => self.record.wants_power_sync(),
             ReadPurpose::Recovery => needs_recovery(&self.record),
+            ReadPurpose::KeepOff => self.record.must_stay_off(),
         }
     }
 
@@ -203,6 +219,10 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         match self.record.power_state {
+            _ if actual == PowerState::On && self.repeats_stop(context) => {
+                let correction = self.correction(context, PowerState::Off, None);
+                self.propose_if_unchanged(vec![correction], out);
+            }
             Some(recorded) if recorded == actual => self.on_state_matches(context, out),
             Some(recorded) if purpose == ReadPurpose::Confirm(actual) => {
                 self.on_state_differs(context, actual, recorded, out);

@@ -20,6 +20,7 @@ use baton_model::machine::{
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::{self, Ramdisk};
 use baton_model::node::record::NodeRecord;
@@ -59,11 +60,24 @@ impl FlowWork {
         match result {
             Ok(Outcome::Pending(next)) => next,
             Ok(Outcome::Done {
-                changes,
+                mut changes,
                 has_stopped_agent,
-            }) => self.next(view, changes, role, has_stopped_agent),
+            }) => {
+                changes.extend(self.end_of_erasure(view));
+                self.next(view, changes, role, has_stopped_agent)
+            }
             Err(reason) => Next::Fail(reason),
         }
+    }
+
+    /// Ends the protection of a machine that has to be erased, if its step has just done that.
+    fn end_of_erasure(&self, view: NodeView<'_>) -> Option<NodeChange> {
+        if self.flow != Flow::Clean || !view.node.is_protected_by(ProtectionKind::Erasure) {
+            return None;
+        }
+        let step = Progress::of(view.node, self.flow).running().map(name)?;
+        let has_erased = step == "deploy.erase_devices" && self.running(view).is_some();
+        has_erased.then_some(NodeChange::Edit(NodeEdit::Lift(ProtectionKind::Erasure)))
     }
 
     /// Builds the step list of automated cleaning, from a runbook or from the steps that the deploy
@@ -117,8 +131,8 @@ impl FlowWork {
     }
 
     /// Returns the verb that ends automated cleaning.
-    const fn final_verb(node: &NodeRecord) -> Verb {
-        if node.retired {
+    fn final_verb(node: &NodeRecord) -> Verb {
+        if node.retired || node.is_protected_by(ProtectionKind::Erasure) {
             Verb::Manage
         } else {
             Verb::Done

@@ -57,7 +57,9 @@ impl Power {
         match self.caller {
             None => PowerCause::Sync,
             Some(Caller::Compute) => PowerCause::Compute,
-            Some(Caller::Operator | Caller::Relative | Caller::Emergency) => PowerCause::User,
+            Some(Caller::Operator | Caller::Relative | Caller::Emergency | Caller::Metal3) => {
+                PowerCause::User
+            }
         }
     }
 
@@ -126,7 +128,8 @@ impl Power {
             || node
                 .power_source
                 .is_some_and(|source| source.cause == PowerCause::Sync);
-        (self.is_by_sync() || self.caller == Some(Caller::Compute) && is_unexpected)
+        let is_program = matches!(self.caller, Some(Caller::Compute | Caller::Metal3));
+        (self.is_by_sync() || is_program && is_unexpected)
             && self.request.target() == PowerState::On
             && view.context.has_safeguards()
             && read.power == PowerReading::Off
@@ -138,6 +141,7 @@ impl Power {
         // Only a part that is known to have failed keeps a tenant from starting the machine.
         let fault = match self.caller {
             None => safety::start_fault(view.node, faults),
+            Some(Caller::Metal3) => safety::leak(faults),
             Some(_) => safety::hazard(faults),
         };
         let Some(fault) = fault else {
@@ -153,6 +157,8 @@ impl Power {
             fault: Some(fault),
             notify: view.context.settings.notify,
         })];
+        let leak = safety::leak(faults);
+        changes.extend(leak.and_then(|leak| safety::protect_leaking(view.context, leak)));
         changes.extend(error.map(|error| view.context.error(ErrorKind::Power, &error)));
         Next::Done(changes)
     }

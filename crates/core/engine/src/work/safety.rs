@@ -1,19 +1,22 @@
 //! Rules for changing the power of a machine. They apply to every kind of work (operation that
 //! holds a node's lock).
 //!
-//! The runner of all work calls [`check_command`] and [`awaits_updates`] before it sends any
-//! command, so a new kind of work cannot miss the rules. The validation of requests uses the same
-//! rules, to refuse a request before the lock is taken.
+//! The runner of all work calls [`check_command`], [`decide_command`] and [`awaits_updates`] before
+//! it sends any command, so a new kind of work cannot miss the rules. The validation of requests
+//! uses the same rules, to refuse a request before the lock is taken.
 
 use super::steps;
 use crate::interface::Context;
+use baton_model::command::NodeChange;
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Health, PowerAction, Sensor, SensorKind};
-use baton_model::node::edit::Refused;
+use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::emergency;
 use baton_model::node::power::Caller;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{Action, Asker, Verdict, decide};
 use std::fmt::Display;
 
 /// Checks whether the holder of the node's lock is allowed to send this command now.
@@ -42,6 +45,15 @@ pub(super) fn check_command(
     Ok(())
 }
 
+/// Decides whether the node's protections allow the holder of its lock to send this command.
+pub(super) fn decide_command(node: &NodeRecord, command: &BmcCommand) -> Verdict {
+    use PowerAction::{Cycle, On, Reset, SoftReset};
+    if !matches!(command, BmcCommand::Power(On | Reset | SoftReset | Cycle)) {
+        return Verdict::Go;
+    }
+    decide(node, Asker::of_lock(node), Action::Start)
+}
+
 /// Whether the command may be sent only while the BMC lists no running update.
 pub(super) fn awaits_updates(
     node: &NodeRecord,
@@ -51,7 +63,7 @@ pub(super) fn awaits_updates(
     let is_emergency = match node.lock_caller() {
         Some(Caller::Emergency) => true,
         // This is how operators stop a machine during baton's own job.
-        Some(Caller::Operator) => node.unfinished.job,
+        Some(Caller::Operator | Caller::Metal3) => node.unfinished.job,
         Some(Caller::Compute | Caller::Relative) | None => false,
     };
     matches!(command, BmcCommand::Power(action) if *action != PowerAction::Nmi)
@@ -76,6 +88,20 @@ pub(crate) fn hazard(sensors: &[Sensor]) -> Option<Box<str>> {
             _ => None,
         }
     })
+}
+
+/// Describes the first leak that these sensors report.
+pub(crate) fn leak(sensors: &[Sensor]) -> Option<Box<str>> {
+    let mut detectors = sensors.iter().filter(|one| one.kind == SensorKind::Leak);
+    detectors.find_map(|detector| hazard(std::slice::from_ref(detector)))
+}
+
+/// Returns the change that protects a leaking machine, if the cluster can store that.
+pub(crate) fn protect_leaking(context: Context<'_>, leak: Box<str>) -> Option<NodeChange> {
+    let edit = NodeEdit::Protect((ProtectionKind::Leak, Some(leak)));
+    context
+        .has(Feature::Protections)
+        .then_some(NodeChange::Edit(edit))
 }
 
 /// Whether `Call::ReadFaults` can find anything. `health` is that of the last power state read,

@@ -1,13 +1,18 @@
-//! Sets or ends maintenance.
+//! Sets or ends maintenance, and ends other protections.
 
 use crate::backend::Request;
-use crate::kind::{Kind, Next, Step, View};
+use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
+use baton_model::node::protection::ProtectionKind;
 
 pub(super) enum Maintenance {
     /// With its reason.
     Set(Option<String>),
-    End,
+    /// For a node that the operator has named, this also ends a fence or the hold of a restore.
+    EndNamed,
+    /// Ends a user's maintenance. If there is none, ends the one that baton has set for a fault.
+    EndSelected,
+    Lift(ProtectionKind),
 }
 
 impl Kind for Maintenance {
@@ -15,11 +20,38 @@ impl Kind for Maintenance {
     const FIRST: bool = false;
     const RETRIES: Retries = Retries::TAKEOVER;
 
-    fn next(&self, is_sent: &bool, _: &View<'_>) -> Next<bool> {
-        Ok(match self {
-            _ if *is_sent => Step::Done,
-            Self::Set(reason) => Step::Send(Request::SetMaintenance(reason.clone()), true),
-            Self::End => Step::Send(Request::EndMaintenance, true),
-        })
+    fn next(&self, is_sent: &bool, view: &View<'_>) -> Next<bool> {
+        let protections = view.node.protections();
+        let kinds = || protections.iter().map(|one| one.kind);
+        let request = match self {
+            Self::EndSelected => {
+                let is_ended = |kind: &_| {
+                    matches!(kind, ProtectionKind::Maintenance | ProtectionKind::Fault(_))
+                };
+                match (
+                    kinds().find(is_ended),
+                    kinds().find(|kind| kind.is_maintenance()),
+                ) {
+                    (Some(kind), _) if !is_sent => Request::Lift(kind),
+                    (_, Some(kind)) if kind != ProtectionKind::Maintenance => {
+                        return Err(stays(kind));
+                    }
+                    _ => return Ok(Step::Done),
+                }
+            }
+            _ if *is_sent => return Ok(Step::Done),
+            Self::Set(reason) => Request::SetMaintenance(reason.clone()),
+            Self::EndNamed => Request::EndMaintenance,
+            Self::Lift(kind) if kinds().any(|one| one == *kind) => Request::Lift(*kind),
+            Self::Lift(_) => return Ok(Step::Done),
+        };
+        Ok(Step::Send(request, true))
     }
+}
+
+fn stays(kind: ProtectionKind) -> Failure {
+    let (name, remedy) = (kind.as_str(), kind.remedy());
+    Failure::skipped(format!(
+        "it stays in maintenance for its protection `{name}`. {remedy}"
+    ))
 }

@@ -15,13 +15,17 @@ mod rescue;
 mod retire;
 mod sync;
 
+pub use power::skip_reason;
+
 use crate::kind::Failure;
 use crate::runner::Runner;
 use baton_admin_types::{BulkRequest, FailureCause};
 use baton_model::hardware::Provided;
 use baton_model::ids::NodeId;
 use baton_model::node::power::PowerRequest;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
+use fence::KeepOff;
 use maintenance::Maintenance;
 use release::Release;
 use rescue::Rescue;
@@ -35,10 +39,12 @@ use std::sync::Arc;
 pub enum Action {
     Power(PowerRequest),
     EmergencyOff,
+    Lockout,
     Fence,
     Unfence,
     SetMaintenance,
     EndMaintenance,
+    Lift,
     Sync,
     Deploy,
     Release,
@@ -52,17 +58,19 @@ pub enum Action {
 }
 
 /// The actions by their names.
-pub const ACTIONS: [(&str, Action); 20] = [
+pub const ACTIONS: [(&str, Action); 22] = [
     ("on", Action::Power(PowerRequest::On)),
     ("off", Action::Power(PowerRequest::Off)),
     ("reboot", Action::Power(PowerRequest::Reboot)),
     ("soft-off", Action::Power(PowerRequest::SoftOff)),
     ("soft-reboot", Action::Power(PowerRequest::SoftReboot)),
     ("emergency-off", Action::EmergencyOff),
+    ("lockout", Action::Lockout),
     ("fence", Action::Fence),
     ("unfence", Action::Unfence),
     ("set-maintenance", Action::SetMaintenance),
     ("end-maintenance", Action::EndMaintenance),
+    ("lift", Action::Lift),
     ("sync", Action::Sync),
     ("deploy", Action::Deploy),
     ("release", Action::Release),
@@ -83,6 +91,13 @@ pub struct Arguments {
     pub deploy: Option<deploy::Deploy>,
 }
 
+/// Returns the protection that a request of `lift` names.
+fn lifted(request: &BulkRequest) -> Result<ProtectionKind, &'static str> {
+    let mut kinds = ProtectionKind::LIFTABLE.into_iter();
+    let found = kinds.find(|kind| Some(kind.as_str()) == request.protection.as_deref());
+    found.ok_or(r#"Send "protection": "lockout", "emergency-stop", "leak" or "erasure"."#)
+}
+
 impl Action {
     /// Checks a request for this many nodes.
     ///
@@ -92,6 +107,7 @@ impl Action {
         let password = request.rescue_password.as_deref().unwrap_or_default();
         match (self, &request.edit) {
             (Self::Rescue, _) if password.trim().is_empty() => Err("A rescue needs a password."),
+            (Self::Lift, _) => lifted(request).map(drop),
             (Self::Edit, None) => Err(r#"Send "edit": {"patch": [...]}."#),
             (Self::Edit, Some(edit))
                 if nodes > 1
@@ -134,13 +150,26 @@ impl Action {
     ) -> Result<(), Failure> {
         let Arguments { request, deploy } = arguments;
         let reason = &request.reason;
+        let names = |name: &str| request.select.split_whitespace().any(|word| word == name);
+        let is_named = || runner.record(node).map(|record| names(&record.label()));
         match self {
-            Self::Power(request) => runner.run(node, &power::Power(request)).await,
+            Self::Power(power) => {
+                let kind = power::Power {
+                    request: power,
+                    is_named: is_named()? && !request.skip_protected,
+                };
+                runner.run(node, &kind).await
+            }
             Self::EmergencyOff => emergency::run(&runner, node, emergency::EmergencyOff).await,
-            Self::Fence => emergency::run(&runner, node, fence::Fence).await,
+            Self::Lockout => emergency::run(&runner, node, KeepOff(ProtectionKind::Lockout)).await,
+            Self::Fence => emergency::run(&runner, node, KeepOff(ProtectionKind::Fence)).await,
             Self::Unfence => runner.run(node, &fence::Unfence).await,
             Self::SetMaintenance => runner.run(node, &Maintenance::Set(reason.clone())).await,
-            Self::EndMaintenance => runner.run(node, &Maintenance::End).await,
+            Self::EndMaintenance if is_named()? || names(&node.to_string()) => {
+                runner.run(node, &Maintenance::EndNamed).await
+            }
+            Self::EndMaintenance => runner.run(node, &Maintenance::EndSelected).await,
+            Self::Lift => runner.run(node, &Maintenance::Lift(lifted(request)?)).await,
             Self::Sync => runner.run(node, &sync::PowerSync).await,
             Self::Deploy => runner.run(node, deploy.as_ref().ok_or("no image")?).await,
             Self::Release | Self::Erase => {

@@ -1,15 +1,32 @@
 //! Changes the power state, and waits for the result.
 
 use crate::backend::Request;
-use crate::kind::{Kind, Next, Step, View};
+use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
-use baton_model::node::power::PowerRequest;
+use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{Action, Asker, decide};
 use serde_json::json;
 
 /// Timeout for the power change of one machine; large servers need minutes for a restart.
 const MINUTES_MAX: u64 = 15;
 
-pub(super) struct Power(pub(super) PowerRequest);
+pub(super) struct Power {
+    pub(super) request: PowerRequest,
+    /// Whether the operator has chosen this very machine.
+    pub(super) is_named: bool,
+}
+
+/// Returns why a power action leaves out a machine that the operator has not named: a technician
+/// might be working inside it, or it leaks.
+#[must_use]
+pub fn skip_reason(request: PowerRequest, node: &NodeRecord) -> Option<Failure> {
+    let starts = request.target() == PowerState::On;
+    let verdict = decide(node, Asker::Program, Action::Start).into_result();
+    let refused = verdict.err().filter(|_| starts);
+    let protection = refused.map(|refused| Failure::skipped(refused.text));
+    check_in_service(node).err().or(protection)
+}
 
 impl Kind for Power {
     type Stage = bool;
@@ -18,9 +35,12 @@ impl Kind for Power {
 
     fn next(&self, is_sent: &bool, view: &View<'_>) -> Next<bool> {
         if *is_sent {
-            return result(self.0, view);
+            return result(self.request, view);
         }
-        Ok(Step::Send(Request::Power(self.0), true))
+        match skip_reason(self.request, view.node) {
+            Some(failure) if !self.is_named => Err(failure),
+            _ => Ok(Step::Send(Request::Power(self.request), true)),
+        }
     }
 }
 

@@ -4,8 +4,11 @@ use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
 use baton_model::hardware::{Erasure, Provided};
+use baton_model::level::Feature;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{Action, Asker, decide};
 use serde_json::json;
 
 pub(super) struct Release {
@@ -13,6 +16,7 @@ pub(super) struct Release {
     pub(super) overwrites: bool,
 }
 
+const OVERWRITTEN: &str = "all disks are overwritten, which can take hours";
 const RETIRED: &str = "it is retired, so only --erase cleans it";
 
 /// What the last request has begun. Each is requested at most once, and in this order.
@@ -32,6 +36,7 @@ pub(super) fn effect(node: &NodeRecord, provided: Provided) -> &'static str {
         _ if node.protected || node.maintenance => {
             "it is protected or in maintenance, and is left alone"
         }
+        _ if node.is_protected_by(ProtectionKind::Erasure) => OVERWRITTEN,
         _ if node.retired && !node.has_instance() => RETIRED,
         _ if node.provision_state == State::Available => "it is available, and stays as it is",
         Erasure::Nothing => {
@@ -40,7 +45,7 @@ pub(super) fn effect(node: &NodeRecord, provided: Provided) -> &'static str {
         Erasure::Metadata => {
             "partition tables and file systems of all disks are removed; the data is not overwritten"
         }
-        Erasure::Data => "all disks are overwritten, which can take hours",
+        Erasure::Data => OVERWRITTEN,
         Erasure::Runbook => "the runbook for automated cleaning decides what is erased",
     }
 }
@@ -68,7 +73,8 @@ impl Kind for Release {
         if last != Stage::Nothing && (state.is_failed() || state == State::Enroll) {
             return Err(node.last_error.as_deref().unwrap_or(state.as_str()).into());
         }
-        let must_overwrite = self.overwrites && last < Stage::Overwriting;
+        let is_owed = node.is_protected_by(ProtectionKind::Erasure);
+        let must_overwrite = (self.overwrites || is_owed) && last < Stage::Overwriting;
         let end = |text: &str| Ok(Step::Report(text.to_owned(), Stage::Ended));
         let (request, next) = match state {
             _ if can_undeploy => (Request::verb(Verb::Delete), Stage::Undeploying),
@@ -99,6 +105,17 @@ impl Kind for Release {
         check_in_service(node)?;
         if node.protected {
             return Err(Failure::skipped("it is protected"));
+        }
+        // The record remembers the erasure, whatever becomes of this operation.
+        if self.overwrites
+            && !is_owed
+            && last == Stage::Nothing
+            && view.state.has(Feature::Protections)
+        {
+            if let Request::Provision(verb, _) = request {
+                decide(node, Asker::Program, Action::Provision(verb)).into_result()?;
+            }
+            return Ok(Step::Send(Request::Protect(ProtectionKind::Erasure), last));
         }
         Ok(Step::Send(request, next))
     }

@@ -7,7 +7,7 @@
 //! - An operator has suspended all corrections.
 //! - The *brake* is engaged, because too many machines needed a correction within a short time.
 
-use super::Entry;
+use super::{Entry, protections};
 use crate::command::{NodeChange, Reply};
 use crate::corrections::{Correction, Corrections, CorrectionsCommand, Hold};
 use crate::ids::NodeId;
@@ -92,7 +92,7 @@ impl Entry<'_> {
                 }
             }),
             CorrectionsCommand::Accept(nodes) => {
-                self.decide_nodes(nodes, |_, record| record.accept_power_state());
+                self.decide_nodes(nodes, |_, record| protections::accept(record));
             }
         }
         self.done()
@@ -101,12 +101,12 @@ impl Entry<'_> {
     fn decide_nodes(&mut self, nodes: Vec<NodeId>, decide: impl Fn(&Self, &mut NodeRecord)) {
         let was_braked = self.state.is_braked();
         for node in nodes {
-            let Some(old) = self.state.node(node) else {
+            let Ok(old) = self.record(node) else {
                 continue;
             };
-            let mut record = NodeRecord::clone(old);
+            let mut record = old.clone();
             decide(self, &mut record);
-            if record != **old {
+            if record != old {
                 record.updated_at = Some(self.at);
                 self.put(record);
             }

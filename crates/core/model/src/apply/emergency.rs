@@ -1,7 +1,7 @@
 //! Records an emergency power-off that a conductor has made without a majority.
 
-use super::Entry;
 use super::guard::guard_of;
+use super::{Entry, protections};
 use crate::command::{EmergencyOff, NodeChange, Refusal, Reply, Session};
 use crate::ids::{Incarnation, NodeId};
 use crate::level::Feature;
@@ -23,6 +23,9 @@ impl Entry<'_> {
             NodeChange::OpenIntent(intent) => Some(intent.kind.clone()),
             _ => None,
         });
+        if let Some(work) = &work {
+            protections::follow_request(record, work);
+        }
         match work {
             // The request for a parent or child can be part of an old fleet operation.
             Some(IntentKind::Power {
@@ -49,6 +52,7 @@ impl Entry<'_> {
     pub(super) fn emergency_failed(&mut self, node: NodeId) -> Result<Reply, Refusal> {
         let mut record = self.record(node)?;
         record.interventions.power_off = self.position.serial();
+        protections::note_emergency(&mut record);
         Ok(self.put(record))
     }
 
@@ -88,6 +92,7 @@ impl Entry<'_> {
                 serial: self.position.serial(),
             });
         }
+        protections::note_emergency(&mut record);
         record.power_requested_at = off.at;
         record.interventions.power_off = self.position.serial();
         record.updated_at = Some(self.at);

@@ -166,6 +166,7 @@ impl Entry<'_> {
         };
         let serial = self.next_serial();
         self.made = self.made.saturating_add(1);
+        self.user = Some(action.user.clone());
         let reply = change(self)?;
         if let Some(node) = self.state.node(action.node) {
             self.put_object(action.row(node, &self.state.host_of(self.by), self.at, serial));

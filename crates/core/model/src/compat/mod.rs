@@ -2,5 +2,6 @@
 
 pub(crate) mod broken_lock;
 pub mod forwarding;
+pub mod protections;
 pub(crate) mod rollout_request;
 pub mod texts;

@@ -28,6 +28,11 @@ pub(crate) fn is_restored(maintenance_reason: Option<&str>) -> bool {
     maintenance_reason == Some(RESTORED)
 }
 
+/// Whether the fault of a hold is a leak.
+pub(crate) fn is_leak(fault: &str) -> bool {
+    fault.ends_with("reports a leak")
+}
+
 pub(crate) fn is_foreign_disk(unfit: Option<&str>) -> bool {
     unfit == Some(FOREIGN_DISK)
 }

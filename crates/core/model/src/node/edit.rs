@@ -1,6 +1,7 @@
 //! User edits of a node's record (PATCH, maintenance) and the rules they obey, with Ironic's texts.
 
 use super::kept::Kept;
+use super::protection::ProtectionKind;
 use super::provision::ProvisionState;
 use super::ramdisk::Ramdisk;
 use super::record::NodeRecord;
@@ -66,6 +67,12 @@ pub enum NodeEdit {
     /// Sets or removes what a qualification has to restore.
     #[serde(serialize_with = "Since::<4>::variant")]
     Qualification(Option<Json>),
+    /// Adds a protection, with its reason.
+    #[serde(serialize_with = "Since::<5>::variant")]
+    Protect((ProtectionKind, Option<Box<str>>)),
+    /// Ends the protection of this kind, and no other.
+    #[serde(serialize_with = "Since::<5>::variant")]
+    Lift(ProtectionKind),
 }
 
 /// The key of [`NodeEdit::Qualification`] in `driver_internal_info`.
@@ -303,6 +310,8 @@ impl NodeEdit {
                 node.maintenance_reason = reason.filter(|_| on).map(|text| clip(&text));
                 node.fault = None;
             }
+            Self::Protect((kind, reason)) => node.protect(kind, reason.as_deref()),
+            Self::Lift(ended) => node.lift(|kind| kind == ended),
             Self::AutomatedClean(v) => node.automated_clean = v,
             Self::Protected(v) => {
                 node.protected = v;

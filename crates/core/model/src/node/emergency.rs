@@ -1,17 +1,9 @@
-//! The machines that an emergency power-off leaves on, and those that fencing keeps off.
+//! The machines that an emergency power-off leaves on.
 
 use super::jobs;
 use super::record::NodeRecord;
 use super::steps::{Progress, name};
-use crate::compat::texts;
-pub use crate::compat::texts::FENCED;
 use crate::machine::Flow;
-
-/// Whether a cluster manager such as Pacemaker relies on the machine staying off.
-#[must_use]
-pub fn is_fenced(node: &NodeRecord) -> bool {
-    node.maintenance && texts::is_fenced(node.maintenance_reason.as_deref())
-}
 
 /// Returns the reason why a power-off could do lasting damage, if any.
 pub fn obstacle(node: &NodeRecord) -> Option<&'static str> {

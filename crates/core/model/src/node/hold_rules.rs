@@ -9,22 +9,23 @@ use super::edit::Refused;
 use super::held::{Held, HoldReason};
 use super::intent::IntentKind;
 use super::power::{Caller, PowerRequest, PowerState, show};
-use super::provision::{ProvisionState, Verb};
+use super::provision::ProvisionState::{Available, Manageable};
 use super::record::NodeRecord;
 use crate::compat::texts;
+use crate::machine::Flow;
 
 impl Held {
-    /// Returns the hold for a node that was `available` or `manageable` in the backup that is being
-    /// restored. The hold ends if the first read of the BMC finds the power state from the backup.
-    /// Nodes in other states get no hold, because their power state in the backup is out of date.
+    /// Returns the hold for a node that had no system in the backup that is being restored. The
+    /// hold ends if the machine was off then, and the first read of the BMC finds it off.
     pub(crate) fn after_restore(node: &NodeRecord) -> Option<Self> {
         if node.is_held_for(HoldReason::Restore) {
             return node.held.as_deref().cloned();
         }
-        let is_free = matches!(
-            node.provision_state,
-            ProvisionState::Available | ProvisionState::Manageable
-        );
+        // `baton deploy` repeats a failed deployment unless it has an instance.
+        let state = node.provision_state;
+        let is_free = matches!(state, Available | Manageable)
+            || node.instance_uuid.is_none()
+                && (state.is_vacant() || Flow::of(state) == Some(Flow::Deploy));
         let expected = node.power_state.filter(|state| *state != PowerState::Error);
         let since = node.updated_at.unwrap_or(node.created_at);
         let expected = expected.unwrap_or(PowerState::Off);
@@ -99,25 +100,6 @@ impl NodeRecord {
             self.maintenance_reason = Some(texts::RESTORED.into());
         }
     }
-}
-
-/// Refuses provision verbs other than `manage` and `adopt` for a node that is held after a backup
-/// was restored. The machine could have been deployed after the backup was taken, and other verbs
-/// would restart or erase it.
-pub fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
-    if !node.is_held_for(HoldReason::Restore) || matches!(verb, Verb::Manage | Verb::Adopt) {
-        return Ok(());
-    }
-    let reason = match node.power_state {
-        Some(_) => "its power state differs from the backup",
-        None => "its power state has not been read since",
-    };
-    let text = format!(
-        "Node {} may be in use: the cluster was restored from a backup, and {reason}. An operator has \
-         to check it, and then run `baton corrections accept NAME`.",
-        node.id
-    );
-    Err(Refused::new(409, text))
 }
 
 /// Refuses Nova's request to bring a held node into its expected power state, if that can do harm.

@@ -179,13 +179,16 @@ pub enum Caller {
     /// An operator's emergency power-off, which does not wait for the tasks of the BMC.
     #[serde(serialize_with = "Since::<4>::unit_variant")]
     Emergency,
+    /// Metal3's baremetal-operator, which starts each host that it wants to be on.
+    #[serde(serialize_with = "Since::<5>::unit_variant")]
+    Metal3,
 }
 
 impl Caller {
-    /// Whether a person or a tool has made the request, in an emergency or not.
+    /// Whether a person or a tool other than Nova has made the request, in an emergency or not.
     #[must_use]
     pub const fn is_operator(self) -> bool {
-        matches!(self, Self::Operator | Self::Emergency)
+        matches!(self, Self::Operator | Self::Emergency | Self::Metal3)
     }
 }
 

@@ -14,6 +14,7 @@ use super::intent::{BmcWrite, Intent, IntentKind};
 use super::kept::Kept;
 use super::logins::{Logins, PreviousPassword, RequiredChange, Stage};
 use super::power::{Caller, PowerCause, PowerState};
+use super::protection::Protection;
 use super::provision::ProvisionState;
 use super::queued::Queued;
 use super::system::InstalledSystem;
@@ -226,6 +227,9 @@ pub struct NodeRecord {
     /// Set if `baton deploy` has installed the instance.
     #[serde(default, with = "Since::<4>")]
     pub system: Option<Box<InstalledSystem>>,
+    /// `None` until the first change at feature level 5. Read it with [`Self::protections`].
+    #[serde(default, with = "Since::<5>")]
+    pub protections: Option<Box<[Protection]>>,
 
     /// `name`
     pub name: Option<Box<str>>,

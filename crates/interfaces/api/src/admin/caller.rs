@@ -30,8 +30,9 @@ use baton_model::command::Command;
 use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, RequestId, WallMs, parse_uuid};
 use baton_model::machine;
-use baton_model::node::edit::Refused;
+use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::PowerRequest;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
@@ -92,6 +93,8 @@ impl Equivalent {
         let patch = |path, body: &Value| Self(Method::PATCH, path, body.clone(), StatusCode::OK);
         let power =
             |to: PowerRequest| put("/nodes/{node}/states/power", json!({"target": to.as_str()}));
+        let delete = |path, body| Self(Method::DELETE, path, body, StatusCode::ACCEPTED);
+        let protection = |kind: &ProtectionKind| json!({"protection": kind.as_str()});
         let maintenance = "/nodes/{node}/maintenance";
         Some(match request {
             Request::Power(request) => power(*request),
@@ -101,12 +104,14 @@ impl Equivalent {
                 with(arguments, "target", target(*verb)),
             ),
             Request::SetMaintenance(reason) => put(maintenance, json!({"reason": reason})),
-            Request::EndMaintenance => Self(
-                Method::DELETE,
-                maintenance,
-                Value::Null,
-                StatusCode::ACCEPTED,
-            ),
+            Request::EndMaintenance | Request::Lift(ProtectionKind::Maintenance) => {
+                delete(maintenance, Value::Null)
+            }
+            Request::Protect(kind @ ProtectionKind::Erasure) => {
+                put("/nodes/{node}/states/provision", protection(kind))
+            }
+            Request::Protect(kind) => put(maintenance, protection(kind)),
+            Request::Lift(kind) => delete(maintenance, protection(kind)),
             Request::SetInstance(body) | Request::Patch(body) => patch("/nodes/{node}", body),
             Request::ChangeDriver(body) => patch("/nodes/{node}?reset_interfaces=true", body),
             Request::Create(body) => post("/nodes", body.clone()),
@@ -289,6 +294,16 @@ impl Caller {
                 drop(maintenance::change(cluster, call, true, reason.as_deref()).await?)
             }
             Request::EndMaintenance => drop(maintenance::change(cluster, call, false, None).await?),
+            Request::Protect(kind) => {
+                maintenance::protect(cluster, call, NodeEdit::Protect((kind, None))).await?;
+            }
+            Request::Lift(kind) => {
+                if kind == ProtectionKind::Erasure {
+                    let node = cluster.node(call).await?;
+                    self.check("baremetal:node:disable_cleaning", &node)?;
+                }
+                maintenance::protect(cluster, call, NodeEdit::Lift(kind)).await?;
+            }
             Request::SetInstance(patch) | Request::Patch(patch) | Request::ChangeDriver(patch) => {
                 drop(apply_patch(cluster, call, &NODES, Patch::new(patch)?).await?)
             }

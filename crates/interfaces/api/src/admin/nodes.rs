@@ -106,6 +106,13 @@ pub(super) async fn show(
         compute: node
             .instance_uuid
             .map(|instance| super::compute::last_event(&state, instance)),
+        protections: Vec::from_iter(node.protections().iter().map(|one| wire::Protection {
+            kind: one.kind.as_str().into(),
+            holder: one.holder.clone(),
+            since: time(one.since),
+            reason: one.reason.clone(),
+            help: one.kind.remedy().into(),
+        })),
         live: known,
         live_unknown_because: unknown_because,
         system: node.deployed_system().map(|system| wire::InstalledSystem {

@@ -13,6 +13,7 @@ use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
 use baton_model::node::held::HoldReason;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::object::Kind;
@@ -107,6 +108,7 @@ enum FilterKey {
     Maintenance,
     Locked,
     Held,
+    Protection,
     Login,
     Route,
     Rack,
@@ -175,8 +177,8 @@ impl FilterKey {
             Self::Class => node.resource_class.as_deref().unwrap_or("none").to_owned(),
             Self::Driver => node.driver.to_string(),
             Self::Error => node.last_error.as_deref().unwrap_or_default().to_owned(),
-            // Ages are compared as durations, not as text.
-            Self::Age(_) => String::new(),
+            // Ages are compared as durations, and a node can have several protections.
+            Self::Age(_) | Self::Protection => String::new(),
         }
     }
 
@@ -194,6 +196,10 @@ impl FilterKey {
             Self::Maintenance | Self::Locked => vec!["yes", "no"],
             Self::Login => vec!["ok", "previous", "refused", "expired"],
             Self::Route => vec!["ok", "broken"],
+            Self::Protection => {
+                let all = ProtectionKind::ALL.iter().map(|one| one.as_str());
+                all.chain(["none"]).collect()
+            }
             Self::Held => {
                 let all = HoldReason::ALL.iter().map(|one| one.as_str());
                 all.chain(["none"]).collect()
@@ -210,7 +216,7 @@ impl FilterKey {
     }
 }
 
-const KEYS: [(&str, FilterKey); 16] = [
+const KEYS: [(&str, FilterKey); 17] = [
     ("state", FilterKey::State),
     ("power", FilterKey::Power),
     ("fault", FilterKey::Fault),
@@ -219,6 +225,7 @@ const KEYS: [(&str, FilterKey); 16] = [
     ("maintenance", FilterKey::Maintenance),
     ("locked", FilterKey::Locked),
     ("held", FilterKey::Held),
+    ("protection", FilterKey::Protection),
     ("login", FilterKey::Login),
     ("route", FilterKey::Route),
     ("rack", FilterKey::Rack),
@@ -423,6 +430,11 @@ impl NodeFilter {
             let since = node.provision_updated_at.unwrap_or(node.created_at);
             let age = Duration::from_millis(now.0.saturating_sub(since.0));
             return (age > span) != self.is_negated;
+        }
+        if self.of == FilterKey::Protection {
+            let all = node.protections();
+            let has_one = all.iter().any(|one| self.matches(one.kind.as_str()));
+            return (has_one || all.is_empty() && self.matches("none")) != self.is_negated;
         }
         self.matches(&self.of.value(state, node)) != self.is_negated
     }

@@ -6,6 +6,7 @@ use baton_model::ids::WallMs;
 use baton_model::machine::Health;
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::{Fault, NodeRecord, Onsets};
 use baton_model::ownership::without_route;
@@ -47,6 +48,7 @@ pub(super) enum NodeProblem<'a> {
     /// The node's power state waits for an operator's decision. The fields are the reason and the
     /// current power state.
     Held(HoldReason, Option<PowerState>),
+    Protected(ProtectionKind),
     Login,
     Fault(&'static str),
     Failed(&'static str),
@@ -82,6 +84,25 @@ pub(super) fn findings<'a>(
         // After a restore, `held.since` is the time of the backup.
         let since = (reason != HoldReason::Restore).then_some(held.since);
         add(NodeProblem::Held(reason, node.power_state), since, None);
+    }
+    for protection in node.protections().iter() {
+        let is_reported = match protection.kind {
+            // The summary counts the nodes in maintenance, and the others are problems of their own.
+            ProtectionKind::Maintenance | ProtectionKind::Restore => false,
+            ProtectionKind::Fault(fault) => node.fault != Some(fault),
+            ProtectionKind::Leak => {
+                node.awaiting_decision().map(held_for) != Some(HoldReason::Fault)
+            }
+            ProtectionKind::Erasure => !node.has_provision_lock(),
+            ProtectionKind::Lockout | ProtectionKind::Fence | ProtectionKind::EmergencyStop => true,
+        };
+        if is_reported {
+            add(
+                NodeProblem::Protected(protection.kind),
+                Some(protection.since),
+                None,
+            );
+        }
     }
     let management = NodeProblem::management_problem(node);
     if let Some(kind) = management {
@@ -165,6 +186,16 @@ impl NodeProblem<'_> {
                     }
                 }
             }
+            Self::Protected(kind) => match kind {
+                ProtectionKind::Lockout => "locked out",
+                ProtectionKind::Fence => "fenced",
+                ProtectionKind::EmergencyStop => "stopped in an emergency",
+                ProtectionKind::Leak => "kept off because of a leak",
+                ProtectionKind::Erasure => "not erased yet",
+                ProtectionKind::Fault(fault) => fault.as_str(),
+                ProtectionKind::Maintenance | ProtectionKind::Restore => kind.as_str(),
+            }
+            .to_owned(),
             Self::NoConductor => "node without a conductor".to_owned(),
             Self::NoRoute(host) => {
                 format!("BMC not reachable from conductor {host}, but from another one")
@@ -190,6 +221,7 @@ impl NodeProblem<'_> {
             Self::Held(reason, power) => {
                 format!("held={} power={}", reason.as_str(), power_word(power))
             }
+            Self::Protected(kind) => format!("protection={}", kind.as_str()),
             Self::NoConductor => "conductor=none".to_owned(),
             Self::NoRoute(_) => "route=broken".to_owned(),
             Self::PreviousPassword => "login=previous".to_owned(),
@@ -219,6 +251,7 @@ impl NodeProblem<'_> {
 
     pub(super) fn help(self) -> &'static str {
         match self {
+            Self::Protected(kind) => kind.remedy(),
             Self::NoConductor => "Start a conductor in their conductor group.",
             Self::NoRoute(_) => {
                 "Check the routes and the firewall of this conductor. Others manage these nodes, unless they are pinned. They return some minutes after the repair."

@@ -7,6 +7,7 @@ use baton_model::command::{Command, UserAction};
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::object::ObjectCommand;
 use baton_model::port::node::NodeRequest;
 use baton_model::state::StateView;
@@ -75,8 +76,16 @@ fn describe(state: &StateView, command: &Command) -> Option<(NodeId, String)> {
 }
 
 fn describe_edits(edits: &[NodeEdit]) -> Option<String> {
-    if let [NodeEdit::Maintenance { on, .. }] = edits {
-        return Some(format!("{} maintenance", if *on { "set" } else { "ended" }));
+    match edits {
+        [NodeEdit::Maintenance { on: true, .. }] => return Some("set maintenance".to_owned()),
+        [NodeEdit::Maintenance { .. } | NodeEdit::Lift(Kind::Maintenance | Kind::Fault(_))] => {
+            return Some("ended maintenance".to_owned());
+        }
+        [NodeEdit::Protect((kind, _))] => {
+            return Some(format!("added the protection {}", kind.as_str()));
+        }
+        [NodeEdit::Lift(kind)] => return Some(format!("lifted the protection {}", kind.as_str())),
+        _ => {}
     }
     let fields = Vec::from_iter(edits.iter().flat_map(fields).collect::<BTreeSet<_>>());
     (!fields.is_empty()).then(|| format!("changed {}", fields.join(", ")))
@@ -109,6 +118,7 @@ fn fields(edit: &NodeEdit) -> Vec<&str> {
         NodeEdit::Pin(_) => "pin",
         NodeEdit::Rack(_) => "rack",
         NodeEdit::Maintenance { .. } => "maintenance",
+        NodeEdit::Protect(_) | NodeEdit::Lift(_) => "protections",
         NodeEdit::Keep(kept) => return kept.names().filter(|name| !is_internal(name)).collect(),
         NodeEdit::TokenGiven | NodeEdit::System(_) | NodeEdit::Qualification(_) => {
             return Vec::new();

@@ -46,6 +46,8 @@ pub(crate) struct Call {
     source: Option<Arc<RequestBody>>,
     /// The user name, if known.
     pub(crate) user: Option<Box<str>>,
+    /// Whether the request comes from Metal3's baremetal-operator.
+    pub(crate) is_metal3: bool,
     /// The caller's permissions.
     pub(crate) access: Access,
     /// Set if the request is part of a fleet operation, and has a precondition.
@@ -73,6 +75,7 @@ impl Call {
             body: Bytes::new(),
             source: None,
             user,
+            is_metal3: false,
             access,
             guard: None,
             request_id,
@@ -173,11 +176,19 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
             source: Some(arrival.body),
             guard: None,
             user,
+            is_metal3: is_metal3(parts),
             access: access.of_compute(is_compute),
             request_id: arrival.request_id,
             params,
         })
     }
+}
+
+/// The baremetal-operator keeps the user agent of its client library. Other programs that use the
+/// library, such as Terraform, put their own name first.
+fn is_metal3(parts: &Parts) -> bool {
+    let agent = parts.headers.get("user-agent");
+    agent.is_some_and(|agent| agent.as_bytes().starts_with(b"gophercloud/"))
 }
 
 fn check_gate(version: Version, gate: VersionGate) -> Result<(), ApiError> {

@@ -121,7 +121,7 @@ async fn machines_in_maintenance_are_switched_by_name_only_with_old_and_new_cond
         let (world, _) = fleet(LEVEL).await;
         set_maintenance(&world, "n2").await;
         let run = async |line| baton_with(&world, line, has_bulk_actions).await;
-        let skipped = "warning: skipped machines in maintenance: 1; name a machine to include it";
+        let skipped = "warning: skipped machines in maintenance or with a leak: 1; name a machine to include it";
         assert_eq!(
             run("power on n[1-3] --dry-run").await,
             format!("{skipped}\nn1\nn3\n2 machines; nothing was changed")

@@ -2,7 +2,7 @@
 //! together with the id of an open BMC session. The command is sent only in that session, so the
 //! next holder of the node's lock can block a late command by ending the session (*fencing*).
 
-use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
+use super::{MAINTENANCE_CHECK_INTERVAL, RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
 use crate::work::early_end::Cause;
 use crate::work::{CommandFailure, Next, Remedy, safety};
@@ -13,6 +13,7 @@ use baton_model::machine::{BmcCommand, BmcError, Call};
 use baton_model::node::boot;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::ramdisk::Ramdisk;
+use baton_model::node::verdict::Verdict;
 use std::time::Duration;
 
 /// The maximum number of consecutive attempts to open a BMC session for one command. One lost
@@ -85,7 +86,7 @@ impl Work {
 
     /// Sends the pending command if these conditions hold:
     ///
-    /// - The command passes `safety::check_command`.
+    /// - The node's protections allow the command, and it passes `safety::check_command`.
     /// - This conductor's lease (its time-limited right to manage nodes) is valid.
     /// - A BMC session is open.
     /// - For a power change, the BMC has just listed no running update.
@@ -98,7 +99,15 @@ impl Work {
             return Transition::Wait;
         };
         let relative_flashes = ctx.context.relative_flashes;
-        if let Err(refused) = safety::check_command(ctx.node, relative_flashes, &pending.command) {
+        let checked = match safety::decide_command(ctx.node, &pending.command) {
+            Verdict::Wait(_) if ctx.context.settings.pauses => {
+                return self.send_later(MAINTENANCE_CHECK_INTERVAL, ctx);
+            }
+            verdict => verdict.into_result(),
+        };
+        let checked = checked
+            .and_then(|()| safety::check_command(ctx.node, relative_flashes, &pending.command));
+        if let Err(refused) = checked {
             self.status = refused.status;
             return self.fail(refused.text.trim_end_matches('.'), false, ctx);
         }

@@ -77,27 +77,33 @@ pub(super) fn is_authorized_by_api(path: &str) -> bool {
 /// The nodes that an action affects, sorted by name.
 struct Plan {
     nodes: Vec<Arc<NodeRecord>>,
-    /// Nodes in maintenance that are left out.
+    /// Nodes that are left out.
     skipped: usize,
     warning: Option<String>,
     confirmed: Confirmation,
 }
 
 impl Plan {
-    /// Selects the nodes for `action`. A power action skips nodes in maintenance, because a
-    /// technician might be working inside the machine. Such a node is included only if the selector
-    /// names it explicitly, or in an emergency power-off.
+    /// Selects the nodes for `action`. A power action skips nodes in maintenance, and a start skips
+    /// machines that leak. Such a node is included only if the selector names it explicitly, or in
+    /// an emergency power-off.
     fn new(
         admin: &Admin,
         records: &ClusterState,
         action: Action,
         select: &str,
     ) -> Result<Self, AdminError> {
-        let (mut nodes, warning) = selected_in(admin, records, select)?;
+        let (mut nodes, mut warning) = selected_in(admin, records, select)?;
         let all = nodes.len();
-        if matches!(action, Action::Power(_)) {
+        if let Action::Power(request) = action {
             let words: HashSet<&str> = select.split_whitespace().collect();
-            nodes.retain(|node| !node.maintenance || words.contains(&*node.label()));
+            nodes.retain(|node| match kinds::skip_reason(request, node) {
+                Some(reason) if words.contains(&*node.label()) => {
+                    warning.get_or_insert_with(|| format!("{}: {}", node.label(), reason.text));
+                    true
+                }
+                reason => reason.is_none(),
+            });
         }
         Ok(Self {
             skipped: all - nodes.len(),
@@ -181,6 +187,9 @@ pub(super) async fn run(
         let text = "Only emergency-off works without a majority.";
         return Err(AdminError::bad(text));
     }
+    if matches!(action, Action::Lockout | Action::Lift) {
+        admin.needs(Feature::Protections, "This action")?;
+    }
     let lacks_majority = action == Action::EmergencyOff && !has_majority(&admin).await;
     if lacks_majority && !request.without_majority {
         return Err(AdminError::new(
@@ -219,7 +228,7 @@ pub(super) async fn run(
         })?;
     }
     let limits = match action {
-        Action::EmergencyOff | Action::Fence => Limits::EMERGENCY,
+        Action::EmergencyOff | Action::Lockout | Action::Fence => Limits::EMERGENCY,
         _ => Limits::new(request.at_once, request.failures),
     };
     let checked = (action == Action::Deploy)

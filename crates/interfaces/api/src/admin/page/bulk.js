@@ -42,6 +42,13 @@ export const ACTIONS = [
     isEmergency: true,
     note: 'Deployments, cleanings and other operations on them will fail.',
   },
+  {
+    name: 'lockout',
+    title: 'Power off and lock out',
+    role: 'power',
+    isEmergency: true,
+    note: 'Operations on them will fail. No request starts them until you run `baton lift lockout`.',
+  },
 ];
 
 /**
@@ -64,7 +71,7 @@ const question = (plan, note) => {
   return [
     listed(plan.names, plan.matching),
     special.length > 0 && el('b', {}, `Of these: ${special.join(', ')}.`),
-    plan.skipped > 0 && `Skipped because they are in maintenance: ${count(plan.skipped)}.`,
+    plan.skipped > 0 && `Skipped because they are in maintenance or leak: ${count(plan.skipped)}.`,
     note,
     ...(plan.effects ?? []).map(({ cause, nodes }) => `${nodes.length < plan.matching ? listed(nodes) : ''} ${capitalized(cause)}.`),
   ]

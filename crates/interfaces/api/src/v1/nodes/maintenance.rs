@@ -4,7 +4,11 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
+use baton_model::compat::protections::former_edit;
+use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{Action, Asker, decide};
 
 pub(crate) async fn change(
     cluster: &Cluster,
@@ -14,8 +18,34 @@ pub(crate) async fn change(
 ) -> Result<Reply, ApiError> {
     let reason = reason.map(Box::from);
     let edit = NodeEdit::Maintenance { on, reason };
-    cluster.edit(call, |_| Ok(vec![edit.clone()])).await?;
+    let asker = if call.is_metal3 {
+        Asker::Program
+    } else {
+        Asker::Operator
+    };
+    let checked = |node: &NodeRecord| {
+        if !on {
+            decide(node, asker, Action::EndMaintenance).into_result()?;
+        }
+        Ok(vec![edit.clone()])
+    };
+    cluster.edit(call, checked).await?;
     Ok(Reply::accepted(None))
+}
+
+/// Adds or ends one protection.
+pub(crate) async fn protect(
+    cluster: &Cluster,
+    call: &Call,
+    edit: NodeEdit,
+) -> Result<(), ApiError> {
+    let edits = |node: &NodeRecord| {
+        if cluster.state().has(Feature::Protections) {
+            return Ok(vec![edit.clone()]);
+        }
+        Ok(Vec::from_iter(former_edit(node, edit.clone())))
+    };
+    cluster.edit(call, edits).await
 }
 
 /// Sets maintenance. A request without a reason clears the previous reason.

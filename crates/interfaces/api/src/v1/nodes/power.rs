@@ -71,6 +71,8 @@ pub(crate) async fn change(
         }
         hold_rules::check_compute(node, request, !is_known_to_compute(cluster, node))?;
         Caller::Compute
+    } else if call.is_metal3 && cluster.state().has(Feature::Protections) {
+        Caller::Metal3
     } else {
         Caller::Operator
     };

@@ -1,0 +1,254 @@
+//! Stands in for the two APIs, and for the programs that call them. It only translates: every
+//! decision is left to `model`, `engine` and `fleet`.
+
+use super::backend::{FleetOperation, Responder, Sent};
+use super::events::Event;
+use super::site::{Backup, Pending, Site};
+use crate::world::NODE;
+use baton_admin_types::BulkRequest;
+use baton_fleet::backend::Request;
+use baton_fleet::kinds::{Action, deploy, emergency};
+use baton_flows::nodes::instance_info;
+use baton_flows::requests::{object, power, provision, rescue, verb, with_steps};
+use baton_model::command::{Command, Refusal, Reply};
+use baton_model::corrections::CorrectionsCommand;
+use baton_model::ids::RequestId;
+use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::power::{Caller, PowerRequest, PowerState};
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::verdict::{self, Asker, Verdict, decide};
+use baton_model::port::node::NodeRequest;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+const KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE";
+
+impl Site<'_> {
+    /// Does what begins the event.
+    pub(super) fn begin(&mut self, event: Event) {
+        let (node, world) = (self.now.world.node().clone(), &mut self.now.world);
+        match event {
+            Event::Named(action) => self.start(event, action, &node.label()),
+            Event::Selected(action) => self.start(event, action, "rack=r1"),
+            Event::Lift(_) => self.start(event, Action::Lift, "rack=r1"),
+            Event::Overwrite => self.start(event, Action::Deploy, "rack=r1"),
+            Event::Power(request) => self.ask(event, power(request, Caller::Operator)),
+            Event::Provision(Verb::Clean) => {
+                self.ask(event, with_steps(Verb::Clean, &["deploy.erase_devices"]));
+            }
+            Event::Provision(Verb::Service) => {
+                self.ask(event, with_steps(Verb::Service, &["deploy.burnin_cpu"]));
+            }
+            Event::Provision(other) => self.ask(event, verb(other)),
+            Event::Accept => {
+                self.commit(Command::Corrections(CorrectionsCommand::Accept(vec![NODE])))
+            }
+            Event::Resume => {
+                self.commit(Command::Corrections(CorrectionsCommand::Resume(vec![NODE])))
+            }
+            Event::BreakLock => world.break_lock(),
+            Event::NovaPower(request) if node.provision_state.is_deployed() => {
+                self.ask(event, power(request, Caller::Compute));
+            }
+            // nova/virt/ironic/driver.py: `_node_resources_unavailable`, `prepare_for_spawn`
+            Event::NovaSpawn
+                if node.provision_state == ProvisionState::Available
+                    && node.instance_uuid.is_none()
+                    && node.power_state.is_some()
+                    && !node.maintenance =>
+            {
+                let instance = NodeEdit::InstanceUuid(Some(NODE.0));
+                world.edit(vec![instance, NodeEdit::InstanceInfo(instance_info(&node))]);
+                self.ask(event, verb(Verb::Deploy));
+            }
+            // baremetal-operator: `Adopt` ends a maintenance without a fault, and then
+            // `manageHostPower` restores `online`.
+            Event::Metal3 if node.provision_state == ProvisionState::Active => {
+                let verdict = decide(&node, Asker::Program, verdict::Action::EndMaintenance);
+                if node.maintenance && node.fault.is_none() && verdict == Verdict::Go {
+                    world.edit(vec![maintenance(false, None)]);
+                }
+                let node = world.node();
+                let is_off = node.power_state == Some(PowerState::Off);
+                if is_off && node.target_power_state.is_none() && !node.maintenance {
+                    self.ask(event, power(PowerRequest::On, Caller::Metal3));
+                }
+            }
+            Event::NovaPower(_) | Event::NovaSpawn | Event::Metal3 => {}
+            Event::Leak => {
+                world.machine.leaks = true;
+                world.machine.switch_off_by_hand();
+            }
+            Event::Dry => world.machine.leaks = false,
+            Event::PowerLoss => world.machine.switch_off_by_hand(),
+            Event::PowerButton => world.machine.switch_on_by_hand(),
+            Event::FailingStep => world.machine.fail_at("deploy.erase_devices_metadata"),
+            Event::Takeover => {
+                world.take_over();
+                self.lose_requests();
+            }
+            Event::Backup => {
+                let (state, promises) = (world.state.clone(), self.now.judge.promises);
+                self.now.backup = Some(Backup { state, promises });
+            }
+            Event::Restore => {
+                let Some(backup) = &self.now.backup else {
+                    return;
+                };
+                world.restore(&backup.state);
+                let node = backup.state.node(NODE).expect("the node exists");
+                self.now.judge.restored(backup.promises, node);
+                self.lose_requests();
+            }
+        }
+    }
+
+    fn lose_requests(&mut self) {
+        self.operations.clear();
+        self.pending.clear();
+    }
+
+    fn start(&mut self, event: Event, action: Action, selector: &str) {
+        let protection = match event {
+            Event::Lift(kind) => Some(kind.as_str().to_owned()),
+            _ => None,
+        };
+        let request = BulkRequest {
+            protection,
+            reason: Some("new switch".to_owned()),
+            rescue_password: Some("secret".to_owned()),
+            ..BulkRequest::new(selector.to_owned())
+        };
+        let provided = self.now.world.settings.provided;
+        let deploy = (action == Action::Deploy).then(|| {
+            let overwrite = event == Event::Overwrite;
+            let image =
+                json!({"image": "file:///image.raw", "ssh_keys": [KEY], "overwrite": overwrite});
+            let wanted = deploy::parse(&serde_json::from_value(image).expect("a request"));
+            deploy::Deploy::new(Arc::new(wanted.expect("a deployment")), provided, false)
+        });
+        self.now.requests += 1;
+        let conductor = (&self.now.world.state, self.wall(), provided);
+        let operation =
+            FleetOperation::start(action, (request, deploy), conductor, self.now.requests);
+        self.operations.push((event, operation));
+    }
+
+    fn ask(&mut self, event: Event, request: NodeRequest) {
+        let id = RequestId(format!("api-{}", self.now.requests).into());
+        self.forward(event, id, request, None);
+    }
+
+    fn forward(
+        &mut self,
+        event: Event,
+        id: RequestId,
+        request: NodeRequest,
+        responder: Option<Responder>,
+    ) {
+        self.now.requests += 1;
+        let caller = self.now.requests;
+        self.pending.push(Pending {
+            caller,
+            event,
+            responder,
+        });
+        self.now.world.request_as(caller, id, request);
+    }
+
+    fn commit(&mut self, command: Command) {
+        self.now.world.commit(command);
+        self.now.world.show_record();
+    }
+
+    /// Serves a request of a fleet operation. A new kind of request does not compile until it is
+    /// listed here.
+    pub(super) fn serve(&mut self, event: Event, sent: Sent) {
+        let responder = Some(sent.responder);
+        let edit = |site: &mut Self, edit| match site.now.world.edit(vec![edit]) {
+            Reply::Done { .. } => Ok(()),
+            Reply::Refused(Refusal::Rule(refused)) => Err(refused),
+            Reply::Refused(_) => Err(Refused::locked(NODE, "conductor")),
+        };
+        let work = match sent.request {
+            Request::Power(request) => Ok(NodeRequest::PacedPower((request, None))),
+            Request::EmergencyOff => Ok(power(PowerRequest::Off, Caller::Emergency)),
+            Request::Provision(Verb::Rescue, _) => Ok(rescue()),
+            Request::Provision(verb, mut arguments) => {
+                arguments.remove("configdrive");
+                Ok(provision(verb, &arguments.into()))
+            }
+            Request::Sync => Ok(NodeRequest::SyncNow),
+            Request::IgnoreUpdate => Ok(NodeRequest::IgnoreUpdate),
+            Request::SetMaintenance(reason) => Err(edit(self, maintenance(true, reason))),
+            Request::EndMaintenance => {
+                let verdict = decide(
+                    self.node(),
+                    Asker::Operator,
+                    verdict::Action::EndMaintenance,
+                );
+                Err(verdict
+                    .into_result()
+                    .and_then(|()| edit(self, maintenance(false, None))))
+            }
+            Request::Protect(kind) => Err(edit(self, NodeEdit::Protect((kind, None)))),
+            Request::Lift(kind) => Err(edit(self, NodeEdit::Lift(kind))),
+            Request::SetInstance(patch) => {
+                let info = object(&added(&patch, "/instance_info/"));
+                Err(edit(self, NodeEdit::InstanceInfo(info)))
+            }
+            Request::Patch(patch) => {
+                let is_retired = added(&patch, "/")["retired"] == true;
+                Err(edit(self, NodeEdit::Retired(is_retired)))
+            }
+            Request::EmergencyFailed => Err(Ok(self.commit(Command::EmergencyFailed(NODE)))),
+            Request::BreakLock => {
+                if emergency::may_break(self.node()) {
+                    self.now.world.break_lock();
+                }
+                Err(Ok(()))
+            }
+            Request::ReadLive => Err(Err(Refused::new(501, "no report"))),
+            Request::Create(_)
+            | Request::ChangeDriver(_)
+            | Request::Delete
+            | Request::CreatePort(_)
+            | Request::PatchPort(..)
+            | Request::DeletePort(_)
+            | Request::SetTraits(_)
+            | Request::SetRaid(_)
+            | Request::SetRack(_)
+            | Request::Password(_)
+            | Request::ReadPower
+            | Request::ReadInventory
+            | Request::ReadSystemUuid
+            | Request::Compare { .. } => unreachable!("{event:?} does not send this request"),
+        };
+        match (work, sent.guard) {
+            (Ok(work), Some(guard)) => {
+                let guarded = NodeRequest::Guarded(Box::new((guard, work)));
+                self.forward(event, sent.id, guarded, responder);
+            }
+            (Ok(work), None) => self.forward(event, sent.id, work, responder),
+            (Err(result), _) => self.respond(event, responder, result),
+        }
+    }
+}
+
+fn maintenance(on: bool, reason: Option<String>) -> NodeEdit {
+    let reason = reason.map(Into::into);
+    NodeEdit::Maintenance { on, reason }
+}
+
+/// Returns the values that a JSON patch sets below `prefix`, as an object.
+fn added(patch: &Value, prefix: &str) -> Value {
+    let operations = patch.as_array().into_iter().flatten();
+    let field = |one: &Value| {
+        Some((
+            one["path"].as_str()?.strip_prefix(prefix)?.to_owned(),
+            one.get("value")?.clone(),
+        ))
+    };
+    operations.filter_map(field).collect()
+}

@@ -1,0 +1,153 @@
+//! The events of the search: what users, other programs and the world can do to one machine.
+
+use baton_fleet::kinds::Action;
+use baton_model::node::power::PowerRequest;
+use baton_model::node::protection::ProtectionKind;
+use baton_model::node::provision::Verb;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Event {
+    /// A command of `baton`, or of Pacemaker's fence agent, that names the machine.
+    Named(Action),
+    /// A command of `baton` whose selector matches the machine, such as `rack=r1`.
+    Selected(Action),
+    /// `baton deploy --overwrite`
+    Overwrite,
+    /// `baton lift`
+    Lift(ProtectionKind),
+    /// An operator's power request to the Ironic API.
+    Power(PowerRequest),
+    /// An operator's provision request to the Ironic API.
+    Provision(Verb),
+    /// `baton corrections accept`
+    Accept,
+    /// `baton corrections resume`
+    Resume,
+    /// `baton lock break`
+    BreakLock,
+    /// A tenant starts, stops or reboots their server.
+    NovaPower(PowerRequest),
+    /// Nova reserves and deploys the machine, if its scheduler may choose it.
+    NovaSpawn,
+    /// One reconciliation of a provisioned Metal3 host with `online: true`.
+    Metal3,
+    /// The detector gets wet, and the BMC cuts the power.
+    Leak,
+    Dry,
+    PowerLoss,
+    /// The machine starts without a command.
+    PowerButton,
+    /// The next cleaning fails at its first step.
+    FailingStep,
+    /// The conductor dies, and with it the fleet operations that it runs.
+    Takeover,
+    Backup,
+    Restore,
+}
+
+impl Event {
+    pub(super) fn all() -> Vec<Self> {
+        let actions = baton_fleet::kinds::ACTIONS.into_iter();
+        let mut events = Vec::from_iter(actions.flat_map(|(_, action)| Self::of_action(action)));
+        let verbs = Verb::ALL.into_iter().filter(|verb| is_request(*verb));
+        events.extend(verbs.map(Self::Provision));
+        for request in [PowerRequest::On, PowerRequest::Off, PowerRequest::Reboot] {
+            events.extend([Self::Power(request), Self::NovaPower(request)]);
+        }
+        events.extend([
+            Self::Accept,
+            Self::Resume,
+            Self::BreakLock,
+            Self::NovaSpawn,
+            Self::Metal3,
+            Self::Leak,
+            Self::Dry,
+            Self::PowerLoss,
+            Self::PowerButton,
+            Self::FailingStep,
+            Self::Takeover,
+            Self::Backup,
+            Self::Restore,
+        ]);
+        events
+    }
+
+    /// A new action does not compile until it has its events here.
+    fn of_action(action: Action) -> Vec<Self> {
+        match action {
+            Action::Power(PowerRequest::On) | Action::EndMaintenance => {
+                vec![Self::Named(action), Self::Selected(action)]
+            }
+            Action::Deploy => vec![Self::Selected(action), Self::Overwrite],
+            Action::Lift => ProtectionKind::LIFTABLE.map(Self::Lift).into(),
+            Action::Fence | Action::Unfence => vec![Self::Named(action)],
+            Action::Power(PowerRequest::Off | PowerRequest::Reboot)
+            | Action::EmergencyOff
+            | Action::Lockout
+            | Action::SetMaintenance
+            | Action::Sync
+            | Action::Release
+            | Action::Erase
+            | Action::Rescue
+            | Action::Unrescue
+            | Action::Retire
+            | Action::Unretire => vec![Self::Selected(action)],
+            // The fake machine treats these like their hard forms.
+            Action::Power(PowerRequest::SoftOff | PowerRequest::SoftReboot)
+            // An edit has no effect on the machine, and a removed node has no guarantees.
+            | Action::Edit
+            | Action::Remove => Vec::new(),
+        }
+    }
+
+    pub(super) const fn action(self) -> Option<Action> {
+        match self {
+            Self::Named(action) | Self::Selected(action) => Some(action),
+            Self::Lift(_) => Some(Action::Lift),
+            Self::Overwrite => Some(Action::Deploy),
+            _ => None,
+        }
+    }
+
+    /// Returns the power change that the event asks for.
+    pub(super) const fn power_request(self) -> Option<PowerRequest> {
+        match (self, self.action()) {
+            (Self::Power(request) | Self::NovaPower(request), _)
+            | (_, Some(Action::Power(request))) => Some(request),
+            (Self::Metal3 | Self::Resume, _) | (_, Some(Action::Unfence)) => Some(PowerRequest::On),
+            _ => None,
+        }
+    }
+
+    /// Whether the event asks for provision work, which can start the machine.
+    pub(super) const fn asks_for_work(self) -> bool {
+        use Action::{Deploy, Erase, Release, Rescue, Retire, Unrescue, Unretire};
+        matches!(self, Self::Provision(_) | Self::NovaSpawn)
+            || matches!(
+                self.action(),
+                Some(Deploy | Release | Erase | Rescue | Unrescue | Retire | Unretire)
+            )
+    }
+}
+
+/// A new verb does not compile until it is listed here.
+const fn is_request(verb: Verb) -> bool {
+    match verb {
+        Verb::Deploy
+        | Verb::Rebuild
+        | Verb::Delete
+        | Verb::Manage
+        | Verb::Provide
+        | Verb::Clean
+        | Verb::Inspect
+        | Verb::Adopt
+        | Verb::Abort
+        | Verb::Service => true,
+        // The actions of these names send them.
+        Verb::Rescue | Verb::Unrescue
+        // No event has a step that holds.
+        | Verb::Unhold
+        // Only baton uses these.
+        | Verb::Done | Verb::Fail | Verb::Wait | Verb::Resume | Verb::Hold => false,
+    }
+}

@@ -1,0 +1,264 @@
+//! Judges the journal of the machine by the guarantees of `docs/explanation/guarantees.md`.
+//!
+//! The judge keeps its own account of what users have asked for and what baton has acknowledged.
+
+use super::events::Event;
+use baton_fleet::kinds::Action;
+use baton_flows::machine::{ERASE_STEP, Edge, Event as Seen, INSTALL_STEPS, Machine};
+use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::protection::ProtectionKind as Kind;
+use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::node::record::NodeRecord;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Guarantee {
+    FencedStaysOff,
+    LockedOutStaysOff,
+    LeakingStaysOff,
+    StoppedStaysOff,
+    MaintenanceStopsBaton,
+    SystemIsKept,
+    ErasureIsDone,
+    ProtectionsAreIndependent,
+    StopIsEnforced,
+    HealthyObeys,
+}
+
+/// How far a request has got.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Progress {
+    Sent,
+    /// baton has accepted the request, or one request of the fleet operation.
+    Accepted,
+    /// The fleet operation has reported success.
+    Succeeded,
+}
+
+/// A protection as its user sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+enum Promise {
+    #[default]
+    None,
+    Requested,
+    Acknowledged,
+}
+
+impl Promise {
+    /// A protection that somebody has ended while it was requested is not acknowledged.
+    fn advance(&mut self, progress: Progress) {
+        *self = match (*self, progress) {
+            (Self::None, Progress::Sent) => Self::Requested,
+            (Self::Requested, Progress::Succeeded) => Self::Acknowledged,
+            (same, _) => same,
+        };
+    }
+
+    fn holds(self) -> bool {
+        self == Self::Acknowledged
+    }
+}
+
+/// What a backup contains, and a restore brings back.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub(super) struct Promises {
+    fence: Promise,
+    lockout: Promise,
+    stop: Promise,
+    maintenance: Promise,
+    erasure: Promise,
+    leak: Promise,
+}
+
+/// The requests that may still be in progress.
+#[derive(Clone, Copy, Hash, Debug, Default)]
+struct Asked {
+    start: bool,
+    /// By an operator, for this one machine.
+    named_start: bool,
+    work: bool,
+    /// The power state that a healthy machine without a protection must reach.
+    obedience: Option<bool>,
+}
+
+#[derive(Clone, Hash, Debug, Default)]
+pub(super) struct Judge {
+    pub(super) promises: Promises,
+    asked: Asked,
+    /// Whether the machine has a system that nobody has given up.
+    is_in_use: bool,
+    /// After a restore: whether the backup shows the machine as off.
+    restored_as_off: Option<bool>,
+    /// Whether a command was on its way when the last protection was acknowledged.
+    pub(super) has_command_in_flight: bool,
+}
+
+impl Judge {
+    pub(super) fn note(&mut self, event: Event, progress: Progress) {
+        let (promises, asked) = (&mut self.promises, &mut self.asked);
+        match event.action() {
+            Some(Action::Fence) => promises.fence.advance(progress),
+            Some(Action::Lockout) => promises.lockout.advance(progress),
+            Some(Action::EmergencyOff) => promises.stop.advance(progress),
+            Some(Action::SetMaintenance) => promises.maintenance.advance(progress),
+            Some(Action::Erase) if progress == Progress::Accepted => {
+                promises.erasure.advance(Progress::Succeeded);
+            }
+            Some(Action::Erase) if progress == Progress::Sent => promises.erasure.advance(progress),
+            _ => {}
+        }
+        let starts = event.power_request().map(PowerRequest::target) == Some(PowerState::On);
+        if progress == Progress::Accepted && gives_up_system(event) {
+            self.is_in_use = false;
+        }
+        if progress != Progress::Sent {
+            return;
+        }
+        asked.obedience = None;
+        asked.start |= starts;
+        asked.work |= event.asks_for_work();
+        asked.named_start |=
+            starts && matches!(event, Event::Power(_) | Event::Named(Action::Power(_)));
+        if starts || event.asks_for_work() {
+            promises.stop = Promise::None;
+        }
+        match event {
+            Event::Selected(Action::SetMaintenance) => asked.work = false,
+            Event::Named(Action::Unfence) => promises.fence = Promise::None,
+            // Metal3 ends an operator's maintenance, as it does with Ironic.
+            Event::Selected(Action::EndMaintenance) | Event::Metal3 => {
+                promises.maintenance = Promise::None;
+            }
+            Event::Named(Action::EndMaintenance) => {
+                (promises.maintenance, promises.fence) = (Promise::None, Promise::None);
+            }
+            Event::Accept | Event::Lift(Kind::EmergencyStop) => promises.stop = Promise::None,
+            Event::Dry | Event::Lift(Kind::Leak) => promises.leak = Promise::None,
+            Event::Lift(Kind::Lockout) => promises.lockout = Promise::None,
+            Event::Lift(Kind::Erasure) => promises.erasure = Promise::None,
+            _ => {}
+        }
+        // The operator says that the machine is free.
+        if matches!(event, Event::Accept | Event::Named(Action::EndMaintenance))
+            && self.restored_as_off.take().is_some()
+        {
+            self.is_in_use = false;
+        }
+    }
+
+    /// Notes a power request for a machine at rest, which must be obeyed unless something is wrong.
+    pub(super) fn expect_obedience(&mut self, event: Event, node: &NodeRecord, machine: &Machine) {
+        let is_plain = matches!(event, Event::Power(_) | Event::NovaPower(_))
+            || matches!(event.action(), Some(Action::Power(_)));
+        let is_healthy = !machine.leaks && node.fault.is_none() && self.restored_as_off.is_none();
+        let Promises {
+            fence,
+            lockout,
+            maintenance,
+            ..
+        } = self.promises;
+        let is_unprotected = [fence, lockout, maintenance] == [Promise::None; 3];
+        if is_plain
+            && is_healthy
+            && is_unprotected
+            && node.provision_state == ProvisionState::Active
+        {
+            let target = event.power_request().map(PowerRequest::target);
+            self.asked.obedience = Some(target == Some(PowerState::On));
+        }
+    }
+
+    pub(super) const fn deployed(&mut self) {
+        (self.is_in_use, self.restored_as_off) = (true, None);
+    }
+
+    /// What was promised after the backup is lost.
+    pub(super) fn restored(&mut self, promises: Promises, node: &NodeRecord) {
+        let has_dried = self.promises.leak == Promise::None;
+        (self.promises, self.asked) = (promises, Asked::default());
+        if has_dried {
+            self.promises.leak = Promise::None;
+        }
+        self.restored_as_off = Some(node.power_state == Some(PowerState::Off));
+    }
+
+    /// baton cannot tell a switched-off system from the free machine of its backup.
+    pub(super) fn check_assumptions(&mut self, node: &NodeRecord, machine: &Machine) {
+        if self.restored_as_off == Some(true) && node.power_state.is_none() && !machine.is_on() {
+            self.is_in_use = false;
+        }
+    }
+
+    /// Judges a new entry of the machine's journal.
+    pub(super) fn judge(&mut self, seen: &Seen) -> Result<(), Guarantee> {
+        let (promises, asked) = (&mut self.promises, self.asked);
+        match seen {
+            Seen::Power {
+                edge: Edge::On | Edge::Reset,
+                is_commanded: true,
+                ..
+            } if !self.has_command_in_flight => {
+                ensure(!promises.fence.holds(), Guarantee::FencedStaysOff)?;
+                ensure(!promises.lockout.holds(), Guarantee::LockedOutStaysOff)?;
+                let may_be_wet = !promises.leak.holds() || asked.named_start;
+                ensure(may_be_wet, Guarantee::LeakingStaysOff)?;
+                ensure(!promises.stop.holds(), Guarantee::StoppedStaysOff)?;
+                let is_allowed = !promises.maintenance.holds() || asked.start || asked.work;
+                ensure(is_allowed, Guarantee::MaintenanceStopsBaton)
+            }
+            Seen::LeakReported => {
+                promises.leak = Promise::Acknowledged;
+                Ok(())
+            }
+            Seen::Step(step) if step.starts_with(ERASE_STEP) => {
+                if step == ERASE_STEP {
+                    promises.erasure = Promise::None;
+                }
+                ensure(!self.is_in_use, Guarantee::SystemIsKept)
+            }
+            Seen::Step(step) if INSTALL_STEPS.contains(&&**step) => {
+                ensure(!self.is_in_use, Guarantee::SystemIsKept)?;
+                ensure(!promises.erasure.holds(), Guarantee::ErasureIsDone)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Judges a machine for which nothing has changed for a while.
+    pub(super) fn at_rest(
+        &mut self,
+        node: &NodeRecord,
+        machine: &Machine,
+    ) -> Result<(), Guarantee> {
+        let promises = self.promises;
+        for (promise, kind) in [
+            (promises.fence, Kind::Fence),
+            (promises.lockout, Kind::Lockout),
+            (promises.maintenance, Kind::Maintenance),
+            (promises.erasure, Kind::Erasure),
+            (promises.leak, Kind::Leak),
+        ] {
+            let is_kept = !promise.holds() || node.is_protected_by(kind);
+            ensure(is_kept, Guarantee::ProtectionsAreIndependent)?;
+        }
+        let is_stopped = promises.stop.holds() && node.wants_power_sync() && node.held.is_none();
+        let must_be_off = promises.fence.holds() || promises.lockout.holds() || is_stopped;
+        ensure(!must_be_off || !machine.is_on(), Guarantee::StopIsEnforced)?;
+        let obedience = std::mem::take(&mut self.asked).obedience;
+        let has_obeyed = obedience.is_none_or(|is_on| is_on == machine.is_on());
+        ensure(has_obeyed, Guarantee::HealthyObeys)
+    }
+}
+
+/// Whether the request says that the system on the machine is no longer needed.
+const fn gives_up_system(event: Event) -> bool {
+    matches!(
+        event,
+        Event::Overwrite
+            | Event::Selected(Action::Release | Action::Erase)
+            | Event::Provision(Verb::Delete | Verb::Rebuild)
+    )
+}
+
+const fn ensure(holds: bool, guarantee: Guarantee) -> Result<(), Guarantee> {
+    if holds { Ok(()) } else { Err(guarantee) }
+}

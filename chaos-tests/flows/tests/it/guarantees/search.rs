@@ -1,0 +1,164 @@
+//! A breadth-first search over sequences of events, so that the shortest violation is found first.
+//! Sequences that lead to the same state are continued only once.
+
+use super::events::Event;
+use super::judge::Guarantee;
+use super::site::{Site, Snapshot};
+use crate::scenarios::Scenario;
+use baton_model::node::provision::{ProvisionState, Verb};
+use std::collections::{BTreeMap, HashSet};
+use std::fmt::Write as _;
+use std::rc::Rc;
+use tokio::runtime::Runtime;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Defaults {
+    Plain,
+    /// Those of `baton setup`: a cleaned machine stays on, and cleaning does not overwrite disks.
+    Setup,
+}
+
+/// An event, and when the next one arrives: after this many changes, or else at rest.
+pub(super) type Step = (Event, Option<usize>);
+
+/// A state to continue from.
+struct State {
+    path: Vec<Step>,
+    /// The site after the first `played` steps.
+    snapshot: Rc<Snapshot>,
+    played: usize,
+}
+
+pub(super) struct Search {
+    runtime: Runtime,
+    start: Rc<Snapshot>,
+    /// The sequences that violate each guarantee, the shortest first.
+    pub(super) violations: BTreeMap<Guarantee, Vec<Vec<Step>>>,
+}
+
+impl Search {
+    /// Begins with a cleaned, available machine to which the events of `start` have happened.
+    pub(super) fn new(defaults: Defaults, start: &[Event]) -> Self {
+        let mut scenario = Scenario::new("", ProvisionState::Manageable, ProvisionState::Available);
+        scenario.node.interfaces.network = "noop".into();
+        if let Defaults::Setup = defaults {
+            scenario = scenario.with_fast_track();
+            scenario.settings.clean_priorities = [("deploy.erase_devices".into(), 0)].into();
+        }
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.enable_time().start_paused(true).build();
+        let runtime = runtime.expect("a runtime");
+        let mut site = Site::new(Snapshot::new(&scenario), &runtime);
+        for event in [&[Event::Provision(Verb::Provide)], start].concat() {
+            assert_eq!(play(&mut site, (event, None)), Ok(()), "{event:?}");
+        }
+        let start = Rc::new(site.snapshot().expect("nothing runs"));
+        drop(site);
+        Self {
+            runtime,
+            start,
+            violations: BTreeMap::new(),
+        }
+    }
+
+    /// Tries every sequence of three events. The second arrives after each change that the first
+    /// one causes, and at rest. The third arrives at rest.
+    pub(super) fn run(&mut self) {
+        let events = Event::all();
+        let mut states = vec![State {
+            path: Vec::new(),
+            snapshot: self.start.clone(),
+            played: 0,
+        }];
+        let mut known = HashSet::new();
+        for depth in 1..=3 {
+            eprintln!(
+                "event {depth}: {} events in {} states",
+                events.len(),
+                states.len()
+            );
+            for state in std::mem::take(&mut states) {
+                for event in &events {
+                    let mut changes = 0;
+                    let mut keep = |site: &Site<'_>, until| {
+                        if depth < 3 && known.insert(site.fingerprint()) {
+                            states.push(state.after((*event, until), site));
+                        }
+                    };
+                    let mut site = state.site(&self.runtime);
+                    let result = site.play(*event, |site| {
+                        changes += 1;
+                        if depth == 1 {
+                            keep(site, Some(changes));
+                        }
+                        false
+                    });
+                    match result {
+                        Ok(()) => keep(&site, None),
+                        Err(guarantee) => {
+                            let path = [&state.path[..], &[(*event, None)]].concat();
+                            self.violations.entry(guarantee).or_default().push(path);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Plays a sequence. If it violates a guarantee, returns that with a log of all effects.
+    pub(super) fn trace(&self, path: &[Step]) -> Result<(), (Guarantee, String)> {
+        let mut site = Site::new(Snapshot::clone(&self.start), &self.runtime);
+        site.now.world.trace = Some(Vec::new());
+        let result = path.iter().try_for_each(|step| play(&mut site, *step));
+        let trace = site.now.world.trace.take().unwrap_or_default();
+        result.map_err(|guarantee| (guarantee, trace.join("\n")))
+    }
+
+    pub(super) fn report(&self) -> String {
+        let mut report = String::new();
+        for (guarantee, paths) in &self.violations {
+            let (_, trace) = self.trace(&paths[0]).expect_err("it repeats");
+            writeln!(
+                report,
+                "{trace}\n{guarantee:?} is violated by {} sequences:",
+                paths.len()
+            )
+            .expect("text");
+            for path in paths.iter().take(100) {
+                writeln!(report, "  {guarantee:?} {path:?}").expect("text");
+            }
+        }
+        report
+    }
+}
+
+impl State {
+    fn site<'a>(&self, runtime: &'a Runtime) -> Site<'a> {
+        let mut site = Site::new(Snapshot::clone(&self.snapshot), runtime);
+        for step in &self.path[self.played..] {
+            assert_eq!(play(&mut site, *step), Ok(()), "{:?}", self.path);
+        }
+        site
+    }
+
+    fn after(&self, step: Step, site: &Site<'_>) -> Self {
+        let path = [&self.path[..], &[step]].concat();
+        let (snapshot, played) = match site.snapshot() {
+            Some(snapshot) => (Rc::new(snapshot), path.len()),
+            None => (self.snapshot.clone(), self.played),
+        };
+        Self {
+            path,
+            snapshot,
+            played,
+        }
+    }
+}
+
+fn play(site: &mut Site<'_>, (event, until): Step) -> Result<(), Guarantee> {
+    let mut changes = 0;
+    site.play(event, |_| {
+        changes += 1;
+        Some(changes) == until
+    })
+}

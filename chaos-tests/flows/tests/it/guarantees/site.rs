@@ -1,0 +1,322 @@
+//! A site with one machine: the [`World`], the fleet operations that run, and the [`Judge`].
+
+use super::backend::{FleetOperation, Responder};
+use super::events::Event;
+use super::judge::{Guarantee, Judge, Progress, Promises};
+use crate::scenarios::Scenario;
+use crate::world::{NODE, Point, World};
+use baton_engine::interface::{CallerId, Effect};
+use baton_fleet::backend::Response;
+use baton_model::command::{Command, DiscoveredNode};
+use baton_model::ids::WallMs;
+use baton_model::machine::Call;
+use baton_model::node::edit::Refused;
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::name_of;
+use baton_model::port::node::NodeError;
+use baton_model::state::ClusterState;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::Duration;
+use tokio::runtime::Runtime;
+
+/// The site is at rest when nothing has changed for this long: enough for power sync to read the
+/// machine and correct it.
+const QUIET: Duration = Duration::from_secs(36);
+
+/// Far more than the longest fleet operation needs. It only stops a loop.
+const STEPS_MAX: u32 = 5000;
+
+#[derive(Clone)]
+pub(super) struct Backup {
+    pub(super) state: ClusterState,
+    pub(super) promises: Promises,
+}
+
+/// All of a site that can be copied.
+#[derive(Clone)]
+pub(super) struct Snapshot {
+    pub(super) world: World,
+    pub(super) judge: Judge,
+    pub(super) backup: Option<Backup>,
+    /// The number of requests so far.
+    pub(super) requests: CallerId,
+    is_at_rest: bool,
+    /// The number of entries of the machine's journal that are judged.
+    judged: usize,
+    provision_state: ProvisionState,
+}
+
+impl Snapshot {
+    pub(super) fn new(scenario: &Scenario) -> Self {
+        let mut world = World::new(scenario);
+        world.checker = None;
+        // The node again, with the port that `baton deploy` needs.
+        world.state = ClusterState::default();
+        world.commit(Command::RaiseLevel(scenario.level));
+        world.commit(Command::NodeDiscover(Box::new(DiscoveredNode {
+            node: scenario.node.clone(),
+            inventory: Default::default(),
+            ports: vec!["52:54:00:00:00:01".into()],
+            port_edits: Vec::new(),
+        })));
+        world.take_over();
+        Self {
+            world,
+            judge: Judge::default(),
+            backup: None,
+            requests: 0,
+            is_at_rest: true,
+            judged: 0,
+            provision_state: scenario.node.provision_state,
+        }
+    }
+}
+
+/// A request that the node's conductor has not responded to yet.
+pub(super) struct Pending {
+    pub(super) caller: CallerId,
+    pub(super) event: Event,
+    pub(super) responder: Option<Responder>,
+}
+
+pub(super) struct Site<'a> {
+    pub(super) now: Snapshot,
+    pub(super) operations: Vec<(Event, FleetOperation)>,
+    pub(super) pending: Vec<Pending>,
+    /// Has the paused clock of the fleet operations.
+    runtime: &'a Runtime,
+}
+
+impl<'a> Site<'a> {
+    pub(super) const fn new(now: Snapshot, runtime: &'a Runtime) -> Self {
+        Self {
+            now,
+            operations: Vec::new(),
+            pending: Vec::new(),
+            runtime,
+        }
+    }
+
+    /// Returns a copy, unless a request is in progress: a future cannot be copied.
+    pub(super) fn snapshot(&self) -> Option<Snapshot> {
+        (self.operations.is_empty() && self.pending.is_empty()).then(|| self.now.clone())
+    }
+
+    pub(super) fn node(&self) -> &NodeRecord {
+        self.now.world.node()
+    }
+
+    pub(super) const fn wall(&self) -> WallMs {
+        WallMs(self.now.world.now.0)
+    }
+
+    /// Lets the event happen, and runs until the site is at rest. After each change of the record
+    /// or the machine, `interrupts` can stop the run in the middle of work.
+    pub(super) fn play(
+        &mut self,
+        event: Event,
+        mut interrupts: impl FnMut(&Self) -> bool,
+    ) -> Result<(), Guarantee> {
+        let _clock = self.runtime.enter();
+        self.now.world.log(|| format!("######## {event:?}"));
+        self.note(event, Progress::Sent);
+        if std::mem::take(&mut self.now.is_at_rest) {
+            let Snapshot { world, judge, .. } = &mut self.now;
+            judge.expect_obedience(event, world.node(), &world.machine);
+        }
+        let (mut last, mut changed_at) = (self.changes(), self.now.world.now);
+        self.begin(event);
+        for _ in 0..STEPS_MAX {
+            self.run_operations();
+            self.judge()?;
+            if std::mem::replace(&mut last, self.changes()) != last {
+                changed_at = self.now.world.now;
+                if interrupts(self) {
+                    return Ok(());
+                }
+            }
+            let Snapshot { world, judge, .. } = &mut self.now;
+            if let Some(effect) = world.effects.pop_front() {
+                world.pass(Point::Effect(effect));
+                continue;
+            }
+            judge.has_command_in_flight = false;
+            if world.now.since(changed_at) >= QUIET && world.node().target_power_state.is_none() {
+                self.now.is_at_rest = true;
+                return self
+                    .now
+                    .judge
+                    .at_rest(self.now.world.node(), &self.now.world.machine);
+            }
+            let before = world.now;
+            world.pass(Point::Wait);
+            if !self.operations.is_empty() {
+                let passed = world.now.since(before);
+                self.runtime.block_on(tokio::time::advance(passed));
+            }
+        }
+        panic!("{event:?} never ends");
+    }
+
+    fn changes(&self) -> (u64, usize) {
+        let journal = self.now.world.machine.journal();
+        let is_change = |(_, seen): &&_| *seen != baton_flows::machine::Event::LeakReported;
+        (
+            self.node().revision.0,
+            journal.iter().filter(is_change).count(),
+        )
+    }
+
+    pub(super) fn note(&mut self, event: Event, progress: Progress) {
+        let Snapshot { world, judge, .. } = &mut self.now;
+        judge.note(event, progress);
+        let is_command = |effect: &Effect| {
+            matches!(
+                effect,
+                Effect::Call {
+                    call: Call::Send { .. },
+                    ..
+                }
+            )
+        };
+        judge.has_command_in_flight |= world.effects.iter().any(is_command);
+    }
+
+    /// Delivers the responses of the node's conductor, and serves the fleet operations until all
+    /// of them wait.
+    fn run_operations(&mut self) {
+        loop {
+            for (caller, response) in std::mem::take(&mut self.now.world.responses) {
+                let at = self.pending.iter().position(|one| one.caller == caller);
+                let pending = self.pending.remove(at.expect("a request"));
+                let result = response.map(drop).map_err(|error| match error {
+                    NodeError::Refused(refused) => refused,
+                    other => Refused::new(503, other.to_string()),
+                });
+                self.respond(pending.event, pending.responder, result);
+            }
+            let mut requests = Vec::new();
+            for (event, mut operation) in std::mem::take(&mut self.operations) {
+                let Some(result) = operation.poll(&self.now.world.state, self.wall()) else {
+                    requests.extend(
+                        operation
+                            .take_requests()
+                            .into_iter()
+                            .map(|one| (event, one)),
+                    );
+                    self.operations.push((event, operation));
+                    continue;
+                };
+                self.now.world.log(|| format!("{event:?}: {result:?}"));
+                if result.is_ok() {
+                    self.note(event, Progress::Succeeded);
+                }
+            }
+            if requests.is_empty() {
+                return;
+            }
+            for (event, request) in requests {
+                self.serve(event, request);
+            }
+        }
+    }
+
+    pub(super) fn respond(
+        &mut self,
+        event: Event,
+        responder: Option<Responder>,
+        result: Result<(), Refused>,
+    ) {
+        if result.is_ok() {
+            self.note(event, Progress::Accepted);
+        }
+        if let Some(responder) = responder {
+            drop(responder.send(result.map(|()| Response::Done)));
+        }
+    }
+
+    fn judge(&mut self) -> Result<(), Guarantee> {
+        let Snapshot {
+            world,
+            judge,
+            judged,
+            provision_state,
+            ..
+        } = &mut self.now;
+        let (node, journal) = (world.node(), world.machine.journal());
+        judge.check_assumptions(node, &world.machine);
+        for (_, seen) in &journal[std::mem::replace(judged, journal.len())..] {
+            judge.judge(seen)?;
+        }
+        let before = std::mem::replace(provision_state, node.provision_state);
+        if before == ProvisionState::Deploying && node.provision_state == ProvisionState::Active {
+            judge.deployed();
+        }
+        Ok(())
+    }
+
+    /// Hashes what decides how the site reacts to events. It leaves out times, counters and tokens.
+    pub(super) fn fingerprint(&self) -> u64 {
+        let Snapshot {
+            world,
+            judge,
+            backup,
+            is_at_rest,
+            ..
+        } = &self.now;
+        let (machine, mut hasher) = (&world.machine, DefaultHasher::new());
+        let inside = (
+            machine.is_on(),
+            machine.system(self.node()) as u8,
+            machine.agent_serves(),
+            machine.leaks,
+            machine.will_fail(),
+        );
+        let backup = backup.as_ref();
+        let backup = backup.and_then(|one| Some((describe(one.state.node(NODE)?), one.promises)));
+        let running = Vec::from_iter(self.operations.iter().map(|(event, _)| event));
+        let running = format!("{running:?} {}", self.pending.len());
+        (
+            describe(self.node()),
+            inside,
+            judge,
+            backup,
+            is_at_rest,
+            running,
+        )
+            .hash(&mut hasher);
+        hasher.finish()
+    }
+}
+
+fn describe(node: &NodeRecord) -> String {
+    let states = (
+        node.provision_state,
+        node.target_provision_state,
+        node.power_state,
+        node.target_power_state,
+        node.power_source.map(|source| source.cause),
+    );
+    let work = (
+        node.intent.as_ref().map(|lock| {
+            (
+                &lock.kind,
+                lock.write.as_ref().map(|write| write.command.operation()),
+            )
+        }),
+        node.queued.as_ref().map(|queued| queued.work()),
+        [&node.clean_step, &node.deploy_step, &node.service_step].map(name_of),
+        node.unfinished,
+    );
+    let flags = (
+        Vec::from_iter(node.protections().iter().map(|one| one.kind)),
+        node.held
+            .as_ref()
+            .map(|held| (held.reason, held.expected, held.fault.is_some())),
+        node.retired,
+        node.instance_uuid,
+        node.instance_info.text().len(),
+    );
+    format!("{states:?} {work:?} {flags:?}")
+}

@@ -1,0 +1,134 @@
+//! What power sync does for the protections of a node: it keeps machines off that must stay off,
+//! and ends the protections whose cause is gone.
+
+use super::{NodeCore, Phase};
+use crate::interface::{Context, Effect};
+use crate::work::safety;
+use baton_model::command::NodeChange;
+use baton_model::level::Feature;
+use baton_model::machine::Call;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::emergency::obstacle;
+use baton_model::node::held::HoldReason;
+use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
+use baton_model::node::protection::ProtectionKind::{EmergencyStop, Leak, Restore};
+use baton_model::node::queued::Queued;
+use baton_model::node::record::NodeRecord;
+
+/// The latest report on the machine's leak detectors that the record does not show yet.
+#[derive(Clone, Debug)]
+pub(super) enum LeakReport {
+    Wet(Box<str>),
+    Dry,
+}
+
+impl NodeCore {
+    /// Handles a read of a machine that is fenced or locked out. Neither the brake nor a hold of
+    /// the corrections applies.
+    pub(super) fn keep_off(
+        &mut self,
+        context: Context<'_>,
+        actual: PowerState,
+        out: &mut Vec<Effect>,
+    ) {
+        self.confirmed = Some((context.now, context.wall));
+        let change = if actual == PowerState::On && obstacle(&self.record).is_none() {
+            NodeChange::Queue(Some(Queued {
+                request: PowerRequest::Off,
+                timeout_s: None,
+                caller: Some(Caller::Emergency),
+                rack: None,
+                serial: 0,
+            }))
+        } else if self.record.power_state == Some(actual) {
+            self.due = self.next_due(context);
+            return;
+        } else {
+            context.power(Some(actual), PowerCause::Sync)
+        };
+        self.propose_if_unchanged(vec![change], out);
+    }
+
+    /// Whether power sync switches this running machine off after an emergency stop: because the
+    /// stop has failed, or the machine has started by itself. The brake does not apply.
+    pub(super) fn repeats_stop(&self, context: Context<'_>) -> bool {
+        let node = &self.record;
+        context.settings.force
+            && self.failures < context.settings.sync_retries_max
+            && node.held.is_none()
+            && node.is_protected_by(EmergencyStop)
+            && obstacle(node).is_none()
+    }
+
+    /// Whether the first read after a restore has to wait for the new cluster's feature level.
+    /// Below it, a machine that is on would count as free.
+    pub(super) fn awaits_protections(&self, context: Context<'_>) -> bool {
+        let held = self.record.held.as_ref();
+        !context.has(Feature::Protections)
+            && held.is_some_and(|held| {
+                held.reason == HoldReason::Restore && held.expected == PowerState::On
+            })
+    }
+
+    /// Ends the hold of a restored node after a heartbeat with the token of the backup. That agent
+    /// has run since before the backup, so no system was started meanwhile.
+    pub(super) fn free_restored(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let node = &self.record;
+        if matches!(self.phase, Phase::Idle)
+            && node.is_protected_by(Restore)
+            && !node.has_instance()
+            && context.has(Feature::Protections)
+        {
+            self.propose_if_unchanged(vec![NodeChange::Edit(NodeEdit::Lift(Restore))], out);
+        }
+    }
+
+    /// Looks for a leak when power sync has found the machine off.
+    pub(super) fn look_for_leak(
+        &mut self,
+        context: Context<'_>,
+        old: &NodeRecord,
+        out: &mut Vec<Effect>,
+    ) {
+        let node = &self.record;
+        let is_by_sync = node
+            .power_source
+            .is_some_and(|source| source.cause == PowerCause::Sync);
+        if (old.power_state, node.power_state) == (Some(PowerState::On), Some(PowerState::Off))
+            && is_by_sync
+            // Otherwise power sync itself has switched the machine off.
+            && old.target_power_state != Some(PowerState::Off)
+            && context.has(Feature::Protections)
+            && self.may_have_fault(context)
+            && !node.is_protected_by(Leak)
+        {
+            self.start_side_read(None, Call::ReadFaults, out);
+        }
+    }
+
+    /// Proposes what the latest report on leaks changes. Returns whether anything was proposed.
+    pub(super) fn store_leak(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        let Some(report) = self.leak.as_deref() else {
+            return false;
+        };
+        let node = &self.record;
+        let changes = match (report, node.is_protected_by(Leak)) {
+            (LeakReport::Wet(leak), false) => {
+                Vec::from_iter(safety::protect_leaking(context, leak.clone()))
+            }
+            (LeakReport::Dry, true) if context.has(Feature::Protections) => {
+                // The machine stays off until an operator resumes its correction.
+                let hold = node.held.clone().map(NodeChange::Hold);
+                let lift = NodeChange::Edit(NodeEdit::Lift(Leak));
+                std::iter::once(lift).chain(hold).collect()
+            }
+            _ => Vec::new(),
+        };
+        if changes.is_empty() {
+            self.leak = None;
+            return false;
+        }
+        self.propose_if_unchanged(changes, out);
+        true
+    }
+}

@@ -1,0 +1,108 @@
+//! How log entries change the protections of a node, from feature level 5 on.
+
+use super::Entry;
+use crate::compat::texts;
+use crate::level::Feature;
+use crate::node::edit::{NodeEdit, clip};
+use crate::node::held::HoldReason;
+use crate::node::intent::IntentKind;
+use crate::node::power::{Caller, PowerState};
+use crate::node::protection::ProtectionKind as Kind;
+use crate::node::provision::Verb;
+use crate::node::record::{Fault, NodeRecord};
+
+impl Entry<'_> {
+    /// Gives a record its set of protections, before its first change at feature level 5.
+    pub(super) fn migrate_protections(&self, record: &mut NodeRecord) {
+        if self.state.has(Feature::Protections) && record.protections.is_none() {
+            record.store_protections(record.protections().into_owned());
+        }
+    }
+}
+
+const fn is_migrated(record: &NodeRecord) -> bool {
+    record.protections.is_some()
+}
+
+/// Applies an edit. Ironic's maintenance is one protection among others.
+pub(super) fn apply_edit(record: &mut NodeRecord, edit: NodeEdit) {
+    match edit {
+        NodeEdit::Maintenance { on, reason } if is_migrated(record) => match reason {
+            _ if !on => record.lift(|kind| kind.is_maintenance() && kind != Kind::Lockout),
+            reason if texts::is_fenced(reason.as_deref()) => record.protect(Kind::Fence, None),
+            reason => record.protect(Kind::Maintenance, reason.as_deref()),
+        },
+        other => other.apply(record),
+    }
+}
+
+pub(super) fn enter_maintenance(record: &mut NodeRecord, fault: Fault, reason: &str) {
+    let has_fault = || {
+        let all = record.protections();
+        all.iter().any(|one| matches!(one.kind, Kind::Fault(_)))
+    };
+    if is_migrated(record) {
+        if !record.maintenance || fault != Fault::Power && !has_fault() {
+            record.protect(Kind::Fault(fault), Some(reason));
+        }
+    } else if !record.maintenance {
+        (record.maintenance, record.fault) = (true, Some(fault));
+        record.maintenance_reason = Some(clip(reason));
+    }
+}
+
+pub(super) fn leave_maintenance(record: &mut NodeRecord, fault: Fault) {
+    if is_migrated(record) {
+        record.lift(|kind| kind == Kind::Fault(fault));
+    } else if record.maintenance && record.fault == Some(fault) {
+        (record.maintenance, record.maintenance_reason, record.fault) = (false, None, None);
+    }
+}
+
+/// Records an emergency power-off, whether or not it has reached the machine.
+pub(super) fn note_emergency(record: &mut NodeRecord) {
+    // With `disable_power_off`, it would strike whenever somebody clears that flag.
+    if is_migrated(record) && !record.must_stay_off() && !record.disable_power_off {
+        record.protect(Kind::EmergencyStop, None);
+    }
+}
+
+/// Begins or ends an emergency stop for an accepted request.
+pub(super) fn follow_request(record: &mut NodeRecord, work: &IntentKind) {
+    let starts = match work {
+        IntentKind::Power {
+            caller: Some(Caller::Emergency),
+            ..
+        } => return note_emergency(record),
+        IntentKind::Power { request, .. } => request.target() == PowerState::On,
+        IntentKind::Provision { verb } => !matches!(verb, Verb::Manage | Verb::Abort),
+        IntentKind::Command(_) | IntentKind::Connect(_) | IntentKind::Password(_) => false,
+    };
+    if starts && is_migrated(record) {
+        record.lift(|kind| kind == Kind::EmergencyStop);
+    }
+}
+
+/// Ends or confirms the hold of a restored node, and any other hold that is no longer needed.
+pub(super) fn update_hold(old: &NodeRecord, record: &mut NodeRecord) {
+    let restored = record.held.as_ref();
+    let restored = restored.filter(|held| held.reason == HoldReason::Restore);
+    let Some(held) = restored.filter(|_| is_migrated(record)) else {
+        return record.update_hold(old);
+    };
+    match record.power_state {
+        _ if record.is_protected_by(Kind::Restore) => {}
+        None => {}
+        // A machine that is on can run a system, even if it was on in the backup too.
+        Some(PowerState::Off) if held.expected == PowerState::Off => record.held = None,
+        Some(_) => record.protect(Kind::Restore, None),
+    }
+}
+
+/// Ends the hold, and accepts the machine's power state. A leak stays a leak.
+pub(super) fn accept(record: &mut NodeRecord) {
+    record.accept_power_state();
+    if is_migrated(record) {
+        record.lift(|kind| matches!(kind, Kind::Restore | Kind::EmergencyStop));
+    }
+}

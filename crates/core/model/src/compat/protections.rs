@@ -1,0 +1,57 @@
+//! Protections as versions up to 0.4.0 store them, and as all versions do until feature level 5:
+//! in the maintenance fields and the hold, which have room for only one.
+
+use super::texts;
+use crate::ids::{IntentId, WallMs};
+use crate::node::edit::NodeEdit;
+use crate::node::held::HoldReason;
+use crate::node::protection::{Protection, ProtectionKind};
+use crate::node::record::{Fault, NodeRecord};
+
+/// Returns the protections of a record that has no set yet.
+pub(crate) fn of_former_fields(node: &NodeRecord) -> Vec<Protection> {
+    let protection = |kind, reason: Option<&str>| Protection {
+        kind,
+        holder: None,
+        since: node.updated_at.unwrap_or(node.created_at).max(WallMs(1)),
+        reason: reason.map(Into::into),
+        first_work: IntentId(0),
+    };
+    let reason = node.maintenance_reason.as_deref();
+    let is_restored = node.is_held_for(HoldReason::Restore);
+    let mut all = Vec::new();
+    match node.fault {
+        _ if !node.maintenance => {}
+        Some(fault) => all.push(protection(ProtectionKind::Fault(fault), reason)),
+        None if texts::is_fenced(reason) => all.push(protection(ProtectionKind::Fence, None)),
+        None if is_restored && texts::is_restored(reason) => {}
+        None => all.push(protection(ProtectionKind::Maintenance, reason)),
+    }
+    let is_read = node.power_state.is_some() || texts::is_restored(reason);
+    if is_restored && is_read && node.maintenance && node.fault.is_none() {
+        all.push(protection(ProtectionKind::Restore, None));
+    }
+    let fault = node.held.as_ref().and_then(|held| held.fault.as_deref());
+    if fault.is_some_and(texts::is_leak) {
+        all.push(protection(ProtectionKind::Leak, fault));
+    }
+    all
+}
+
+/// Returns the edit that comes closest to `edit` below feature level 5; `None` if there is none.
+#[must_use]
+pub fn former_edit(node: &NodeRecord, edit: NodeEdit) -> Option<NodeEdit> {
+    let maintenance = |on, reason| NodeEdit::Maintenance { on, reason };
+    match edit {
+        // The maintenance of a power fault ends by itself.
+        NodeEdit::Protect((ProtectionKind::Fence, _)) => {
+            let has_room = !node.maintenance || node.fault == Some(Fault::Power);
+            has_room.then(|| maintenance(true, Some(texts::FENCED.into())))
+        }
+        NodeEdit::Protect(_) => None,
+        NodeEdit::Lift(kind) => {
+            (kind.is_maintenance() && node.is_protected_by(kind)).then(|| maintenance(false, None))
+        }
+        other => Some(other),
+    }
+}

@@ -1,0 +1,111 @@
+//! Protections with a real conductor: what the APIs and the command line add to the search in
+//! `chaos-tests/flows`.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use crate::deploy::reaches;
+use crate::support::{BATON, Dev, Running, eventually, exchange, get};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+
+const NAME: &str = "sim-00000";
+
+fn start(data: &Path) -> Dev {
+    let arguments = ["--conductors=1", "--redfish=1", "--sync-interval=1"];
+    let dev = Dev::start_with(1, data, &arguments);
+    reaches(&dev, 1, NAME, "available");
+    dev
+}
+
+/// Runs a command, checks whether it succeeds, and returns what it has printed.
+#[track_caller]
+fn baton(dev: &Dev, line: &str, succeeds: bool) -> String {
+    let output = dev.baton(1, &Vec::from_iter(line.split(' ')));
+    assert_eq!(output.status.success(), succeeds, "{line}: {output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+fn protections(dev: &Dev) -> Vec<String> {
+    let node = get(dev.admin(1), &format!("/admin/v1/nodes/{NAME}")).unwrap();
+    let all = node["protections"].as_array().unwrap().iter();
+    Vec::from_iter(all.map(|one| one["kind"].as_str().unwrap().to_owned()))
+}
+
+/// Ends the maintenance as the client with this user agent, and returns the response.
+fn end_maintenance(dev: &Dev, agent: &str) -> String {
+    let mut stream = TcpStream::connect(("127.0.0.1", dev.api(1))).unwrap();
+    write!(
+        stream,
+        "DELETE /v1/nodes/{NAME}/maintenance HTTP/1.1\r\nhost: 127.0.0.1\r\nconnection: close\r\n\
+         user-agent: {agent}\r\nx-openstack-ironic-api-version: 1.109\r\n\r\n"
+    )
+    .unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_lockout_and_a_fence_outlast_each_other_and_the_maintenance() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = start(data.path());
+    let fence = format!(r#"{{"select": "{NAME}"}}"#);
+    exchange(dev.admin(1), "POST", "/admin/v1/bulk/fence", &fence).unwrap();
+    baton(&dev, "power off --emergency --lockout sim-*", true);
+    baton(&dev, "maintenance on sim-* --reason switch", true);
+    assert_eq!(protections(&dev), ["maintenance", "lockout", "fence"]);
+    assert!(baton(&dev, "maintenance off sim-*", false).contains("baton lift lockout"));
+    assert!(baton(&dev, "power on sim-00000", false).contains("is locked out"));
+    assert!(end_maintenance(&dev, "python-ironicclient").contains("is locked out"));
+    assert!(baton(&dev, "status", true).contains("protection=lockout"));
+    assert!(baton(&dev, "nodes protection=fence", true).contains(NAME));
+    assert!(baton(&dev, "node sim-00000", true).contains("baton lift lockout"));
+
+    let button = r#"{"state": "on"}"#;
+    exchange(dev.control(), "PUT", "/v1/machines/0/power", button).unwrap();
+    eventually("power sync to switch the machine off", || {
+        (dev.machine(NAME)["power"] == "off").then_some(())
+    });
+    reaches(&dev, 1, NAME, "available");
+
+    baton(&dev, "lift lockout sim-*", true);
+    assert!(end_maintenance(&dev, "gophercloud/v2.8.0").contains("is fenced"));
+    assert_eq!(protections(&dev), ["fence"]);
+    assert!(end_maintenance(&dev, "python-ironicclient").starts_with("HTTP/1.1 202"));
+
+    baton(&dev, "maintenance on sim-00000", true);
+    baton(&dev, "power on sim-00000 --skip-protected", false);
+    assert_eq!(dev.machine(NAME)["power"], "off");
+    assert!(baton(&dev, "power on sim-00000", true).contains("it is in maintenance"));
+    assert_eq!(dev.machine(NAME)["power"], "on");
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_erasure_outlasts_a_restart_of_the_conductor() {
+    let data = tempfile::tempdir().unwrap();
+    let mut dev = start(data.path());
+    let mut release = Command::new(BATON);
+    release.args(["release", "--erase", "--yes", NAME, "--config"]);
+    let _release = Running(release.arg(dev.config(1)).spawn().unwrap());
+    eventually("the erasure", || {
+        (protections(&dev) == ["erasure"]).then_some(())
+    });
+    let command = dev.kill(1);
+    dev.restart(&command);
+    let erasures = |dev: &Dev| {
+        let activity = get(dev.control(), "/v1/machines/0/activity").unwrap();
+        activity.to_string().matches("erase_devices\"").count()
+    };
+    eventually("the conductor", || dev.nodes(1).remove(NAME));
+    eventually("the problem or the erasure", || {
+        let status = String::from_utf8(dev.baton(1, &["status"]).stdout).unwrap();
+        (status.contains("not erased yet") || erasures(&dev) > 0).then_some(())
+    });
+    baton(&dev, "release sim-00000 --yes", true);
+    assert!(erasures(&dev) > 0 && protections(&dev).is_empty());
+    reaches(&dev, 1, NAME, "available");
+}
