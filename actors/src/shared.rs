@@ -14,6 +14,7 @@ use baton_model::endpoint::BlockPrefix;
 use baton_model::env::{Env, Mono};
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
 use baton_model::machine::{BmcCommand, Call, PowerAction, SensorCounts};
+use baton_model::node::verdict::{Verdict, decide_command};
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
@@ -140,7 +141,9 @@ impl LeaseCheck for Lease {
                 && record.intent.as_ref().is_some_and(|intent| {
                     let announced = match call {
                         Call::Send { command, session } => {
+                            // The command may have waited in the sync pool since its last check.
                             record.unfenced.is_none()
+                                && decide_command(record, command) == Verdict::Go
                                 && intent.write.as_ref().is_some_and(|write| {
                                     command.is_stored_as(&write.command)
                                         && write.session == *session

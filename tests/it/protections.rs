@@ -4,9 +4,11 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::deploy::reaches;
+use crate::rolling::{LAST_RELEASE, released};
 use crate::support::{BATON, Dev, Running, eventually, exchange, get};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -27,8 +29,20 @@ fn baton(dev: &Dev, line: &str, succeeds: bool) -> String {
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
 
+/// Runs an action of the fence agent at a conductor, and returns whether it has succeeded.
+fn fence(dev: &Dev, conductor: u8, name: &str, action: &str) -> bool {
+    let mut agent = Command::new(BATON);
+    agent.arg0("fence_baton").args(["-n", name, "-o", action]);
+    let status = agent.arg("--config").arg(dev.config(conductor)).status();
+    status.unwrap().success()
+}
+
 fn protections(dev: &Dev) -> Vec<String> {
-    let node = get(dev.admin(1), &format!("/admin/v1/nodes/{NAME}")).unwrap();
+    protections_of(dev, NAME)
+}
+
+fn protections_of(dev: &Dev, name: &str) -> Vec<String> {
+    let node = get(dev.admin(1), &format!("/admin/v1/nodes/{name}")).unwrap();
     let all = node["protections"].as_array().unwrap().iter();
     Vec::from_iter(all.map(|one| one["kind"].as_str().unwrap().to_owned()))
 }
@@ -52,17 +66,24 @@ fn end_maintenance(dev: &Dev, agent: &str) -> String {
 fn a_lockout_and_a_fence_outlast_each_other_and_the_maintenance() {
     let data = tempfile::tempdir().unwrap();
     let dev = start(data.path());
-    let fence = format!(r#"{{"select": "{NAME}"}}"#);
-    exchange(dev.admin(1), "POST", "/admin/v1/bulk/fence", &fence).unwrap();
-    baton(&dev, "power off --emergency --lockout sim-*", true);
-    baton(&dev, "maintenance on sim-* --reason switch", true);
+    assert!(fence(&dev, 1, NAME, "off"));
+    baton(&dev, "power off --emergency --lockout --yes sim-*", true);
+    baton(&dev, "maintenance on sim-* --reason switch --yes", true);
     assert_eq!(protections(&dev), ["maintenance", "lockout", "fence"]);
-    assert!(baton(&dev, "maintenance off sim-*", false).contains("baton lift lockout"));
+    assert!(baton(&dev, "maintenance off sim-* --yes", false).contains("baton lift lockout"));
     assert!(baton(&dev, "power on sim-00000", false).contains("is locked out"));
     assert!(end_maintenance(&dev, "python-ironicclient").contains("is locked out"));
-    assert!(baton(&dev, "status", true).contains("protection=lockout"));
+    let status = baton(&dev, "status", true);
+    for remedy in ["lift lockout", "fence_baton -o on", "2 in maintenance"] {
+        assert!(status.contains(remedy), "{status}");
+    }
     assert!(baton(&dev, "nodes protection=fence", true).contains(NAME));
-    assert!(baton(&dev, "node sim-00000", true).contains("baton lift lockout"));
+    let shown = baton(&dev, "node sim-00000", true);
+    assert!(
+        shown.contains("cannot start") && shown.contains("cannot deploy"),
+        "{shown}"
+    );
+    assert!(baton(&dev, "power on sim-00000 --dry-run", false).contains("is locked out"));
 
     let button = r#"{"state": "on"}"#;
     exchange(dev.control(), "PUT", "/v1/machines/0/power", button).unwrap();
@@ -71,7 +92,7 @@ fn a_lockout_and_a_fence_outlast_each_other_and_the_maintenance() {
     });
     reaches(&dev, 1, NAME, "available");
 
-    baton(&dev, "lift lockout sim-*", true);
+    baton(&dev, "lift lockout sim-* --yes", true);
     assert!(end_maintenance(&dev, "gophercloud/v2.8.0").contains("is fenced"));
     assert_eq!(protections(&dev), ["fence"]);
     assert!(end_maintenance(&dev, "python-ironicclient").starts_with("HTTP/1.1 202"));
@@ -108,4 +129,87 @@ fn an_erasure_outlasts_a_restart_of_the_conductor() {
     baton(&dev, "release sim-00000 --yes", true);
     assert!(erasures(&dev) > 0 && protections(&dev).is_empty());
     reaches(&dev, 1, NAME, "available");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_dry_run_refuses_what_the_command_would_refuse_and_changes_nothing() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = start(data.path());
+    reaches(&dev, 1, "sim-00001", "available");
+    dev.set(
+        "sim-00001",
+        "instance_uuid",
+        &uuid::Uuid::from_u128(7).to_string(),
+    );
+    let before = (dev.nodes(1), dev.machine(NAME)["commands"].take());
+    for (line, cause) in [
+        ("remove sim-00001", "it has an instance"),
+        ("rescue sim-00000", "no system to rescue"),
+        ("edit sim-00000 --name sim-00001", "already exists"),
+        ("edit sim-00000 --set colour=red", "Cannot patch /colour"),
+    ] {
+        let printed = baton(&dev, &format!("{line} --dry-run"), false);
+        assert!(printed.contains(cause), "{line}: {printed}");
+    }
+    for line in [
+        "power on",
+        "maintenance on",
+        "release --erase",
+        "retire",
+        "remove",
+        "edit --name other",
+    ] {
+        baton(&dev, &format!("{line} {NAME} --dry-run"), true);
+    }
+    assert!(protections(&dev).is_empty());
+    for key in ["provision_state", "power_state", "maintenance", "retired"] {
+        assert_eq!(dev.nodes(1)[NAME][key], before.0[NAME][key], "{key}");
+    }
+    assert_eq!(dev.machine(NAME)["commands"], before.1);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn fences_become_protections_in_a_rolling_upgrade() {
+    let data = tempfile::tempdir().unwrap();
+    let old = released(LAST_RELEASE).display().to_string();
+    let mut dev = Dev::start_with(2, data.path(), &["--program", &old, "--sync-interval=1"]);
+    let names = [NAME, "sim-00001"];
+    let upgrade = |dev: &mut Dev, conductor| {
+        dev.stop_one(conductor);
+        dev.start_one(conductor, Path::new(BATON));
+        eventually("the conductor", || {
+            (dev.nodes(conductor).len() == names.len()).then_some(())
+        });
+    };
+    // The last release makes the first fence, and this version the second, at feature level 4.
+    for name in names {
+        reaches(&dev, 1, name, "available");
+    }
+    assert!(fence(&dev, 1, names[0], "off"));
+    upgrade(&mut dev, 1);
+    eventually("the fence", || {
+        fence(&dev, 1, names[1], "off").then_some(())
+    });
+    assert!(baton(&dev, "lift lockout sim-* --yes", false).contains("upgrade"));
+    upgrade(&mut dev, 2);
+    upgrade(&mut dev, 3);
+    eventually("the feature level", || {
+        (get(dev.admin(1), "/admin/v1/members")?["feature_level"] == 5).then_some(())
+    });
+
+    baton(&dev, "maintenance on sim-* --reason switch --yes", true);
+    baton(&dev, "maintenance off sim-* --yes", false);
+    for (number, name) in names.into_iter().enumerate() {
+        assert_eq!(protections_of(&dev, name), ["fence"]);
+        let button = format!("/v1/machines/{number}/power");
+        exchange(dev.control(), "PUT", &button, r#"{"state": "on"}"#).unwrap();
+        eventually("power sync to switch the machine off", || {
+            (dev.machine(name)["power"] == "off").then_some(())
+        });
+    }
+    eventually("the start", || fence(&dev, 1, NAME, "on").then_some(()));
+    assert_eq!(dev.machine(NAME)["power"], "on");
+    dev.stop();
 }

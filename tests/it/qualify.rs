@@ -292,6 +292,37 @@ fn refusals_change_nothing_and_a_power_off_wins() {
 
 #[test]
 #[ignore = "slow"]
+fn other_operations_leave_a_machine_alone_while_it_is_qualified() {
+    let site = Site::start("1");
+    let farm = site.farm(0, 1, "supermicro");
+    let name = site.enroll_machine(&farm, 0);
+    let (admin, path) = (site.dev.admin(1), "/admin/v1/bulk/off");
+    // An operation that is confirmed now, and whose turn comes during the qualification.
+    let as_of = get(admin, &format!("{path}?select={name}")).unwrap()["as_of"].take();
+    farm.inject(0, Fault::KeepsBootDevice).unwrap();
+    let mut command = site.command(&format!("{name} --level boot -y"));
+    let waiting = Running(command.spawn().unwrap());
+    site.node(&name, |node| node["power_state"] == "power on");
+
+    let body = json!({"select": name, "as_of": as_of}).to_string();
+    let (_, older) = crate::rolling::send(&[admin], 0, "POST", path, &body);
+    assert!(
+        older.contains("a qualification has taken the machine"),
+        "{older}"
+    );
+    let newer = site.dev.baton(1, &["release", "--erase", "--yes", &name]);
+    assert!(String::from_utf8_lossy(&newer.stdout).contains("it is being qualified"));
+    assert_eq!(view(&farm, "0")["power"], "on");
+
+    send_signal(waiting.0.id(), Signal::KILL).unwrap();
+    restored_node(&site, &name);
+    let node = get(admin, &format!("/admin/v1/nodes/{name}")).unwrap();
+    assert_eq!(node["protections"], json!([]));
+    assert!(!activity(&farm, 0).contains("erase"));
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_child_that_is_added_meanwhile_stays_on() {
     let site = Site::start("1");
     let farm = site.farm(0, 2, "supermicro");

@@ -91,6 +91,7 @@ fn users_have_the_rights_of_their_roles_at_all_conductors_until_they_are_revoked
     for line in ["edit * --set description=x", "release * --erase"] {
         site.refuses("slurm", &format!("{line} --yes"), "denied");
     }
+    site.refuses("rita", "release * --erase --dry-run", "denied");
     site.refuses("slurm", "user add eve --role admin", "denied");
     site.refuses("rita", "user list", "administrators");
 

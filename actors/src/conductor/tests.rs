@@ -292,6 +292,34 @@ async fn the_lease_lets_only_the_announced_command_leave() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_start_that_waits_in_the_pool_yields_to_a_newer_lockout() {
+    use baton_model::command::EditNode;
+    use baton_model::node::edit::NodeEdit;
+    use baton_model::node::protection::ProtectionKind::Lockout;
+    local(async {
+        let (world, node, first) = World::with_one_of_each().await;
+        world
+            .machines
+            .with("10.0.0.1", |machine| machine.power = PowerReading::Off);
+        first.bmc.hold_writes(true);
+        first.power(node, PowerRequest::On).await.expect("taken");
+        let record = world.record(node);
+        let write = record.intent.as_ref().and_then(|i| i.write.clone());
+        let write = write.expect("announced");
+        let (command, session) = (write.command, write.session);
+        let call = Call::Send { command, session };
+        assert!(first.shared.lease.may_send(node, record.epoch, &call));
+        world.cluster.commit(Command::NodeEdit(EditNode {
+            node,
+            expect: None,
+            edits: vec![NodeEdit::Protect((Lockout, None))],
+        }));
+        assert!(!first.shared.lease.may_send(node, record.epoch, &call));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn nodes_follow_ownership_and_a_lost_feed_costs_nothing() {
     local(async {
         let world = World::new();

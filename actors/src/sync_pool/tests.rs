@@ -142,7 +142,9 @@ impl Bench {
 
     async fn report(&mut self) -> Report {
         let report = tokio::time::timeout(TIMEOUT, self.reports.recv()).await;
-        report.expect("a report in time").expect("the asker lives")
+        report
+            .expect("a report in time")
+            .expect("the initiator lives")
     }
 }
 

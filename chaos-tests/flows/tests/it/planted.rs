@@ -11,9 +11,11 @@ use baton_model::machine::{
     AgentCall, BmcCommand, Call, Flow, Network, PowerAction, ProvisionCall,
 };
 use baton_model::node::power::PowerState;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
+use baton_model::port::node::NodeRequest;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Bug {
@@ -44,9 +46,34 @@ pub(crate) enum Bug {
     SetPasswordTwice,
     /// Breaking the node's lock does not end the operation that held the lock.
     BreakLeavesState,
+    /// A request that can start the machine ends this protection.
+    RequestLifts(ProtectionKind),
+    /// The end of one protection ends all that show as maintenance.
+    LiftEndsAll,
+    /// The request of a fleet operation has no precondition.
+    DropGuard,
+    /// Running work does not learn of a maintenance.
+    HideMaintenance,
+    /// Power sync reads no machine in maintenance.
+    SkipReadInMaintenance,
+    /// A power-on counts as sent, and is never sent.
+    DropStart,
 }
 
 impl Bug {
+    /// Returns the protection that this request ends by mistake.
+    pub(crate) fn lifts(self, request: &NodeRequest) -> Option<ProtectionKind> {
+        let starts = match request.inner() {
+            NodeRequest::Power { request, .. } => request.target() == PowerState::On,
+            NodeRequest::Provision { verb, .. } => *verb != Verb::Manage,
+            _ => false,
+        };
+        match self {
+            Self::RequestLifts(kind) if starts => Some(kind),
+            _ => None,
+        }
+    }
+
     /// Returns the calls that reach the machine in place of `call`.
     pub(crate) fn calls(self, call: &Call, machine: &Machine, node: &NodeRecord) -> Vec<Call> {
         let mut changed = call.clone();
@@ -60,6 +87,7 @@ impl Bug {
                 true
             }
             (Self::SkipTasks, Call::ReadTasks) => true,
+            (Self::SkipReadInMaintenance, Call::ReadPower) => node.maintenance && !node.is_locked(),
             (_, Call::Send { command, .. }) => match (self, &*command) {
                 (Self::SendJobTwice, BmcCommand::Job(_))
                 | (Self::SetPasswordTwice, BmcCommand::SetPassword(_)) => {
@@ -69,7 +97,8 @@ impl Bug {
                     *command = BmcCommand::Power(PowerAction::Cycle);
                     false
                 }
-                (Self::KeepMedium, BmcCommand::EjectMedia(_)) => true,
+                (Self::KeepMedium, BmcCommand::EjectMedia(_))
+                | (Self::DropStart, BmcCommand::Power(PowerAction::On)) => true,
                 (Self::NoRestart, BmcCommand::Power(PowerAction::Reset)) => {
                     machine.system(node) == System::Ramdisk
                 }

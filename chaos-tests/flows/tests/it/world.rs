@@ -22,6 +22,7 @@ use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, St
 use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::cleanup;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use baton_model::settings::NodeSettings;
@@ -91,7 +92,7 @@ pub(crate) struct World {
     owner: Session,
     core: NodeCore,
     bmc_session: Option<u32>,
-    wake: Mono,
+    pub(crate) wake: Mono,
     /// The node does not count as stable before this time.
     busy_until: Mono,
 }
@@ -285,7 +286,11 @@ impl World {
     // --- The core --------------------------------------------------------------------------------
 
     pub(crate) fn show_record(&mut self) {
-        self.step(Input::Record(self.node().clone()));
+        let mut record = self.node().clone();
+        if self.bug == Some(Bug::HideMaintenance) && record.maintenance {
+            NodeEdit::Lift(ProtectionKind::Maintenance).apply(Arc::make_mut(&mut record));
+        }
+        self.step(Input::Record(record));
     }
 
     fn step(&mut self, input: Input) {

@@ -1,14 +1,16 @@
 //! What fleet operations need from their conductor.
 
 use baton_model::hardware::Provided;
-use baton_model::ids::{NodeId, RequestId, WallMs};
-use baton_model::machine::CallResponse;
-use baton_model::node::edit::Refused;
+use baton_model::ids::{NodeId, RequestId, Revision, WallMs};
+use baton_model::machine::{BmcCommand, Call, CallResponse};
+use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::PasswordWork;
-use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::port::BoxFuture;
+use baton_model::port::console::{ConsoleRequest, ConsoleResponse};
+use baton_model::port::node::{NodeLive, NodeResponse};
 use baton_model::precondition::{Confirmation, Precondition};
 use baton_model::rollout::Guard;
 use baton_model::state::StateView;
@@ -18,8 +20,17 @@ use tokio::sync::futures::Notified;
 /// A request for one node. Its JSON values are those of the Bare Metal API, and can have passwords.
 #[derive(Clone)]
 pub enum Request {
-    /// A power change. A start waits for its turn in the rack.
-    Power(PowerRequest),
+    /// A power change. A start waits for its turn in the rack. The caller is `Operator` if the
+    /// operator has asked for the power of this very machine, and otherwise `Fleet`.
+    Power(PowerRequest, Caller),
+    /// One command to the BMC.
+    Command(BmcCommand),
+    /// A command that undoes an earlier one, and is therefore sent after an intervention too.
+    RestoreSetting(BmcCommand),
+    /// Edits of this revision of the record, which have no effect on the machine.
+    Edit(Revision, Vec<NodeEdit>),
+    /// Uses the serial console.
+    Console(ConsoleRequest),
     /// A provision verb with its arguments.
     Provision(Verb, Map<String, Value>),
     /// A JSON patch of `instance_info`.
@@ -64,12 +75,8 @@ pub enum Request {
     Password(PasswordWork),
     /// Runs power sync now.
     Sync,
-    /// Asks the BMC for the power state.
-    ReadPower,
-    /// Asks the BMC for the hardware.
-    ReadInventory,
-    /// Asks the BMC for the UUID of the machine.
-    ReadSystemUuid,
+    /// Reads from the BMC.
+    Ask(Call),
     /// Asks the node's conductor what it waits for.
     ReadLive,
     /// Compares the machine with a baseline.
@@ -94,8 +101,9 @@ impl Request {
     /// Only the emergency power-off is exempt. No kind can choose otherwise.
     pub(crate) fn precondition(&self, confirmed: Confirmation) -> Option<Precondition> {
         let is_power_off = match self {
-            Self::Power(request) => request.target() == PowerState::Off,
+            Self::Power(request, _) => request.target() == PowerState::Off,
             Self::Provision(..)
+            | Self::Command(_)
             | Self::SetInstance(_)
             | Self::EndMaintenance
             | Self::Lift(_)
@@ -118,9 +126,10 @@ impl Request {
             | Self::SetRack(_)
             | Self::Password(_)
             | Self::Sync
-            | Self::ReadPower
-            | Self::ReadInventory
-            | Self::ReadSystemUuid
+            | Self::RestoreSetting(_)
+            | Self::Edit(..)
+            | Self::Console(_)
+            | Self::Ask(_)
             | Self::ReadLive
             | Self::Compare { .. } => return None,
         };
@@ -140,9 +149,22 @@ pub enum Response {
     /// What the BMC has responded.
     Machine(Box<CallResponse>),
     /// For [`Request::ReadLive`].
-    WaitingFor(Option<Box<str>>),
+    Live(Box<NodeLive>),
+    /// For [`Request::Console`].
+    Console(ConsoleResponse),
     /// For [`Request::Compare`].
     Compared(Comparison),
+}
+
+impl From<NodeResponse> for Response {
+    fn from(response: NodeResponse) -> Self {
+        match response {
+            NodeResponse::Machine(response) => Self::Machine(response),
+            NodeResponse::Live(live) => Self::Live(Box::new(live)),
+            NodeResponse::Console(response) => Self::Console(response),
+            NodeResponse::Accepted | NodeResponse::Done | NodeResponse::Probed(_) => Self::Done,
+        }
+    }
 }
 
 /// The result of comparing a machine with a baseline.
@@ -175,6 +197,11 @@ pub trait Backend: Send + Sync {
 
     /// Returns a future that ends at the next change of this node after this call, or earlier.
     fn changed(&self, node: NodeId) -> Notified<'_>;
+
+    /// Whether [`Self::send`] only checks a request. The runner then stops at the first request.
+    fn is_dry_run(&self) -> bool {
+        false
+    }
 
     /// Checks the caller's permission, carries out the request, and writes the audit log.
     fn send(

@@ -4,6 +4,7 @@ use crate::backend::{Request, Response};
 use crate::retry::Retries;
 use baton_model::ids::WallMs;
 use baton_model::node::edit::Refused;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Stage;
@@ -55,8 +56,8 @@ pub type Next<S> = Result<Step<S>, Failure>;
 pub enum Step<S> {
     /// Send the request, and enter the stage when it is accepted.
     Send(Request, S),
-    /// Send a request that changes nothing, and decide again with [`View::response`].
-    Read(Request),
+    /// Send a request whose response is its result, and decide again with [`View::response`].
+    Ask(Request),
     /// Decide again when the node changes, or in a minute. The text is reported as progress.
     Wait(Option<&'static str>),
     /// Enter the stage.
@@ -68,13 +69,14 @@ pub enum Step<S> {
 }
 
 /// What a kind decides from.
+#[derive(Clone, Copy)]
 pub struct View<'a> {
     pub(crate) state: &'a ClusterState,
     pub(crate) node: &'a NodeRecord,
     pub(crate) now: WallMs,
     /// The time in this stage.
     pub(crate) elapsed: Duration,
-    /// The response to the [`Step::Read`] just before.
+    /// The response to the [`Step::Ask`] just before.
     pub(crate) response: Option<&'a Response>,
     /// Whether the operation is a rollout that starts no machines now.
     pub(crate) is_halted: bool,
@@ -105,7 +107,9 @@ impl View<'_> {
     /// Waits for an [`activity`](Self::activity). The node's conductor enforces its timeouts, so
     /// this needs no deadline.
     pub(crate) fn wait_for<S>(&self, activity: &'static str) -> Next<S> {
-        if self.node.maintenance && self.node.provision_state.is_waiting() {
+        let state = self.node.provision_state;
+        let restarts = matches!(state, ProvisionState::Rescuing | ProvisionState::Unrescuing);
+        if self.node.maintenance && (state.is_waiting() || restarts) {
             return Err(format!("it is in maintenance, which pauses the {activity}").into());
         }
         Ok(Step::Wait(Some(activity)))
@@ -120,11 +124,13 @@ impl View<'_> {
     }
 }
 
-/// Leaves a machine in maintenance alone.
+/// Leaves a machine alone that is in maintenance or being qualified.
 pub(crate) fn check_in_service(node: &NodeRecord) -> Result<(), Failure> {
     if node.maintenance {
         let reason = node.maintenance_reason.as_deref().unwrap_or("no reason");
         return Err(Failure::skipped(format!("it is in maintenance: {reason}")));
+    } else if node.is_protected_by(ProtectionKind::Qualification) {
+        return Err(Failure::skipped("it is being qualified"));
     }
     Ok(())
 }
@@ -136,22 +142,23 @@ pub struct Failure {
     pub text: String,
     /// Whether it counts towards the failure limit.
     pub(crate) is_counted: bool,
+    /// That of the refused request, or else 500.
+    status: u16,
 }
 
 impl Failure {
     /// The machine was left alone, which says nothing about the others.
     pub fn skipped(text: impl Into<String>) -> Self {
         Self {
-            text: text.into(),
             is_counted: false,
+            ..text.into().into()
         }
     }
 }
 
 impl From<String> for Failure {
     fn from(text: String) -> Self {
-        let is_counted = true;
-        Self { text, is_counted }
+        Refused::new(500, text).into()
     }
 }
 
@@ -163,6 +170,16 @@ impl From<&str> for Failure {
 
 impl From<Refused> for Failure {
     fn from(refused: Refused) -> Self {
-        refused.text.into_string().into()
+        Self {
+            text: refused.text.into(),
+            is_counted: true,
+            status: refused.status,
+        }
+    }
+}
+
+impl From<Failure> for Refused {
+    fn from(failure: Failure) -> Self {
+        Self::new(failure.status, failure.text)
     }
 }

@@ -6,6 +6,7 @@
 //! | [`runner`] | carries that out, with the precondition, retries and progress |
 //! | [`bulk`] | paces an operation that runs for a client, and reports to that client |
 //! | [`rollouts`] | paces the operations that the cluster stores |
+//! | [`qualify`] | tests one machine, with a sequence of kinds |
 //! | [`backend`] | the requests, and the trait through which the API serves them |
 
 pub mod backend;
@@ -13,6 +14,8 @@ pub mod bulk;
 mod compat;
 pub mod kind;
 pub mod kinds;
+mod preview;
+pub mod qualify;
 pub mod retry;
 pub mod rollouts;
 pub mod runner;

@@ -10,7 +10,7 @@ use baton_model::ids::{NodeId, RequestId};
 use baton_model::level::Feature;
 use baton_model::node::edit::Refused;
 use baton_model::node::record::NodeRecord;
-use baton_model::precondition::Confirmation;
+use baton_model::precondition::{Confirmation, Precondition};
 use baton_model::rollout::{Guard, Machine, Status, Transition};
 use baton_model::state::ClusterState;
 use std::sync::Arc;
@@ -50,6 +50,9 @@ pub(crate) enum Origin {
         machine: Machine,
         is_retrying: Arc<AtomicBool>,
     },
+    /// Its own power-offs and failed cleanings are interventions too. So each of its steps is
+    /// confirmed anew, for the record on which the step is decided.
+    Qualification,
 }
 
 /// The runner of one machine.
@@ -89,7 +92,7 @@ impl Runner {
     ) -> Result<Option<K::Stage>, Failure> {
         // All attempts have one id, so at most one of them takes effect.
         let id = match &self.origin {
-            Origin::Client { .. } => self.backend.request_id(),
+            Origin::Client { .. } | Origin::Qualification => self.backend.request_id(),
             Origin::Rollout { machine, .. } => machine.id.request(machine.stage),
         };
         let since = Instant::now();
@@ -100,10 +103,15 @@ impl Runner {
         };
         let (mut retry, mut is_retry, mut response) = (Retry::new(K::RETRIES), false, None);
         loop {
-            let changed = self.backend.changed(node);
+            let (changed, confirmed) = (self.backend.changed(node), self.confirmation(node));
             let (request, next) = match self.decide(node, kind, &stage, since, response.take())? {
+                Step::Send(request, _) if self.backend.is_dry_run() => {
+                    self.send_unguarded(node, request).await?;
+                    return Ok(None);
+                }
+                Step::Wait(_) if self.backend.is_dry_run() => return Ok(None),
                 Step::Send(request, next) => (request, Some(next)),
-                Step::Read(request) => (request, None),
+                Step::Ask(request) => (request, None),
                 Step::Wait(activity) => {
                     self.wait(
                         K::outlasts_client(&stage),
@@ -123,13 +131,13 @@ impl Runner {
                 Step::Done => return Ok(None),
             };
             let (guard, began) = (
-                self.guard::<K>(node, &request, next.as_ref())?,
+                self.guard::<K>(node, request.precondition(confirmed), next.as_ref())?,
                 Instant::now(),
             );
             let refused = match self.send::<K>(node, id.clone(), guard, request).await {
                 Ok(_) if next.is_some() => return self.barrier(OUTAGE).await.map(|()| next),
-                Ok(read) => {
-                    response = Some(read);
+                Ok(result) => {
+                    response = Some(result);
                     continue;
                 }
                 Err(refused) => refused,
@@ -148,6 +156,14 @@ impl Runner {
                 self.report(&format!("waiting: {refused}"));
             }
         }
+    }
+
+    fn confirmation(&self, node: NodeId) -> Confirmation {
+        let Origin::Qualification = self.origin else {
+            return self.confirmed;
+        };
+        let state = self.backend.state().read();
+        state.confirm(state.node(node).map(Arc::as_ref), self.confirmed.at)
     }
 
     fn decide<K: Kind>(
@@ -179,6 +195,7 @@ impl Runner {
                 // A late request or another driver has ended the stage.
                 rollouts.machine(machine.id) != Some(machine)
             }
+            Origin::Qualification => false,
         };
         if is_cancelled {
             return Err("cancelled".into());
@@ -191,10 +208,10 @@ impl Runner {
     fn guard<K: Kind>(
         &self,
         node: NodeId,
-        request: &Request,
+        precondition: Option<Precondition>,
         next: Option<&K::Stage>,
     ) -> Result<Option<Guard>, Failure> {
-        let Some(precondition) = request.precondition(self.confirmed) else {
+        let Some(precondition) = precondition else {
             return Ok(None);
         };
         let state = self.backend.state().read();
@@ -212,6 +229,7 @@ impl Runner {
                 from: machine.stage,
                 to,
             }),
+            Origin::Qualification => None,
         };
         let guard = Guard {
             precondition,
@@ -275,7 +293,7 @@ impl Runner {
         }
         let Some(activity) = activity else { return };
         let reason = match self.send_unguarded(node, Request::ReadLive).await {
-            Ok(Response::WaitingFor(reason)) => reason,
+            Ok(Response::Live(live)) => live.waiting_for,
             other => other.err().map(|refused| refused.text),
         };
         let reason = reason.map_or_else(String::new, |reason| format!(": {reason}"));
@@ -321,7 +339,7 @@ impl Runner {
             .ok_or(DELETED)?)
     }
 
-    async fn barrier(&self, limits: Retries) -> Result<(), Failure> {
+    pub(crate) async fn barrier(&self, limits: Retries) -> Result<(), Failure> {
         Ok(Retry::new(limits).run(|| self.backend.barrier()).await?)
     }
 }

@@ -92,6 +92,13 @@ pub fn apply(
     Applied { reply, changes }
 }
 
+/// Returns the reply that a command would get now. It changes only this copy of the state.
+#[must_use]
+pub fn dry_run(mut copy: ClusterState, at: WallMs, command: Command) -> Reply {
+    let mut entry = Entry::outside_the_log(&mut copy, at);
+    entry.run(command).unwrap_or_else(Reply::Refused)
+}
+
 mod bios_registry;
 mod conductors;
 mod corrections;
@@ -114,6 +121,20 @@ struct Entry<'a> {
     /// The number of objects (records other than nodes) that this log entry has created so far. The
     /// count makes the serial number of each new object unique; see `next_serial`.
     made: u64,
+}
+
+impl<'a> Entry<'a> {
+    fn outside_the_log(state: &'a mut ClusterState, at: WallMs) -> Self {
+        Self {
+            state,
+            position: LogIndex(0).into(),
+            at,
+            by: ConductorId(0),
+            user: None,
+            changes: Vec::new(),
+            made: 0,
+        }
+    }
 }
 
 impl Entry<'_> {
@@ -844,15 +865,9 @@ pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
         );
         // These changes affect only the node record, so an empty `ClusterState` is enough to apply
         // them.
-        let entry = Entry {
-            state: &mut ClusterState::default(),
-            position: LogIndex(0).into(),
-            at: node.provision_updated_at.unwrap_or(node.created_at),
-            by: ConductorId(0),
-            user: None,
-            changes: Vec::new(),
-            made: 0,
-        };
+        let mut empty = ClusterState::default();
+        let at = node.provision_updated_at.unwrap_or(node.created_at);
+        let entry = Entry::outside_the_log(&mut empty, at);
         let nobody = Session {
             conductor: entry.by,
             incarnation: Incarnation(0),

@@ -210,7 +210,8 @@ features! {
     }
     // Since baton 0.5.0.
     5 => {
-        /// A node stores its protections as a set, and Metal3 is a caller of its own.
+        /// A node stores its protections as a set. Metal3 and fleet operations are callers of
+        /// their own.
         Protections,
     }
 }

@@ -6,6 +6,7 @@
 use crate::driver::python::flag;
 use crate::ids::WallMs;
 use crate::node::edit::Refused;
+use crate::node::protection::ProtectionKind;
 use crate::node::provision::ProvisionState::{Active, Available, DeployFailed, Deploying, Error};
 use crate::node::record::{Interventions, NodeRecord};
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,8 @@ impl Precondition {
             "the node has got an instance"
         } else if node.protected && is_new(last.protection) {
             "the node was protected"
+        } else if node.has_qualification() && is_new(last.protection) {
+            "a qualification has taken the machine"
         } else {
             return Ok(());
         };
@@ -92,6 +95,11 @@ impl NodeRecord {
         self.instance_uuid.is_some() || !state.is_vacant() || matches!(state, DeployFailed | Error)
     }
 
+    /// Whether the stored protections have a qualification. They have none below feature level 5.
+    fn has_qualification(&self) -> bool {
+        self.protections.is_some() && self.is_protected_by(ProtectionKind::Qualification)
+    }
+
     /// Records the interventions that lead from `old` to this record. A power-off is recorded when
     /// its request is accepted, because the machine may be off already.
     pub fn note_interventions(&mut self, old: &Self, position: u64) {
@@ -109,7 +117,8 @@ impl NodeRecord {
         {
             self.interventions.maintenance = position;
         }
-        if self.protected && !old.protected {
+        let is_qualified = self.has_qualification() && !old.has_qualification();
+        if self.protected && !old.protected || is_qualified {
             self.interventions.protection = position;
         }
     }

@@ -105,6 +105,11 @@ impl Saved {
         serde_json::from_value(saved).ok()
     }
 
+    /// Whether a qualification may have changed the machine, and has not restored it yet.
+    pub(crate) fn has_machine(node: &NodeRecord) -> bool {
+        Self::of(node).is_some_and(|saved| saved.machine.is_some())
+    }
+
     /// Returns the edit that stores it.
     #[must_use]
     pub fn edit(&self) -> NodeEdit {
@@ -128,7 +133,7 @@ pub(crate) fn check_keeps_machine(
 ) -> Result<(), Refused> {
     let is_cleaning = matches!(old.provision_state, Cleaning | CleanWait);
     if (old.maintenance && old.fault.is_none() && !is_cleaning)
-        || Saved::of(old).is_none_or(|saved| saved.machine.is_none())
+        || !Saved::has_machine(old)
         || new.is_some_and(|new| fingerprint(new) == fingerprint(old))
     {
         return Ok(());

@@ -27,6 +27,8 @@ pub struct BulkPreview {
     /// What `release` does to the disks, with the nodes for which it holds. Since 0.4.0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<FailureCause>,
+    /// The nodes for which the action would fail at once, by cause. Since 0.5.0.
+    pub refusals: Option<Vec<FailureCause>>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -76,6 +78,10 @@ pub struct BulkRequest {
     /// For power actions: treat named machines like those of a pattern or a filter. Since 0.5.0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_protected: bool,
+    /// Only check the first request for each machine, with the caller's permissions. Not for
+    /// `deploy` and the emergency actions. Since 0.5.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
     #[serde(default = "default_at_once")]
     pub at_once: usize,
     /// After more failures than this, no further machine is started.
@@ -97,6 +103,7 @@ impl BulkRequest {
             edit: None,
             protection: None,
             skip_protected: false,
+            dry_run: false,
             at_once: default_at_once(),
             failures: default_failures(),
         }

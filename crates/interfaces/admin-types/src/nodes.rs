@@ -48,6 +48,11 @@ pub struct Node {
     /// Since 0.5.0.
     #[serde(default)]
     pub protections: Vec<Protection>,
+    /// Why an operator's request for this node would be refused now. The keys are bulk actions,
+    /// such as `on` and `deploy`, and the provision targets `manage`, `inspect`, `abort`, `unhold`
+    /// and `active`. Since 0.5.0.
+    #[serde(default)]
+    pub refusals: std::collections::BTreeMap<String, String>,
 }
 
 /// A reason to leave a machine alone.

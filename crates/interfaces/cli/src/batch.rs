@@ -30,6 +30,24 @@ impl AdminClient {
         Outcome::of(&summary).report(print)
     }
 
+    /// Has the conductor check the first request for each machine, and puts the refusals into the
+    /// preview. A conductor before 0.5.0 cannot do that.
+    pub(super) async fn check_bulk(
+        &self,
+        path: &str,
+        body: wire::BulkRequest,
+        preview: &mut wire::BulkPreview,
+    ) -> Result<(), ClientError> {
+        if let Some(refusals) = &mut preview.refusals {
+            let body = wire::BulkRequest {
+                dry_run: true,
+                ..body
+            };
+            *refusals = self.follow_bulk(path, &body, &|_| {}).await?.causes;
+        }
+        Ok(())
+    }
+
     /// Starts a bulk action, prints its progress and each failure, and returns its last line.
     pub(super) async fn follow_bulk(
         &self,
@@ -87,6 +105,27 @@ pub(super) fn describe(wire::FailureCause { cause, nodes }: &wire::FailureCause)
     }
     let (text, names) = (display_text(cause), names.join(" "));
     format!("{:>5}  {text}\n       {names}", nodes.len())
+}
+
+/// Describes the machines of a preview that would fail; empty if there are none.
+pub(super) fn refusals(preview: &wire::BulkPreview) -> String {
+    let causes = Vec::from_iter(preview.refusals.iter().flatten().map(describe));
+    if causes.is_empty() {
+        return String::new();
+    }
+    format!("These would fail:\n{}", causes.join("\n"))
+}
+
+/// Ends a dry run, with an error if a machine would fail.
+pub(super) fn end_dry_run(preview: &wire::BulkPreview) -> Result<(), ClientError> {
+    let causes = preview.refusals.iter().flatten();
+    match causes.map(|cause| cause.nodes.len()).sum::<usize>() {
+        0 => Ok(()),
+        failed => Err(ClientError::new(format!(
+            "{failed} of {} machines would fail",
+            preview.matching
+        ))),
+    }
 }
 
 /// How many machines have succeeded and failed.

@@ -2,7 +2,7 @@
 //! remove. Each previews a bulk action, asks, and follows it.
 
 use super::args::{AdminArgs, FormatArgs, names};
-use super::batch::describe;
+use super::batch::{describe, end_dry_run, refusals};
 use super::power::question_of;
 use super::render;
 use super::screen::{ask, ask_hidden, password_in};
@@ -21,7 +21,7 @@ pub struct Selection {
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// Show the selected machines, and change nothing.
+    /// Show the selected machines, check the first request for each, and change nothing.
     #[arg(long)]
     dry_run: bool,
     /// Do not ask. Without a terminal, a command that would ask fails without this.
@@ -42,7 +42,8 @@ pub struct Selection {
 /// Commands that change nodes.
 #[derive(Debug, Subcommand)]
 pub enum LifecycleCommand {
-    /// Set or end maintenance. In maintenance, baton neither switches nor deploys a machine.
+    /// Set or end maintenance. In maintenance, baton deploys no machine, and switches one only for
+    /// a request that names it.
     Maintenance {
         /// Whether to set or to end it.
         #[arg(value_parser = ["on", "off"])]
@@ -146,14 +147,6 @@ fn assignment(text: &str) -> Result<Value, String> {
     Ok(json!({"op": "add", "path": pointer(field), "value": value}))
 }
 
-fn password(file: Option<PathBuf>, question: &str) -> Result<String, ClientError> {
-    let missing = || ClientError::new("without a terminal, the password needs --password-file");
-    file.map_or_else(
-        || ask_hidden(question).ok_or_else(missing),
-        |file| password_in(&file),
-    )
-}
-
 /// From how many machines a command asks.
 #[derive(Clone, Copy)]
 enum Asks {
@@ -205,8 +198,8 @@ impl LifecycleCommand {
                 password_file,
                 ..
             } => {
-                let ask = || password(password_file, "Password for the user `rescue`:");
-                body.rescue_password = (!machines.dry_run).then(ask).transpose()?;
+                let question = "Password for the user `rescue`:";
+                body.rescue_password = Some(machines.password(password_file, question)?);
                 (
                     machines,
                     "rescue",
@@ -229,10 +222,10 @@ impl LifecycleCommand {
                         .map(|field| json!({"op": "remove", "path": pointer(field)})),
                 );
                 let moved = |address| {
-                    let password = password(password_file, "Password of the BMC:")?;
+                    let password = machines.password(password_file, "Password of the BMC:")?;
                     Ok::<_, ClientError>(wire::MovedBmc { address, password })
                 };
-                let bmc = bmc.filter(|_| !machines.dry_run).map(moved).transpose()?;
+                let bmc = bmc.map(moved).transpose()?;
                 body.edit = Some(wire::EditRequest { patch: set, bmc });
                 (machines, "edit", "edit", ForSeveral)
             }
@@ -254,6 +247,16 @@ impl LifecycleCommand {
 }
 
 impl Selection {
+    /// Reads a password, or asks for it. A dry run needs none.
+    fn password(&self, file: Option<PathBuf>, question: &str) -> Result<String, ClientError> {
+        let missing = || ClientError::new("without a terminal, the password needs --password-file");
+        match file {
+            _ if self.dry_run => Ok("dry run".to_owned()),
+            Some(file) => password_in(&file),
+            None => ask_hidden(question).ok_or_else(missing),
+        }
+    }
+
     async fn run(
         self,
         action: &str,
@@ -274,7 +277,7 @@ impl Selection {
             select: select.clone(),
             limit,
         };
-        let preview: wire::BulkPreview = operator.fetch(&with_query(&path, &query)).await?;
+        let mut preview: wire::BulkPreview = operator.fetch(&with_query(&path, &query)).await?;
         preview.warning.as_deref().inspect(|text| warn(text));
         if preview.matching == 0 {
             return Err(ClientError::new(format!("no node matches `{select}`")));
@@ -286,20 +289,28 @@ impl Selection {
             .map(describe)
             .collect::<Vec<_>>()
             .join("\n");
+        (body.select, body.as_of) = (select, preview.as_of);
         if self.dry_run {
+            operator.check_bulk(&path, body, &mut preview).await?;
             let names = preview.names.iter().map(display_text);
             let lines = names.chain([
                 effects,
+                refusals(&preview),
                 format!("{what}: {count} machines; nothing was changed"),
             ]);
             let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
             print(&self.form.either(&preview, lines.join("\n")));
-            return Ok(());
+            return end_dry_run(&preview);
         }
         if !self.yes && count >= asks as usize {
             let names = || render::names(&preview.names, count as u64);
             let shown = if effects.is_empty() { names() } else { effects };
-            match ask(&format!("{shown}\n{}", question_of(what, &preview))) {
+            let shown = format!("{shown}\n{}", refusals(&preview));
+            match ask(&format!(
+                "{}\n{}",
+                shown.trim_end(),
+                question_of(what, &preview)
+            )) {
                 Some(true) => body.digest = Some(preview.digest),
                 Some(false) => return Err(ClientError::new("nothing was changed")),
                 None => {
@@ -309,7 +320,6 @@ impl Selection {
                 }
             }
         }
-        (body.select, body.as_of) = (select, preview.as_of);
         (body.at_once, body.failures) = (self.at_once, self.failures);
         operator
             .run_bulk(&path, &body, self.form.output(print))

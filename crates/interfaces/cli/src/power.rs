@@ -6,7 +6,7 @@
 //! affect.
 
 use super::args::{Output, names};
-use super::batch::Outcome;
+use super::batch::{Outcome, end_dry_run, refusals};
 use super::compat::is_unknown_path;
 use super::nodes::Node;
 use super::status::display_text;
@@ -124,7 +124,7 @@ impl PowerArgs {
         }
         if self.dry_run {
             let names: Vec<String> = preview.names.iter().map(display_text).collect();
-            print(&names.join("\n"));
+            print(format!("{}\n{}", names.join("\n"), refusals(preview)).trim_end());
             print(&format!("{count} machines; nothing was changed"));
             return Ok(false);
         }
@@ -202,10 +202,20 @@ impl AdminClient {
         {
             return self.power_by_node(&args, print, warn).await;
         }
-        let preview = parse(&self.checked(status, preview)?)?;
+        let mut preview: wire::BulkPreview = parse(&self.checked(status, preview)?)?;
+        let body = || wire::BulkRequest {
+            without_majority: args.without_majority,
+            skip_protected: args.skip_protected,
+            at_once: args.at_once,
+            failures: args.failures,
+            ..wire::BulkRequest::new(args.selector())
+        };
+        if args.dry_run && !args.emergency {
+            self.check_bulk(&path, body(), &mut preview).await?;
+        }
         if !args.review(self, &preview, print, warn)? {
             out.result(&preview);
-            return Ok(());
+            return end_dry_run(&preview);
         }
         // The digest identifies the list of machines in the preview. If the request has a digest,
         // the conductor acts only if the selector still matches exactly those machines. That
@@ -215,11 +225,7 @@ impl AdminClient {
         let body = wire::BulkRequest {
             digest: is_confirmed.then_some(preview.digest),
             as_of: preview.as_of,
-            without_majority: args.without_majority,
-            skip_protected: args.skip_protected,
-            at_once: args.at_once,
-            failures: args.failures,
-            ..wire::BulkRequest::new(args.selector())
+            ..body()
         };
         let summary = self.follow_bulk(&path, &body, print).await?;
         out.result(&summary);

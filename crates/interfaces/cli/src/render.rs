@@ -49,6 +49,12 @@ pub(super) fn fleet(
     let kinds = [&summary.power_state, &summary.provision_state].map(counts);
     let kinds = kinds.iter().filter(|kinds| !kinds.is_empty());
     lines.extend(kinds.map(|kinds| format!("            {kinds}")));
+    if summary.maintenance > 0 {
+        lines.push(format!(
+            "            {} in maintenance (selector `maintenance=yes`; `baton maintenance off NAME` ends it)",
+            summary.maintenance
+        ));
+    }
     let (up, all) = (up.count(), conductors.len());
     lines.push(
         if conductors.iter().any(|one| one.status == Some(Unknown)) {
@@ -153,6 +159,11 @@ pub(super) fn node(
             "protection",
             format!("{kind}{holder} since {since}{reason}. {}", protection.help),
         );
+    }
+    for (action, name) in [("on", "cannot start"), ("deploy", "cannot deploy")] {
+        if let Some(refusal) = node.refusals.get(action) {
+            line(name, display_text(refusal));
+        }
     }
     if record["retired"] == true {
         line("retired", format!("yes{}", reason("retired_reason")));

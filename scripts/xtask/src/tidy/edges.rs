@@ -100,7 +100,15 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     ("baton-load", &[]),
     ("baton-xtask", &["baton-model", "baton-config"]),
-    ("baton-flows", &["baton-model", "baton-engine"]),
+    (
+        "baton-flows",
+        &[
+            "baton-model",
+            "baton-engine",
+            "baton-fleet",
+            "baton-admin-types",
+        ],
+    ),
     ("baton", EVERY_LAYER),
     ("baton-chaos-tests", EVERY_LAYER),
 ];

@@ -1,13 +1,14 @@
 //! Stands in for the two APIs, and for the programs that call them. It only translates: every
 //! decision is left to `model`, `engine` and `fleet`.
 
-use super::backend::{FleetOperation, Responder, Sent};
+use super::backend::{Conductor, FleetOperation, Responder, Sent};
 use super::events::Event;
 use super::site::{Backup, Pending, Site};
+use crate::planted::Bug;
 use crate::world::NODE;
 use baton_admin_types::BulkRequest;
-use baton_fleet::backend::Request;
-use baton_fleet::kinds::{Action, deploy, emergency};
+use baton_fleet::backend::{Request, Response};
+use baton_fleet::kinds::{Action, Arguments, deploy, emergency};
 use baton_flows::nodes::instance_info;
 use baton_flows::requests::{object, power, provision, rescue, verb, with_steps};
 use baton_model::command::{Command, Refusal, Reply};
@@ -16,7 +17,7 @@ use baton_model::ids::RequestId;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
-use baton_model::node::verdict::{self, Asker, Verdict, decide};
+use baton_model::node::verdict::{self, Initiator, Verdict, decide};
 use baton_model::port::node::NodeRequest;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -27,6 +28,7 @@ const KEY: &str =
 impl Site<'_> {
     /// Does what begins the event.
     pub(super) fn begin(&mut self, event: Event) {
+        let is_qualifying = self.is_qualifying();
         let (node, world) = (self.now.world.node().clone(), &mut self.now.world);
         match event {
             Event::Named(action) => self.start(event, action, &node.label()),
@@ -47,6 +49,12 @@ impl Site<'_> {
             Event::Resume => {
                 self.commit(Command::Corrections(CorrectionsCommand::Resume(vec![NODE])))
             }
+            // A conductor runs only one qualification of a node.
+            Event::Qualify if is_qualifying => {}
+            Event::Qualify => {
+                let operation = FleetOperation::qualify(self.conductor());
+                self.operations.push((event, operation));
+            }
             Event::BreakLock => world.break_lock(),
             Event::NovaPower(request) if node.provision_state.is_deployed() => {
                 self.ask(event, power(request, Caller::Compute));
@@ -65,7 +73,7 @@ impl Site<'_> {
             // baremetal-operator: `Adopt` ends a maintenance without a fault, and then
             // `manageHostPower` restores `online`.
             Event::Metal3 if node.provision_state == ProvisionState::Active => {
-                let verdict = decide(&node, Asker::Program, verdict::Action::EndMaintenance);
+                let verdict = decide(&node, Initiator::Program, verdict::Action::EndMaintenance);
                 if node.maintenance && node.fault.is_none() && verdict == Verdict::Go {
                     world.edit(vec![maintenance(false, None)]);
                 }
@@ -86,7 +94,7 @@ impl Site<'_> {
             Event::FailingStep => world.machine.fail_at("deploy.erase_devices_metadata"),
             Event::Takeover => {
                 world.take_over();
-                self.lose_requests();
+                self.change_conductor();
             }
             Event::Backup => {
                 let (state, promises) = (world.state.clone(), self.now.judge.promises);
@@ -99,14 +107,23 @@ impl Site<'_> {
                 world.restore(&backup.state);
                 let node = backup.state.node(NODE).expect("the node exists");
                 self.now.judge.restored(backup.promises, node);
-                self.lose_requests();
+                self.change_conductor();
             }
         }
     }
 
-    fn lose_requests(&mut self) {
+    fn conductor(&mut self) -> Arc<Conductor> {
+        self.now.requests += 1;
+        Conductor::new(&self.now.world, self.now.requests)
+    }
+
+    /// A new conductor has none of the requests and operations of the former one.
+    fn change_conductor(&mut self) {
         self.operations.clear();
         self.pending.clear();
+        let restoration = FleetOperation::restore_settings(self.conductor(), self.node());
+        self.operations
+            .extend(restoration.map(|one| (Event::Qualify, one)));
     }
 
     fn start(&mut self, event: Event, action: Action, selector: &str) {
@@ -128,10 +145,8 @@ impl Site<'_> {
             let wanted = deploy::parse(&serde_json::from_value(image).expect("a request"));
             deploy::Deploy::new(Arc::new(wanted.expect("a deployment")), provided, false)
         });
-        self.now.requests += 1;
-        let conductor = (&self.now.world.state, self.wall(), provided);
         let operation =
-            FleetOperation::start(action, (request, deploy), conductor, self.now.requests);
+            FleetOperation::start(self.conductor(), action, Arguments { request, deploy });
         self.operations.push((event, operation));
     }
 
@@ -154,6 +169,9 @@ impl Site<'_> {
             event,
             responder,
         });
+        if let Some(kind) = self.now.world.bug.and_then(|bug| bug.lifts(&request)) {
+            self.now.world.edit(vec![NodeEdit::Lift(kind)]);
+        }
         self.now.world.request_as(caller, id, request);
     }
 
@@ -166,13 +184,31 @@ impl Site<'_> {
     /// listed here.
     pub(super) fn serve(&mut self, event: Event, sent: Sent) {
         let responder = Some(sent.responder);
-        let edit = |site: &mut Self, edit| match site.now.world.edit(vec![edit]) {
+        let bug = self.now.world.bug;
+        let guard = sent.guard.filter(|_| bug != Some(Bug::DropGuard));
+        let edits = |site: &mut Self, edits| match site.now.world.edit(edits) {
             Reply::Done { .. } => Ok(()),
             Reply::Refused(Refusal::Rule(refused)) => Err(refused),
             Reply::Refused(_) => Err(Refused::locked(NODE, "conductor")),
         };
+        let edit = |site: &mut Self, edit| edits(site, vec![edit]);
         let work = match sent.request {
-            Request::Power(request) => Ok(NodeRequest::PacedPower((request, None))),
+            Request::Power(request, Caller::Operator) => {
+                Ok(NodeRequest::PacedPower((request, None)))
+            }
+            Request::Power(request, caller) => Ok(power(request, caller)),
+            Request::Command(command) | Request::RestoreSetting(command) => {
+                Ok(NodeRequest::Command(command))
+            }
+            Request::Ask(call) => Ok(NodeRequest::Ask(call)),
+            Request::ReadLive => Ok(NodeRequest::Inspect),
+            Request::Edit(revision, all) if revision == self.node().revision => {
+                Err(edits(self, all))
+            }
+            Request::Edit(..) => Err(Err(Refused::new(409, "the node was changed"))),
+            Request::Lift(_) if bug == Some(Bug::LiftEndsAll) => {
+                Err(edit(self, maintenance(false, None)))
+            }
             Request::EmergencyOff => Ok(power(PowerRequest::Off, Caller::Emergency)),
             Request::Provision(Verb::Rescue, _) => Ok(rescue()),
             Request::Provision(verb, mut arguments) => {
@@ -185,7 +221,7 @@ impl Site<'_> {
             Request::EndMaintenance => {
                 let verdict = decide(
                     self.node(),
-                    Asker::Operator,
+                    Initiator::Operator,
                     verdict::Action::EndMaintenance,
                 );
                 Err(verdict
@@ -198,18 +234,23 @@ impl Site<'_> {
                 let info = object(&added(&patch, "/instance_info/"));
                 Err(edit(self, NodeEdit::InstanceInfo(info)))
             }
+            Request::Patch(_) if event == Event::Qualify => {
+                Err(Err(Refused::new(400, "no other boot interface")))
+            }
             Request::Patch(patch) => {
                 let is_retired = added(&patch, "/")["retired"] == true;
                 Err(edit(self, NodeEdit::Retired(is_retired)))
             }
-            Request::EmergencyFailed => Err(Ok(self.commit(Command::EmergencyFailed(NODE)))),
+            Request::EmergencyFailed => {
+                self.commit(Command::EmergencyFailed(NODE));
+                Err(Ok(()))
+            }
             Request::BreakLock => {
                 if emergency::may_break(self.node()) {
                     self.now.world.break_lock();
                 }
                 Err(Ok(()))
             }
-            Request::ReadLive => Err(Err(Refused::new(501, "no report"))),
             Request::Create(_)
             | Request::ChangeDriver(_)
             | Request::Delete
@@ -220,18 +261,12 @@ impl Site<'_> {
             | Request::SetRaid(_)
             | Request::SetRack(_)
             | Request::Password(_)
-            | Request::ReadPower
-            | Request::ReadInventory
-            | Request::ReadSystemUuid
+            | Request::Console(_)
             | Request::Compare { .. } => unreachable!("{event:?} does not send this request"),
         };
-        match (work, sent.guard) {
-            (Ok(work), Some(guard)) => {
-                let guarded = NodeRequest::Guarded(Box::new((guard, work)));
-                self.forward(event, sent.id, guarded, responder);
-            }
-            (Ok(work), None) => self.forward(event, sent.id, work, responder),
-            (Err(result), _) => self.respond(event, responder, result),
+        match work {
+            Ok(work) => self.forward(event, sent.id, work.guarded(guard), responder),
+            Err(result) => self.respond(event, responder, result.map(|()| Response::Done)),
         }
     }
 }

@@ -1,22 +1,28 @@
 //! Runs a real fleet operation one poll at a time, and hands its requests to the site.
 
-use crate::world::NODE;
-use baton_admin_types::{BulkLine, BulkRequest};
+use crate::world::{NODE, World};
+use baton_admin_types::BulkLine;
 use baton_fleet::backend::{Backend, Request, Response};
 use baton_fleet::bulk::{Item, Limits, Operation};
-use baton_fleet::kinds::deploy::Deploy;
 use baton_fleet::kinds::{Action, Arguments};
+use baton_fleet::qualify::{Options, Qualifier};
+use baton_model::driver::BmcTarget;
 use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, RequestId, WallMs};
+use baton_model::machine::{BmcError, Call, CallResponse};
 use baton_model::node::edit::Refused;
+use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
+use baton_model::port::machine::Machines;
 use baton_model::rollout::Guard;
 use baton_model::state::{ClusterState, StateView};
+use serde_json::json;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Waker};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 use tokio::sync::futures::Notified;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, oneshot};
 
 pub(super) type Responder = oneshot::Sender<Result<Response, Refused>>;
 
@@ -28,7 +34,7 @@ pub(super) struct Sent {
     pub(super) responder: Responder,
 }
 
-struct Conductor {
+pub(super) struct Conductor {
     state: StateView,
     provided: Provided,
     now: AtomicU64,
@@ -83,39 +89,103 @@ impl Backend for Conductor {
 /// A fleet operation on the one node.
 pub(super) struct FleetOperation {
     conductor: Arc<Conductor>,
-    run: BoxFuture<'static, ()>,
-    lines: mpsc::Receiver<BulkLine>,
+    run: BoxFuture<'static, Result<(), String>>,
 }
 
-impl FleetOperation {
+/// The checks that bypass the node's actor only read, so the search leaves them out.
+struct NoDirectCalls;
+
+impl Machines for NoDirectCalls {
+    fn call<'a>(
+        &'a self,
+        _: &'a BmcTarget,
+        call: &'a Call,
+        _: Duration,
+    ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
+        let (bmc, operation, reason) = ("fake".into(), call.operation(), "not simulated".into());
+        Box::pin(async move {
+            Err(BmcError::Unsupported {
+                bmc,
+                operation,
+                reason,
+            })
+        })
+    }
+
+    fn forget<'a>(&'a self, _: &'a BmcTarget) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
+
+    fn close(&self, _: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+}
+
+impl Conductor {
     /// `number` keeps the ids of its requests apart from those of other operations.
-    pub(super) fn start(
-        action: Action,
-        (request, deploy): (BulkRequest, Option<Deploy>),
-        (state, now, provided): (&ClusterState, WallMs, Provided),
-        number: u64,
-    ) -> Self {
-        let conductor = Arc::new(Conductor {
-            state: StateView::new(state.clone()),
-            provided,
-            now: now.0.into(),
+    pub(super) fn new(world: &World, number: u64) -> Arc<Self> {
+        Arc::new(Self {
+            state: StateView::new(world.state.clone()),
+            provided: world.settings.provided,
+            now: world.now.0.into(),
             last_id: (number << 32).into(),
             changed: Notify::new(),
             sent: Mutex::default(),
+        })
+    }
+
+    fn qualifier(self: &Arc<Self>) -> Qualifier {
+        let state = self.state.read();
+        let owner = state.node(NODE).and_then(|node| state.owner(node));
+        Qualifier {
+            backend: self.clone(),
+            machines: Arc::new(NoDirectCalls),
+            me: owner.expect("a conductor"),
+            claims: Arc::default(),
+        }
+    }
+}
+
+impl FleetOperation {
+    /// `baton qualify --level erase`
+    pub(super) fn qualify(conductor: Arc<Conductor>) -> Self {
+        let request = serde_json::from_value(json!({"level": "erase"})).expect("a request");
+        let options = Options::parse(&request).expect("valid options");
+        let admitted = conductor.qualifier().admit(NODE, options);
+        let run = Box::pin(async {
+            let (qualification, _lines) = admitted.await.map_err(|failure| failure.text)?;
+            qualification.await;
+            Ok(())
         });
+        Self { conductor, run }
+    }
+
+    /// What a new conductor does if it finds an interrupted qualification.
+    pub(super) fn restore_settings(conductor: Arc<Conductor>, node: &NodeRecord) -> Option<Self> {
+        let restoration = conductor.qualifier().restoration(node)?;
+        let run = Box::pin(async {
+            restoration.await;
+            Ok(())
+        });
+        Some(Self { conductor, run })
+    }
+
+    pub(super) fn start(conductor: Arc<Conductor>, action: Action, arguments: Arguments) -> Self {
+        let (state, now) = (conductor.state.copy(), conductor.now());
         let node = state.node(NODE).expect("the node exists");
         let (confirmed, items) = (state.confirm([&**node], now), vec![Item::of(node, NODE)]);
-        let (operation, lines) = Operation::new(conductor.clone(), confirmed, Limits::NONE, items);
+        let (operation, mut lines) =
+            Operation::new(conductor.clone(), confirmed, Limits::NONE, items);
         let run = Box::pin(async move {
-            let arguments = &Arguments { request, deploy };
-            let each = operation.run_each(|node, runner| action.run(runner, node, arguments));
+            let each = operation.run_each(|node, runner| action.run(runner, node, &arguments));
             each.await;
+            let result = std::iter::from_fn(|| lines.try_recv().ok()).find_map(|line| match line {
+                BulkLine::Result(result) => Some(result),
+                _ => None,
+            });
+            result.expect("a result").error.map_or(Ok(()), Err)
         });
-        Self {
-            conductor,
-            run,
-            lines,
-        }
+        Self { conductor, run }
     }
 
     /// Lets the operation run until it waits. Returns its result if it has ended.
@@ -128,13 +198,10 @@ impl FleetOperation {
             conductor.changed.notify_waiters();
         }
         let mut context = Context::from_waker(Waker::noop());
-        if self.run.as_mut().poll(&mut context).is_pending() {
-            return None;
+        match self.run.as_mut().poll(&mut context) {
+            Poll::Ready(result) => Some(result),
+            Poll::Pending => None,
         }
-        std::iter::from_fn(|| self.lines.try_recv().ok()).find_map(|line| match line {
-            BulkLine::Result(result) => Some(result.error.map_or(Ok(()), Err)),
-            _ => None,
-        })
     }
 
     pub(super) fn take_requests(&self) -> Vec<Sent> {

@@ -25,6 +25,8 @@ pub(super) enum Event {
     Resume,
     /// `baton lock break`
     BreakLock,
+    /// `baton qualify --level erase`
+    Qualify,
     /// A tenant starts, stops or reboots their server.
     NovaPower(PowerRequest),
     /// Nova reserves and deploys the machine, if its scheduler may choose it.
@@ -58,6 +60,7 @@ impl Event {
             Self::Accept,
             Self::Resume,
             Self::BreakLock,
+            Self::Qualify,
             Self::NovaSpawn,
             Self::Metal3,
             Self::Leak,
@@ -122,7 +125,7 @@ impl Event {
     /// Whether the event asks for provision work, which can start the machine.
     pub(super) const fn asks_for_work(self) -> bool {
         use Action::{Deploy, Erase, Release, Rescue, Retire, Unrescue, Unretire};
-        matches!(self, Self::Provision(_) | Self::NovaSpawn)
+        matches!(self, Self::Provision(_) | Self::NovaSpawn | Self::Qualify)
             || matches!(
                 self.action(),
                 Some(Deploy | Release | Erase | Rescue | Unrescue | Retire | Unretire)

@@ -24,6 +24,21 @@ pub(super) enum Guarantee {
     HealthyObeys,
 }
 
+impl Guarantee {
+    pub(super) const ALL: [Self; 10] = [
+        Self::FencedStaysOff,
+        Self::LockedOutStaysOff,
+        Self::LeakingStaysOff,
+        Self::StoppedStaysOff,
+        Self::MaintenanceStopsBaton,
+        Self::SystemIsKept,
+        Self::ErasureIsDone,
+        Self::ProtectionsAreIndependent,
+        Self::StopIsEnforced,
+        Self::HealthyObeys,
+    ];
+}
+
 /// How far a request has got.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Progress {

@@ -5,20 +5,38 @@ mod api;
 mod backend;
 mod events;
 mod judge;
+mod long;
+mod planted;
 mod search;
 mod site;
 mod table;
 
 use baton_fleet::kinds::Action;
+use baton_model::node::provision::Verb;
 use events::Event;
 use search::{Defaults, Search};
 
 const DEPLOY: Event = Event::Selected(Action::Deploy);
 
 fn holds(defaults: Defaults, start: &[Event]) {
-    let mut search = Search::new(defaults, start);
-    search.run();
+    holds_after(defaults, start, &Event::all());
+}
+
+fn holds_after(defaults: Defaults, start: &[Event], first: &[Event]) {
+    let (mut search, all) = (Search::new(defaults, start), Event::all());
+    search.run([first, &all, &all]);
     assert!(search.violations.is_empty(), "{}", search.report());
+}
+
+/// A qualification needs a `manageable` node, so in the other searches it is never the first event.
+#[test]
+#[ignore = "slow"]
+fn three_events_that_begin_with_a_qualification() {
+    holds_after(
+        Defaults::Setup,
+        &[Event::Provision(Verb::Manage)],
+        &[Event::Qualify],
+    );
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use super::events::Event;
 use super::judge::Guarantee;
 use super::site::{Site, Snapshot};
+use crate::planted::Bug;
 use crate::scenarios::Scenario;
 use baton_model::node::provision::{ProvisionState, Verb};
 use std::collections::{BTreeMap, HashSet};
@@ -61,24 +62,27 @@ impl Search {
         }
     }
 
-    /// Tries every sequence of three events. The second arrives after each change that the first
-    /// one causes, and at rest. The third arrives at rest.
-    pub(super) fn run(&mut self) {
-        let events = Event::all();
+    pub(super) fn plant(&mut self, bug: Bug) {
+        Rc::make_mut(&mut self.start).world.bug = Some(bug);
+    }
+
+    /// Tries every sequence with one event of each list. The second arrives after each change that
+    /// the first one causes, and at rest. The third arrives at rest.
+    pub(super) fn run(&mut self, lists: [&[Event]; 3]) {
         let mut states = vec![State {
             path: Vec::new(),
             snapshot: self.start.clone(),
             played: 0,
         }];
         let mut known = HashSet::new();
-        for depth in 1..=3 {
+        for (depth, events) in (1..).zip(lists) {
             eprintln!(
                 "event {depth}: {} events in {} states",
                 events.len(),
                 states.len()
             );
             for state in std::mem::take(&mut states) {
-                for event in &events {
+                for event in events {
                     let mut changes = 0;
                     let mut keep = |site: &Site<'_>, until| {
                         if depth < 3 && known.insert(site.fingerprint()) {
@@ -103,6 +107,12 @@ impl Search {
                 }
             }
         }
+    }
+
+    /// Whether a sequence keeps all guarantees.
+    pub(super) fn is_safe(&self, path: &[Step]) -> bool {
+        let mut site = Site::new(Snapshot::clone(&self.start), &self.runtime);
+        path.iter().all(|step| play(&mut site, *step).is_ok())
     }
 
     /// Plays a sequence. If it violates a guarantee, returns that with a log of all effects.

@@ -107,7 +107,13 @@ impl<'a> Site<'a> {
         self.now.world.node()
     }
 
-    pub(super) const fn wall(&self) -> WallMs {
+    pub(super) fn is_qualifying(&self) -> bool {
+        self.operations
+            .iter()
+            .any(|(event, _)| *event == Event::Qualify)
+    }
+
+    const fn wall(&self) -> WallMs {
         WallMs(self.now.world.now.0)
     }
 
@@ -136,6 +142,7 @@ impl<'a> Site<'a> {
                     return Ok(());
                 }
             }
+            let is_qualifying = self.is_qualifying();
             let Snapshot { world, judge, .. } = &mut self.now;
             if let Some(effect) = world.effects.pop_front() {
                 world.pass(Point::Effect(effect));
@@ -150,6 +157,10 @@ impl<'a> Site<'a> {
                     .at_rest(self.now.world.node(), &self.now.world.machine);
             }
             let before = world.now;
+            if is_qualifying {
+                // It makes short pauses of its own.
+                world.wake = world.now;
+            }
             world.pass(Point::Wait);
             if !self.operations.is_empty() {
                 let passed = world.now.since(before);
@@ -190,7 +201,7 @@ impl<'a> Site<'a> {
             for (caller, response) in std::mem::take(&mut self.now.world.responses) {
                 let at = self.pending.iter().position(|one| one.caller == caller);
                 let pending = self.pending.remove(at.expect("a request"));
-                let result = response.map(drop).map_err(|error| match error {
+                let result = response.map(Response::from).map_err(|error| match error {
                     NodeError::Refused(refused) => refused,
                     other => Refused::new(503, other.to_string()),
                 });
@@ -226,13 +237,13 @@ impl<'a> Site<'a> {
         &mut self,
         event: Event,
         responder: Option<Responder>,
-        result: Result<(), Refused>,
+        result: Result<Response, Refused>,
     ) {
-        if result.is_ok() {
+        if matches!(result, Ok(Response::Done)) {
             self.note(event, Progress::Accepted);
         }
         if let Some(responder) = responder {
-            drop(responder.send(result.map(|()| Response::Done)));
+            drop(responder.send(result));
         }
     }
 

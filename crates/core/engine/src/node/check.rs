@@ -13,9 +13,8 @@ use baton_model::node::edit::Refused;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::{Action, Asker, decide};
+use baton_model::node::verdict::{Action, Initiator, decide};
 use baton_model::port::node::NodeRequest;
-use baton_model::qualification::Saved;
 
 /// Checks whether the node's record allows the request.
 ///
@@ -63,17 +62,17 @@ pub fn check_request(
 
 fn check_protections(node: &NodeRecord, request: &NodeRequest) -> Result<(), Refused> {
     let starts = |request: PowerRequest| request.target() == PowerState::On;
-    let (asker, action) = match *request {
+    let (initiator, action) = match *request {
         NodeRequest::Power {
             request, caller, ..
         } if starts(request) => (caller.into(), Action::Start),
         NodeRequest::PacedPower((request, _)) if starts(request) => {
-            (Asker::Operator, Action::Start)
+            (Initiator::Operator, Action::Start)
         }
-        NodeRequest::Provision { verb, .. } => (Asker::Program, Action::Provision(verb)),
+        NodeRequest::Provision { verb, .. } => (Initiator::Program, Action::Provision(verb)),
         _ => return Ok(()),
     };
-    decide(node, asker, action).into_result()
+    decide(node, initiator, action).into_result()
 }
 
 /// Runs the checks that are common to all provision verbs.
@@ -81,16 +80,6 @@ fn check_verb(node: &NodeRecord, verb: Verb) -> Result<(), Refused> {
     let state = node.provision_state;
     if !verb.is_for_users(state) || state.after(verb).is_none() {
         return Err(illegal(node, verb));
-    }
-    // The three verbs are those that a qualification uses itself.
-    if !matches!(verb, Verb::Clean | Verb::Abort | Verb::Manage)
-        && Saved::of(node).is_some_and(|saved| saved.machine.is_some())
-    {
-        let text = format!(
-            "Node {} is being qualified; try again when its settings are restored.",
-            node.id
-        );
-        return Err(Refused::new(409, text));
     }
     if !matches!(verb, Verb::Manage | Verb::Adopt) {
         safety::check_not_writing(node, None)?;

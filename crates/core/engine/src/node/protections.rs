@@ -3,8 +3,9 @@
 
 use super::{NodeCore, Phase};
 use crate::interface::{Context, Effect};
-use crate::work::safety;
+use crate::work::{Work, WorkEvent, safety};
 use baton_model::command::NodeChange;
+use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::edit::NodeEdit;
@@ -47,6 +48,30 @@ impl NodeCore {
             context.power(Some(actual), PowerCause::Sync)
         };
         self.propose_if_unchanged(vec![change], out);
+    }
+
+    /// Reads the power state while paused work has the lock of a machine that must stay off.
+    pub(super) fn watch_paused(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        if matches!(&self.phase, Phase::Working(work) if work.is_paused())
+            && self.due <= context.now
+            && context.settings.sync_interval.is_some()
+            && context.has(Feature::Protections)
+            && self.record.must_stay_off()
+            && PowerDriver::of(&self.record).has_bmc()
+        {
+            self.due = self.next_due(context);
+            self.start_side_read(None, Call::ReadPower, out);
+        }
+    }
+
+    /// Ends paused work whose machine was found running, so that power sync can switch it off.
+    pub(super) fn end_paused(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        if self.record.must_stay_off()
+            && obstacle(&self.record).is_none()
+            && let Some(work) = self.phase.take_work_if(Work::is_paused)
+        {
+            self.drive_work(context, work, WorkEvent::MachineRuns, out);
+        }
     }
 
     /// Whether power sync switches this running machine off after an emergency stop: because the

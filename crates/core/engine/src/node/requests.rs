@@ -20,6 +20,7 @@ use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
+use baton_model::node::power::Caller;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
@@ -300,7 +301,30 @@ impl NodeCore {
             wait_step_max: Some(context.settings.limits.wait_step_seconds),
             provided: context.settings.provided,
         };
-        check_request(&self.record, request, rules)
+        check_request(&self.record, request, rules)?;
+        self.check_no_update(request)
+    }
+
+    /// Refuses a power change of Nova that would wait for a known update. Nova does not read
+    /// `last_error`, so it would report a change that has timed out as a success.
+    fn check_no_update(&self, request: &NodeRequest) -> Result<(), Refused> {
+        let node = &self.record;
+        if let NodeRequest::Power {
+            request,
+            caller: Caller::Compute,
+            ..
+        } = request
+            && (request.is_reboot() || node.power_state != Some(request.target()))
+            && self.contact.updates.is_blocking()
+        {
+            let text = format!(
+                "The power of node {0} cannot be changed: its BMC runs a task, which may write \
+                 firmware. Wait for its end, or override it with `baton ignore-update {0}`.",
+                node.id
+            );
+            return Err(Refused::new(409, text));
+        }
+        Ok(())
     }
 
     /// Starts a request. A single Raft log entry records the request's id, takes the lock, and

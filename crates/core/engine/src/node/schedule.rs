@@ -79,6 +79,7 @@ impl NodeCore {
                 if let Phase::Working(work) = std::mem::take(&mut self.phase) {
                     self.drive_work(context, work, WorkEvent::Wake, out);
                 }
+                self.watch_paused(context, out);
                 return;
             }
         }

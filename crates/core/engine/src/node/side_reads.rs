@@ -1,4 +1,4 @@
-//! Schedules the side reads: all read-only calls other than those of the power state and of work.
+//! Schedules the side reads: all read-only calls other than those of power sync and of work.
 //!
 //! They do not take the node's lock, and their failure affects neither power sync nor work.
 //!
@@ -10,6 +10,7 @@
 //! | vendor | after a power state read that matches the record | until the record has a vendor |
 //! | tasks | periodically, while one prevents power changes | never |
 //! | hardware faults | after a power state read of a held node | never |
+//! | power state | periodically, while paused work locks a machine that must stay off | never |
 //! | sensors, event log | in rounds; see `health.rs` | if the response is lost |
 
 use super::health::SensorState;
@@ -23,7 +24,9 @@ use baton_model::env::Mono;
 use baton_model::hardware::{BiosInterface, PowerDriver, bmc_target};
 use baton_model::ids::Ticket;
 use baton_model::level::Feature;
-use baton_model::machine::{BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings};
+use baton_model::machine::{
+    BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings, PowerReading,
+};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -51,6 +54,7 @@ enum Topic {
     Boot,
     Tasks,
     Faults,
+    Power,
     Other,
 }
 
@@ -158,6 +162,7 @@ impl NodeCore {
             Call::ReadBiosRegistry => (Topic::Registry, Priority::Recovery),
             Call::ReadTasks => (Topic::Tasks, Priority::Sync),
             Call::ReadFaults => (Topic::Faults, Priority::Sync),
+            Call::ReadPower if caller.is_none() => (Topic::Power, Priority::Sync),
             Call::ReadBoot => (Topic::Boot, Priority::Recovery),
             _ => (Topic::Other, Priority::Recovery),
         };
@@ -166,7 +171,7 @@ impl NodeCore {
             .in_flight
             .iter()
             .any(|read| read.topic == topic);
-        if is_running && matches!(topic, Topic::Tasks | Topic::Faults) {
+        if is_running && matches!(topic, Topic::Tasks | Topic::Faults | Topic::Power) {
             return;
         }
         let priority = caller.map_or(priority, |_| Priority::User);
@@ -270,6 +275,9 @@ impl NodeCore {
             _ if !is_current => {}
             (Topic::Tasks, _) => self.contact.record_tasks(context, &result),
             (_, Ok(CallResponse::Faults(found))) => self.on_faults(context, found, is_idle, out),
+            (Topic::Power, Ok(CallResponse::Power(read))) if read.power == PowerReading::On => {
+                self.end_paused(context, out);
+            }
             (_, Ok(CallResponse::Boot(state))) => reads.boot_state = Some(*state),
             (_, Ok(CallResponse::Firmware(found))) => reads.firmware = Some(found.clone().into()),
             (Topic::Registry, Ok(CallResponse::BiosRegistry(Some(found))))

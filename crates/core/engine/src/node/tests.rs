@@ -22,6 +22,7 @@ mod job_lists;
 mod jobs;
 mod offers;
 mod patience;
+mod protections;
 mod relatives;
 mod requests;
 mod rules;

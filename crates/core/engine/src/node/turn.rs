@@ -29,7 +29,9 @@ impl NodeCore {
                 request,
                 timeout_s,
                 caller,
-            } if context.settings.safeguards.paces_requests => (request, timeout_s, caller),
+            } if context.settings.safeguards.paces_requests || caller == Caller::Fleet => {
+                (request, timeout_s, caller)
+            }
             _ => return None,
         };
         let is_paced = context.has(Feature::PacedPower)

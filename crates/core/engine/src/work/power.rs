@@ -57,9 +57,7 @@ impl Power {
         match self.caller {
             None => PowerCause::Sync,
             Some(Caller::Compute) => PowerCause::Compute,
-            Some(Caller::Operator | Caller::Relative | Caller::Emergency | Caller::Metal3) => {
-                PowerCause::User
-            }
+            Some(_) => PowerCause::User,
         }
     }
 
@@ -128,7 +126,10 @@ impl Power {
             || node
                 .power_source
                 .is_some_and(|source| source.cause == PowerCause::Sync);
-        let is_program = matches!(self.caller, Some(Caller::Compute | Caller::Metal3));
+        let is_program = matches!(
+            self.caller,
+            Some(Caller::Compute | Caller::Metal3 | Caller::Fleet)
+        );
         (self.is_by_sync() || is_program && is_unexpected)
             && self.request.target() == PowerState::On
             && view.context.has_safeguards()
@@ -141,8 +142,8 @@ impl Power {
         // Only a part that is known to have failed keeps a tenant from starting the machine.
         let fault = match self.caller {
             None => safety::start_fault(view.node, faults),
-            Some(Caller::Metal3) => safety::leak(faults),
-            Some(_) => safety::hazard(faults),
+            Some(Caller::Compute) => safety::hazard(faults),
+            Some(_) => safety::leak(faults),
         };
         let Some(fault) = fault else {
             return self.actions(view, Some(PowerState::Off));

@@ -1,9 +1,9 @@
 //! Rules for changing the power of a machine. They apply to every kind of work (operation that
 //! holds a node's lock).
 //!
-//! The runner of all work calls [`check_command`], [`decide_command`] and [`awaits_updates`] before
-//! it sends any command, so a new kind of work cannot miss the rules. The validation of requests
-//! uses the same rules, to refuse a request before the lock is taken.
+//! The runner of all work calls [`check_command`] and [`awaits_updates`] before it sends any
+//! command, so a new kind of work cannot miss the rules. The validation of requests uses the same
+//! rules, to refuse a request before the lock is taken.
 
 use super::steps;
 use crate::interface::Context;
@@ -16,7 +16,6 @@ use baton_model::node::emergency;
 use baton_model::node::power::Caller;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::{Action, Asker, Verdict, decide};
 use std::fmt::Display;
 
 /// Checks whether the holder of the node's lock is allowed to send this command now.
@@ -45,15 +44,6 @@ pub(super) fn check_command(
     Ok(())
 }
 
-/// Decides whether the node's protections allow the holder of its lock to send this command.
-pub(super) fn decide_command(node: &NodeRecord, command: &BmcCommand) -> Verdict {
-    use PowerAction::{Cycle, On, Reset, SoftReset};
-    if !matches!(command, BmcCommand::Power(On | Reset | SoftReset | Cycle)) {
-        return Verdict::Go;
-    }
-    decide(node, Asker::of_lock(node), Action::Start)
-}
-
 /// Whether the command may be sent only while the BMC lists no running update.
 pub(super) fn awaits_updates(
     node: &NodeRecord,
@@ -63,7 +53,7 @@ pub(super) fn awaits_updates(
     let is_emergency = match node.lock_caller() {
         Some(Caller::Emergency) => true,
         // This is how operators stop a machine during baton's own job.
-        Some(Caller::Operator | Caller::Metal3) => node.unfinished.job,
+        Some(Caller::Operator | Caller::Metal3 | Caller::Fleet) => node.unfinished.job,
         Some(Caller::Compute | Caller::Relative) | None => false,
     };
     matches!(command, BmcCommand::Power(action) if *action != PowerAction::Nmi)

@@ -3,6 +3,7 @@
 
 mod summary;
 
+pub(crate) use summary::Summary;
 pub use summary::pattern;
 
 use crate::backend::Backend;
@@ -17,7 +18,6 @@ use baton_model::state::ClusterState;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use std::sync::Arc;
-use summary::Summary;
 use tokio::sync::{mpsc, watch};
 
 /// Maximum number of machines that one operation works on at once: half of the concurrent BMC calls

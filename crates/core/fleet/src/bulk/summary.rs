@@ -22,7 +22,7 @@ pub fn pattern(error: &str, name: Option<&str>) -> String {
 
 /// The results so far.
 #[derive(Default)]
-pub(super) struct Summary {
+pub(crate) struct Summary {
     pub(super) done: usize,
     pub(super) failed: usize,
     /// The failures that count towards the limit.
@@ -34,7 +34,7 @@ pub(super) struct Summary {
 impl Summary {
     /// Adds a failure, and returns its [`pattern`]. A cause keeps the words that the pattern hides
     /// as long as all its machines share them.
-    pub(super) fn fail(&mut self, node: Box<str>, failure: &Failure) -> String {
+    pub(crate) fn fail(&mut self, node: Box<str>, failure: &Failure) -> String {
         self.failed += 1;
         self.counted += usize::from(failure.is_counted);
         let pattern = pattern(&failure.text, Some(&node));
@@ -47,7 +47,7 @@ impl Summary {
         pattern
     }
 
-    pub(super) fn line(self, total: usize, is_stopped: bool) -> BulkSummary {
+    pub(crate) fn line(self, total: usize, is_stopped: bool) -> BulkSummary {
         let mut causes: Vec<_> = self.causes.into_values().collect();
         causes.sort_by_key(|(_, nodes)| std::cmp::Reverse(nodes.len()));
         let causes = causes.into_iter().map(|(cause, mut nodes)| {

@@ -85,7 +85,7 @@ impl Baseline<'_> {
     fn compare(&self, view: &View<'_>, has_run: bool) -> Next<Stage> {
         let Some(Response::Compared(comparison)) = view.response else {
             let (runbook, read) = (self.rollout.settings.runbook.clone(), has_run);
-            return Ok(Step::Read(Request::Compare { runbook, read }));
+            return Ok(Step::Ask(Request::Compare { runbook, read }));
         };
         let was_available = self.machine.selected.state == Available;
         Ok(Step::Enter(match (has_run, comparison) {

@@ -25,6 +25,7 @@ use baton_model::nic::stored_inventory;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{Action, Initiator, decide};
 use baton_model::rollout::DeployStage::{
     self, Booting, Busy, Cleaning, Deploying, Inspecting, Prepared, Undeploying, Verifying,
 };
@@ -304,12 +305,8 @@ impl Deploy {
             return Err(Failure::skipped(
                 "it has an instance, which only --overwrite replaces",
             ));
-        } else if node.protected {
-            return Err(Failure::skipped("it is protected"));
-        } else if node.retired {
-            return Err(Failure::skipped("it is retired"));
         }
-        check_in_service(node)?;
+        check_node(node)?;
         let needs_inspection = !has_port
             && last < Some(Inspecting)
             && node.interfaces.inspect != InspectInterface::NoInspect;
@@ -353,6 +350,20 @@ impl Deploy {
             added.map(|(key, value)| json!({"op": "add", "path": path(key), "value": value}));
         removed.chain(added).collect()
     }
+}
+
+/// Leaves a machine alone that no option lets a deployment take.
+pub(crate) fn check_node(node: &NodeRecord) -> Result<(), Failure> {
+    if node.protected {
+        return Err(Failure::skipped("it is protected"));
+    } else if node.retired {
+        return Err(Failure::skipped("it is retired"));
+    }
+    check_in_service(node)?;
+    let verdict = decide(node, Initiator::Program, Action::Provision(Verb::Deploy));
+    verdict
+        .into_result()
+        .map_err(|refused| Failure::skipped(refused.text))
 }
 
 /// Whether the parent or a child of a node has an instance, whose power can depend on it.

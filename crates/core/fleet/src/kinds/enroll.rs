@@ -22,7 +22,7 @@ use crate::runner::Runner;
 use baton_model::boot_report::has_port;
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
-use baton_model::machine::{CallResponse, Inventory, PowerReading};
+use baton_model::machine::{Call, CallResponse, Inventory, PowerReading};
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
@@ -120,7 +120,7 @@ impl Planner {
     ) -> Result<(), Failure> {
         if self.state.read().has(Feature::SystemUuids)
             && let Ok(Response::Machine(response)) = runner
-                .request(node, Request::ReadSystemUuid, Retries::RESTART)
+                .request(node, Request::Ask(Call::ReadSystemUuid), Retries::RESTART)
                 .await
             && let CallResponse::SystemUuid(Some(found)) = *response
         {
@@ -184,7 +184,7 @@ impl Planner {
 }
 
 async fn read_inventory(runner: &Runner, node: NodeId) -> Result<Box<Inventory>, Failure> {
-    let response = runner.request(node, Request::ReadInventory, Retries::RESTART);
+    let response = runner.request(node, Request::Ask(Call::ReadInventory), Retries::RESTART);
     if let Response::Machine(response) = response.await?
         && let CallResponse::Inventory(found) = *response
     {
@@ -296,7 +296,7 @@ impl Kind for Inspect<'_> {
             (Start, _) if self.is_forced => Step::Send(Request::verb(Verb::Inspect), Result),
             // The recorded power state can be a minute old.
             (Start, Inspection::InBand) if view.response.is_none() => {
-                Step::Read(Request::ReadPower)
+                Step::Ask(Request::Ask(Call::ReadPower))
             }
             (Start, Inspection::InBand) if !view.response.is_some_and(is_off) => {
                 no_macs(IS_RUNNING)

@@ -10,11 +10,10 @@ use crate::kind::{Kind, Next, Step, View};
 use crate::retry::Retries;
 use baton_model::node::emergency::obstacle;
 use baton_model::node::held::HoldReason;
-use baton_model::node::power::PowerRequest;
+use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::protection::ProtectionKind::{self, Fence};
 use baton_model::node::provision::ProvisionState::{CleanFailed, ServiceFailed};
 use baton_model::node::record::{Fault, NodeRecord};
-use baton_model::node::verdict::{Action, Asker, decide};
 use baton_model::state::ClusterState;
 
 /// Adds the protection, and powers the machine off. The protection outlasts a failed power-off,
@@ -73,10 +72,10 @@ impl Kind for Unfence {
             _ if node.maintenance => {
                 Err("the node is in a maintenance that only an operator can end".into())
             }
-            _ => {
-                decide(node, Asker::Program, Action::Start).into_result()?;
-                Ok(Step::Send(Request::Power(PowerRequest::On), Stage::Result))
-            }
+            _ => Ok(Step::Send(
+                Request::Power(PowerRequest::On, Caller::Fleet),
+                Stage::Result,
+            )),
         }
     }
 }

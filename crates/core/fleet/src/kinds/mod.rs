@@ -9,29 +9,25 @@ pub mod enroll;
 mod fence;
 mod maintenance;
 pub mod passwords;
-mod power;
-mod release;
-mod rescue;
-mod retire;
+pub(crate) mod power;
+pub(crate) mod release;
+pub(crate) mod rescue;
+pub(crate) mod retire;
 mod sync;
 
 pub use power::skip_reason;
 
 use crate::kind::Failure;
 use crate::runner::Runner;
-use baton_admin_types::{BulkRequest, FailureCause};
-use baton_model::hardware::Provided;
+use baton_admin_types::BulkRequest;
 use baton_model::ids::NodeId;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
-use baton_model::node::record::NodeRecord;
 use fence::KeepOff;
 use maintenance::Maintenance;
 use release::Release;
 use rescue::Rescue;
 use retire::Retire;
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// An operation on the nodes of a selector: `/admin/v1/bulk/{action}`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -99,6 +95,12 @@ fn lifted(request: &BulkRequest) -> Result<ProtectionKind, &'static str> {
 }
 
 impl Action {
+    /// Whether it ends in an emergency power-off.
+    #[must_use]
+    pub const fn is_emergency(self) -> bool {
+        matches!(self, Self::EmergencyOff | Self::Lockout | Self::Fence)
+    }
+
     /// Checks a request for this many nodes.
     ///
     /// # Errors
@@ -121,21 +123,6 @@ impl Action {
             }
             _ => Ok(()),
         }
-    }
-
-    /// Groups nodes by what the action does to their disks, if that depends on the node.
-    #[must_use]
-    pub fn effects(self, nodes: &[Arc<NodeRecord>], provided: Provided) -> Vec<FailureCause> {
-        let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for node in nodes.iter().filter(|_| self == Self::Release) {
-            let group = groups.entry(release::effect(node, provided));
-            group.or_default().push(node.label());
-        }
-        let effect = |(cause, nodes): (&str, _)| FailureCause {
-            cause: cause.to_owned(),
-            nodes,
-        };
-        groups.into_iter().map(effect).collect()
     }
 
     /// Runs the action on one machine.

@@ -3,9 +3,9 @@
 use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
-use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::{Action, Asker, decide};
+use baton_model::node::verdict::{Action, Initiator, decide};
 use serde_json::json;
 
 /// Timeout for the power change of one machine; large servers need minutes for a restart.
@@ -22,7 +22,7 @@ pub(super) struct Power {
 #[must_use]
 pub fn skip_reason(request: PowerRequest, node: &NodeRecord) -> Option<Failure> {
     let starts = request.target() == PowerState::On;
-    let verdict = decide(node, Asker::Program, Action::Start).into_result();
+    let verdict = decide(node, Initiator::Program, Action::Start).into_result();
     let refused = verdict.err().filter(|_| starts);
     let protection = refused.map(|refused| Failure::skipped(refused.text));
     check_in_service(node).err().or(protection)
@@ -39,13 +39,20 @@ impl Kind for Power {
         }
         match skip_reason(self.request, view.node) {
             Some(failure) if !self.is_named => Err(failure),
-            _ => Ok(Step::Send(Request::Power(self.request), true)),
+            _ if self.is_named => Ok(Step::Send(
+                Request::Power(self.request, Caller::Operator),
+                true,
+            )),
+            _ => Ok(Step::Send(
+                Request::Power(self.request, Caller::Fleet),
+                true,
+            )),
         }
     }
 }
 
 /// Waits until an accepted power request has ended.
-pub(super) fn result<S>(request: PowerRequest, view: &View<'_>) -> Next<S> {
+pub(crate) fn result<S>(request: PowerRequest, view: &View<'_>) -> Next<S> {
     let node = view.node;
     if node.target_power_state.is_some() {
         return view.wait_minutes(MINUTES_MAX);

@@ -8,12 +8,12 @@ use baton_model::level::Feature;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::{Action, Asker, decide};
+use baton_model::node::verdict::{Action, Initiator, decide};
 use serde_json::json;
 
-pub(super) struct Release {
+pub(crate) struct Release {
     /// Whether all disks are overwritten, whatever automated cleaning does.
-    pub(super) overwrites: bool,
+    pub(crate) overwrites: bool,
 }
 
 const OVERWRITTEN: &str = "all disks are overwritten, which can take hours";
@@ -21,7 +21,7 @@ const RETIRED: &str = "it is retired, so only --erase cleans it";
 
 /// What the last request has begun. Each is requested at most once, and in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     Nothing,
     Undeploying,
     Managing,
@@ -31,7 +31,7 @@ pub(super) enum Stage {
 }
 
 /// Describes what a release does to the disks of a node, for a preview.
-pub(super) fn effect(node: &NodeRecord, provided: Provided) -> &'static str {
+pub(crate) fn effect(node: &NodeRecord, provided: Provided) -> &'static str {
     match provided.erasure_of(node) {
         _ if node.protected || node.maintenance => {
             "it is protected or in maintenance, and is left alone"
@@ -113,7 +113,7 @@ impl Kind for Release {
             && view.state.has(Feature::Protections)
         {
             if let Request::Provision(verb, _) = request {
-                decide(node, Asker::Program, Action::Provision(verb)).into_result()?;
+                decide(node, Initiator::Program, Action::Provision(verb)).into_result()?;
             }
             return Ok(Step::Send(Request::Protect(ProtectionKind::Erasure), last));
         }

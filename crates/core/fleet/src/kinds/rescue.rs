@@ -5,14 +5,14 @@ use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 
-pub(super) enum Rescue<'a> {
+pub(crate) enum Rescue<'a> {
     /// With the password of the user `rescue`.
     Begin(&'a str),
     End,
 }
 
 #[derive(PartialEq, Eq)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     Nothing,
     Requested,
     Ended,

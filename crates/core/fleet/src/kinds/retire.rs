@@ -6,7 +6,7 @@ use crate::retry::Retries;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use serde_json::json;
 
-pub(super) enum Retire<'a> {
+pub(crate) enum Retire<'a> {
     /// It gets no further instance. With the reason.
     Begin(Option<&'a str>),
     End,
@@ -15,7 +15,7 @@ pub(super) enum Retire<'a> {
 }
 
 #[derive(PartialEq, Eq)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     Nothing,
     Managing,
     Ended,

@@ -215,7 +215,7 @@ impl World {
         };
         let result = match (Baseline { rollout, machine }).next(&machine.stage, &view) {
             Ok(Step::Wait(_)) => return None,
-            Ok(Step::Read(Request::Compare { read, .. })) => {
+            Ok(Step::Ask(Request::Compare { read, .. })) => {
                 let comparison = match self.hardware[&node] {
                     Hardware::MatchesAlready => Comparison::Matching,
                     Hardware::Good if read => Comparison::Matching,

@@ -10,6 +10,7 @@ use crate::node::power::{Caller, PowerState};
 use crate::node::protection::ProtectionKind as Kind;
 use crate::node::provision::Verb;
 use crate::node::record::{Fault, NodeRecord};
+use crate::qualification::Saved;
 
 impl Entry<'_> {
     /// Gives a record its set of protections, before its first change at feature level 5.
@@ -32,6 +33,16 @@ pub(super) fn apply_edit(record: &mut NodeRecord, edit: NodeEdit) {
             reason if texts::is_fenced(reason.as_deref()) => record.protect(Kind::Fence, None),
             reason => record.protect(Kind::Maintenance, reason.as_deref()),
         },
+        NodeEdit::Qualification(ref saved) if is_migrated(record) => {
+            let has_ended = saved.is_none();
+            edit.apply(record);
+            if has_ended {
+                record.lift(|kind| kind == Kind::Qualification);
+            } else if Saved::has_machine(record) && !record.is_protected_by(Kind::Qualification) {
+                // The qualification has begun below feature level 5.
+                record.protect(Kind::Qualification, None);
+            }
+        }
         other => other.apply(record),
     }
 }

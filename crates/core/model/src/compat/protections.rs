@@ -7,6 +7,7 @@ use crate::node::edit::NodeEdit;
 use crate::node::held::HoldReason;
 use crate::node::protection::{Protection, ProtectionKind};
 use crate::node::record::{Fault, NodeRecord};
+use crate::qualification::Saved;
 
 /// Returns the protections of a record that has no set yet.
 pub(crate) fn of_former_fields(node: &NodeRecord) -> Vec<Protection> {
@@ -34,6 +35,10 @@ pub(crate) fn of_former_fields(node: &NodeRecord) -> Vec<Protection> {
     let fault = node.held.as_ref().and_then(|held| held.fault.as_deref());
     if fault.is_some_and(texts::is_leak) {
         all.push(protection(ProtectionKind::Leak, fault));
+    }
+    // A qualification pins its node, so most records need not be parsed.
+    if node.pin.is_some() && Saved::has_machine(node) {
+        all.push(protection(ProtectionKind::Qualification, None));
     }
     all
 }

@@ -21,6 +21,7 @@ pub mod logins;
 mod onsets;
 pub mod power;
 pub mod protection;
+mod protection_rules;
 pub mod provision;
 mod queue_rules;
 pub mod queued;

@@ -182,13 +182,17 @@ pub enum Caller {
     /// Metal3's baremetal-operator, which starts each host that it wants to be on.
     #[serde(serialize_with = "Since::<5>::unit_variant")]
     Metal3,
+    /// A fleet operation, unless it is a power action for a machine that the operator has named.
+    /// Its start always waits for its turn in the rack.
+    #[serde(serialize_with = "Since::<5>::unit_variant")]
+    Fleet,
 }
 
 impl Caller {
     /// Whether a person or a tool other than Nova has made the request, in an emergency or not.
     #[must_use]
     pub const fn is_operator(self) -> bool {
-        matches!(self, Self::Operator | Self::Emergency | Self::Metal3)
+        !matches!(self, Self::Compute | Self::Relative)
     }
 }
 

@@ -2,16 +2,42 @@
 //!
 //! A protection ends only by itself, never as a side effect of another one. Ironic's three
 //! maintenance fields follow from the set. [`super::verdict`] says what each kind forbids.
-//!
-//! `apply` runs this code, so a change of its rules needs a new feature level.
 
-use super::edit::clip;
-use super::held::HoldReason;
-use super::record::{Fault, NodeRecord};
-use crate::compat::{protections, texts};
 use crate::ids::{IntentId, WallMs};
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
+
+/// Why baton itself put a node into maintenance; Ironic's `fault`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+pub enum Fault {
+    /// The BMC could not be read, or power sync could not switch the machine to its recorded state.
+    #[serde(rename = "power failure")]
+    Power,
+    /// A clean step failed on the machine.
+    #[serde(rename = "clean failure")]
+    Clean,
+    /// A rescue could not be aborted.
+    #[serde(rename = "rescue abort failure")]
+    RescueAbort,
+    /// A service step failed on the machine.
+    #[serde(rename = "service failure")]
+    Service,
+}
+
+impl Fault {
+    /// Every fault.
+    pub const ALL: [Self; 4] = [Self::Power, Self::Clean, Self::RescueAbort, Self::Service];
+
+    /// Returns Ironic's name of the fault.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Power => "power failure",
+            Self::Clean => "clean failure",
+            Self::RescueAbort => "rescue abort failure",
+            Self::Service => "service failure",
+        }
+    }
+}
 
 /// Why a machine is protected. Stored in the log: append variants only.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -32,11 +58,13 @@ pub enum ProtectionKind {
     Leak,
     /// `baton release --erase` was accepted, and the disks are not overwritten yet.
     Erasure,
+    /// `baton qualify` changes the machine, or has yet to restore its settings.
+    Qualification,
 }
 
 impl ProtectionKind {
     /// One kind for each name.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Maintenance,
         Self::Lockout,
         Self::Fence,
@@ -45,9 +73,10 @@ impl ProtectionKind {
         Self::EmergencyStop,
         Self::Leak,
         Self::Erasure,
+        Self::Qualification,
     ];
 
-    /// The kinds that `baton lift` ends. The others end with the maintenance.
+    /// The kinds that `baton lift` ends.
     pub const LIFTABLE: [Self; 4] = [
         Self::Lockout,
         Self::EmergencyStop,
@@ -67,13 +96,33 @@ impl ProtectionKind {
             Self::EmergencyStop => "emergency-stop",
             Self::Leak => "leak",
             Self::Erasure => "erasure",
+            Self::Qualification => "qualification",
+        }
+    }
+
+    /// Returns the heading of its nodes in `baton status`.
+    #[must_use]
+    pub const fn description(self) -> &'static str {
+        match self {
+            Self::Maintenance => "in maintenance",
+            Self::Lockout => "locked out",
+            Self::Fence => "fenced",
+            Self::Restore => "may be in use after a restore",
+            Self::Fault(fault) => fault.as_str(),
+            Self::EmergencyStop => "stopped in an emergency",
+            Self::Leak => "kept off because of a leak",
+            Self::Erasure => "not erased yet",
+            Self::Qualification => "being qualified",
         }
     }
 
     /// Whether the API shows the node as in maintenance, so that Nova and allocations skip it.
     #[must_use]
     pub const fn is_maintenance(self) -> bool {
-        !matches!(self, Self::EmergencyStop | Self::Leak | Self::Erasure)
+        matches!(
+            self,
+            Self::Maintenance | Self::Lockout | Self::Fence | Self::Restore | Self::Fault(_)
+        )
     }
 
     /// Returns how an operator ends the protection.
@@ -99,6 +148,9 @@ impl ProtectionKind {
             Self::Erasure => {
                 "`baton release NAME` overwrites the disks; `baton lift erasure NAME` waives that."
             }
+            Self::Qualification => {
+                "Wait until its settings are restored. Ctrl-C or `baton power off NAME` ends the checks."
+            }
         }
     }
 }
@@ -116,84 +168,4 @@ pub struct Protection {
     pub reason: Option<Box<str>>,
     /// Work whose lock has this id or a higher one began after the protection.
     pub first_work: IntentId,
-}
-
-impl NodeRecord {
-    /// Returns the protections, in the order of their kinds.
-    #[must_use]
-    pub fn protections(&self) -> Cow<'_, [Protection]> {
-        match &self.protections {
-            Some(stored) => Cow::Borrowed(stored),
-            None => Cow::Owned(protections::of_former_fields(self)),
-        }
-    }
-
-    /// Whether the node has a protection of this kind.
-    #[must_use]
-    pub fn is_protected_by(&self, kind: ProtectionKind) -> bool {
-        self.protections().iter().any(|one| one.kind == kind)
-    }
-
-    /// Whether power sync switches the machine off whenever it runs, even in maintenance.
-    #[must_use]
-    pub fn must_stay_off(&self) -> bool {
-        self.is_protected_by(ProtectionKind::Lockout) || self.is_protected_by(ProtectionKind::Fence)
-    }
-
-    /// Adds a protection, or replaces the one of this kind.
-    pub(crate) fn protect(&mut self, kind: ProtectionKind, reason: Option<&str>) {
-        let mut all = self.protections().into_owned();
-        // A power fault ends by itself, so it must not be the only trace of another maintenance.
-        let power_fault = ProtectionKind::Fault(Fault::Power);
-        all.retain(|one| one.kind != kind && !(one.kind == power_fault && kind.is_maintenance()));
-        all.push(Protection {
-            kind,
-            holder: None,
-            since: WallMs(0),
-            reason: reason.map(clip),
-            first_work: self.next_intent,
-        });
-        all.sort_by_key(|one| one.kind);
-        self.store_protections(all);
-    }
-
-    /// Ends the protections of the kinds for which `ends` is true.
-    pub(crate) fn lift(&mut self, ends: impl Fn(ProtectionKind) -> bool) {
-        let all = self.protections().into_owned();
-        let (ended, kept): (Vec<_>, _) = all.into_iter().partition(|one| ends(one.kind));
-        // The hold would bring the protection back.
-        self.held.take_if(|held| {
-            ended.iter().any(|one| match one.kind {
-                ProtectionKind::Restore => held.reason == HoldReason::Restore,
-                ProtectionKind::Leak => held.reason != HoldReason::Restore && held.fault.is_some(),
-                _ => false,
-            })
-        });
-        self.store_protections(kept);
-    }
-
-    /// Gives the protections that the current log entry has added their time and their holder.
-    pub(crate) fn sign_protections(&mut self, at: WallMs, user: Option<&str>) {
-        let all = self.protections.iter_mut().flatten();
-        for added in all.filter(|one| one.since == WallMs(0)) {
-            (added.since, added.holder) = (at, user.map(Into::into));
-        }
-    }
-
-    /// Stores the set, and shows its first maintenance in Ironic's fields.
-    pub(crate) fn store_protections(&mut self, all: Vec<Protection>) {
-        let shown = all.iter().find(|one| one.kind.is_maintenance());
-        self.maintenance = shown.is_some();
-        self.maintenance_reason = shown.and_then(|one| match one.kind {
-            ProtectionKind::Fence => Some(texts::FENCED.into()),
-            ProtectionKind::Restore => Some(texts::RESTORED.into()),
-            ProtectionKind::Lockout => Some("locked out by an emergency power-off".into()),
-            _ => one.reason.clone(),
-        });
-        self.fault = shown.and_then(|one| match one.kind {
-            ProtectionKind::Fault(fault) => Some(fault),
-            _ => None,
-        });
-        self.protections = Some(all.into());
-    }
 }

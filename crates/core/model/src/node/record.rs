@@ -14,6 +14,7 @@ use super::intent::{BmcWrite, Intent, IntentKind};
 use super::kept::Kept;
 use super::logins::{Logins, PreviousPassword, RequiredChange, Stage};
 use super::power::{Caller, PowerCause, PowerState};
+pub use super::protection::Fault;
 use super::protection::Protection;
 use super::provision::ProvisionState;
 use super::queued::Queued;
@@ -30,39 +31,6 @@ use crate::level::{Feature, Since};
 use crate::machine::{BmcError, Health, LogAlarm};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-
-/// Why baton itself put a node into maintenance; Ironic's `fault`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-pub enum Fault {
-    /// The BMC could not be read, or power sync could not switch the machine to its recorded state.
-    #[serde(rename = "power failure")]
-    Power,
-    /// A clean step failed on the machine.
-    #[serde(rename = "clean failure")]
-    Clean,
-    /// A rescue could not be aborted.
-    #[serde(rename = "rescue abort failure")]
-    RescueAbort,
-    /// A service step failed on the machine.
-    #[serde(rename = "service failure")]
-    Service,
-}
-
-impl Fault {
-    /// Every fault.
-    pub const ALL: [Self; 4] = [Self::Power, Self::Clean, Self::RescueAbort, Self::Service];
-
-    /// Returns Ironic's name of the fault.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Power => "power failure",
-            Self::Clean => "clean failure",
-            Self::RescueAbort => "rescue abort failure",
-            Self::Service => "service failure",
-        }
-    }
-}
 
 /// The maximum number of request ids that a node stores to recognise retries. If the owner fails
 /// before it responds, the conductor that forwarded the request sends it again within seconds, with

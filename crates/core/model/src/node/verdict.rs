@@ -10,39 +10,42 @@ use super::protection::{Protection, ProtectionKind};
 use super::provision::Verb;
 use super::record::NodeRecord;
 use crate::ids::IntentId;
+use crate::machine::{BmcCommand, PowerAction};
 
 /// Who wants an action.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Asker {
+pub enum Initiator {
     /// A person or a tool whose request names this one machine.
     Operator,
-    /// Nova, Metal3, a selector, or the request for a parent or child node: nobody has looked at
-    /// this machine. Provision requests count as such too, because they do not name their sender.
+    /// Nova, Metal3, a fleet operation, or the request for a parent or child node: nobody has
+    /// looked at this machine. So are provision requests, because they do not name their sender.
     Program,
-    /// Power sync, or the clean-up after failed work.
-    Baton,
+    /// Power sync.
+    PowerSync,
+    /// The clean-up after work that has ended early.
+    CleanUp,
     /// The provision work whose lock has this id.
     Work(IntentId),
 }
 
-impl From<Caller> for Asker {
+impl From<Caller> for Initiator {
     fn from(caller: Caller) -> Self {
         match caller {
             Caller::Operator | Caller::Emergency => Self::Operator,
-            Caller::Compute | Caller::Metal3 | Caller::Relative => Self::Program,
+            Caller::Compute | Caller::Metal3 | Caller::Fleet | Caller::Relative => Self::Program,
         }
     }
 }
 
-impl Asker {
+impl Initiator {
     /// Returns for whom the node's lock is held.
-    #[must_use]
-    pub fn of_lock(node: &NodeRecord) -> Self {
+    fn of_lock(node: &NodeRecord) -> Self {
         match &node.intent {
             Some(intent) if matches!(intent.kind, IntentKind::Provision { .. }) => {
                 Self::Work(intent.id)
             }
-            _ => node.lock_caller().map_or(Self::Baton, Self::from),
+            Some(intent) if matches!(intent.kind, IntentKind::Connect(_)) => Self::CleanUp,
+            _ => node.lock_caller().map_or(Self::PowerSync, Self::from),
         }
     }
 }
@@ -82,11 +85,11 @@ impl Verdict {
     }
 }
 
-/// Decides whether `asker` may do `action` now.
+/// Decides whether `initiator` may do `action` now.
 #[must_use]
-pub fn decide(node: &NodeRecord, asker: Asker, action: Action) -> Verdict {
+pub fn decide(node: &NodeRecord, initiator: Initiator, action: Action) -> Verdict {
     let all = node.protections();
-    let Some(found) = all.iter().find(|one| forbids(one, asker, action)) else {
+    let Some(found) = all.iter().find(|one| forbids(one, initiator, action)) else {
         // Until the first read after a restore, a node has only the hold.
         let is_unread = node.is_held_for(HoldReason::Restore) && needs_free_machine(action);
         let refuse = || Verdict::Refuse(refusal(node, ProtectionKind::Restore, None));
@@ -94,38 +97,54 @@ pub fn decide(node: &NodeRecord, asker: Asker, action: Action) -> Verdict {
     };
     let refused = refusal(node, found.kind, found.reason.as_deref());
     // Work would wait for ever for a leak to end: its lock keeps power sync from reading.
-    if matches!(asker, Asker::Work(_)) && found.kind.is_maintenance() {
+    if matches!(initiator, Initiator::Work(_) | Initiator::CleanUp) && found.kind.is_maintenance() {
         Verdict::Wait(refused)
     } else {
         Verdict::Refuse(refused)
     }
 }
 
+/// Decides whether the holder of the node's lock may send this command now.
+#[must_use]
+pub fn decide_command(node: &NodeRecord, command: &BmcCommand) -> Verdict {
+    use PowerAction::{Cycle, On, Reset, SoftReset};
+    match command {
+        BmcCommand::Power(On | Reset | SoftReset | Cycle) => {
+            decide(node, Initiator::of_lock(node), Action::Start)
+        }
+        _ => Verdict::Go,
+    }
+}
+
 /// The rules. `docs/explanation/guarantees.md` shows them as a table.
-fn forbids(protection: &Protection, asker: Asker, action: Action) -> bool {
+fn forbids(protection: &Protection, initiator: Initiator, action: Action) -> bool {
     use Action::{EndMaintenance, Provision, Start};
     use ProtectionKind as Kind;
-    use Verb::{Abort, Adopt, Delete, Deploy, Manage, Provide, Rebuild};
+    use Verb::{Abort, Adopt, Clean, Delete, Deploy, Manage, Provide, Rebuild};
     match (protection.kind, action) {
         (Kind::Lockout, EndMaintenance) | (Kind::Lockout | Kind::Fence, Start) => true,
         (Kind::Fence | Kind::Restore, EndMaintenance) | (Kind::Leak, Start) => {
-            asker != Asker::Operator
+            initiator != Initiator::Operator
         }
         // An undeployment switches the machine off, and its cleaning then waits or fails.
         (Kind::Lockout | Kind::Fence, Provision(verb)) => !matches!(verb, Manage | Delete),
         (Kind::Leak, Provision(verb)) => !matches!(verb, Manage | Delete | Abort | Adopt),
         (Kind::Erasure, Provision(verb)) => matches!(verb, Provide | Deploy | Rebuild | Adopt),
+        // A qualification uses these three verbs itself.
+        (Kind::Qualification, Provision(verb)) => !matches!(verb, Clean | Abort | Manage),
         (Kind::Restore, Provision(_)) => needs_free_machine(action),
         // Ironic accepts some provision requests during maintenance, such as an inspection.
-        (Kind::Maintenance, Start) => match asker {
-            Asker::Baton => true,
-            Asker::Work(lock) => lock < protection.first_work,
-            Asker::Operator | Asker::Program => false,
+        (Kind::Maintenance, Start) => match initiator {
+            Initiator::PowerSync | Initiator::CleanUp => true,
+            Initiator::Work(lock) => lock < protection.first_work,
+            Initiator::Operator | Initiator::Program => false,
         },
-        (Kind::EmergencyStop, Start) => asker == Asker::Baton,
+        (Kind::EmergencyStop, Start) => {
+            matches!(initiator, Initiator::PowerSync | Initiator::CleanUp)
+        }
         (Kind::Maintenance | Kind::EmergencyStop, Provision(_) | EndMaintenance)
-        | (Kind::Leak | Kind::Erasure, EndMaintenance)
-        | (Kind::Restore | Kind::Erasure, Start)
+        | (Kind::Leak | Kind::Erasure | Kind::Qualification, EndMaintenance)
+        | (Kind::Restore | Kind::Erasure | Kind::Qualification, Start)
         | (Kind::Fault(_), _) => false,
     }
 }
@@ -149,6 +168,7 @@ fn refusal(node: &NodeRecord, kind: ProtectionKind, reason: Option<&str>) -> Ref
         ProtectionKind::EmergencyStop => "was stopped in an emergency",
         ProtectionKind::Leak => "must stay off",
         ProtectionKind::Erasure => "must be erased first",
+        ProtectionKind::Qualification => "is being qualified",
     };
     // The reason of a user is not for the tenant, who can read this text.
     let cause = reason.filter(|_| kind == ProtectionKind::Leak);

@@ -23,7 +23,8 @@ pub trait OwnLease: Send + Sync {
 /// - The conductor's session is alive.
 /// - `epoch` is the node's current epoch (its fencing number).
 /// - This conductor holds the node's lock.
-/// - If the call is a command, it is the one that was recorded in the lock beforehand.
+/// - If the call is a command, it is the one that was recorded in the lock beforehand, and no
+///   protection of the node forbids it.
 ///
 /// The exception is the command of an emergency power-off without a majority.
 pub trait LeaseCheck: Send + Sync {

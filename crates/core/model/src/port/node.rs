@@ -88,6 +88,15 @@ pub enum NodeRequest {
 }
 
 impl NodeRequest {
+    /// Adds the guard, if there is one.
+    #[must_use]
+    pub fn guarded(self, guard: Option<Guard>) -> Self {
+        match guard {
+            Some(guard) => Self::Guarded(Box::new((guard, self))),
+            None => self,
+        }
+    }
+
     /// Returns the request without its guard and its user.
     #[must_use]
     pub fn inner(&self) -> &Self {

@@ -26,17 +26,16 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::IntoResponse as _;
 use baton_fleet::backend::{Backend, Request, Response};
 use baton_fleet::kinds::emergency;
-use baton_model::command::Command;
+use baton_model::command::{Command, EditNode, Reply};
 use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, RequestId, WallMs, parse_uuid};
-use baton_model::machine;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
-use baton_model::port::node::{NodeRequest, NodeResponse};
+use baton_model::port::node::NodeRequest;
 use baton_model::rollout::Guard;
 use baton_model::state::StateView;
 use serde_json::{Map, Value, json};
@@ -55,7 +54,7 @@ const IGNORE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Caller {
     pub(super) admin: Arc<Admin>,
     pub(super) api: PublicApi,
-    cluster: Arc<Cluster>,
+    pub(super) cluster: Arc<Cluster>,
     identity: Identity,
     /// Without a login, this is the name that a proxy has given.
     pub(super) user: Option<Box<str>>,
@@ -97,7 +96,7 @@ impl Equivalent {
         let protection = |kind: &ProtectionKind| json!({"protection": kind.as_str()});
         let maintenance = "/nodes/{node}/maintenance";
         Some(match request {
-            Request::Power(request) => power(*request),
+            Request::Power(request, _) => power(*request),
             Request::EmergencyOff => power(PowerRequest::Off),
             Request::Provision(verb, arguments) => put(
                 "/nodes/{node}/states/provision",
@@ -181,6 +180,17 @@ impl Caller {
         }
     }
 
+    /// Returns a caller whose requests are checked, and neither carried out nor logged.
+    pub(super) fn for_dry_run(self) -> Self {
+        let mut cluster = Cluster::new(self.admin.ports.deps(), self.api.live_options());
+        cluster.is_dry_run = true;
+        Self {
+            cluster: Arc::new(cluster),
+            log: None,
+            ..self
+        }
+    }
+
     /// Returns the name of the user, if they have logged in.
     pub(super) fn login(&self) -> Option<Box<str>> {
         self.identity.user()
@@ -236,7 +246,10 @@ impl Caller {
         request: Request,
     ) -> Result<Response, ApiError> {
         let Some(Equivalent(method, path, body, success)) = Equivalent::of(node, &request) else {
-            return Box::pin(self.serve_own(node, id, request)).await;
+            if self.is_dry_run() {
+                return Ok(Response::Done);
+            }
+            return Box::pin(self.serve_own(node, id, guard, request)).await;
         };
         let id = HeaderValue::from_str(&id.0).map_err(|_| ApiError::unexpected_reply())?;
         let (pattern, query) = path.split_once('?').unwrap_or((path, ""));
@@ -285,7 +298,7 @@ impl Caller {
             power::change(cluster, call, &node, request, None, source).await
         };
         match request {
-            Request::Power(request) => switch(request, Source::Fleet).await?,
+            Request::Power(request, caller) => switch(request, Source::Fleet(caller)).await?,
             Request::EmergencyOff => switch(PowerRequest::Off, Source::Emergency).await?,
             Request::Provision(verb, arguments) => {
                 provision::change(cluster, call, target(verb), Arguments(arguments)).await?
@@ -335,6 +348,7 @@ impl Caller {
         &self,
         node: NodeId,
         id: RequestId,
+        guard: Option<Guard>,
         request: Request,
     ) -> Result<Response, ApiError> {
         let admin = &*self.admin;
@@ -342,9 +356,25 @@ impl Caller {
         let record = record.ok_or_else(|| Refused::no_such_node(node))?;
         let request = match request {
             Request::Sync => NodeRequest::SyncNow,
-            Request::ReadPower => NodeRequest::Ask(machine::Call::ReadPower),
-            Request::ReadInventory => NodeRequest::Ask(machine::Call::ReadInventory),
-            Request::ReadSystemUuid => NodeRequest::Ask(machine::Call::ReadSystemUuid),
+            Request::Ask(call) => NodeRequest::Ask(call),
+            Request::Console(request) => NodeRequest::Console(request),
+            Request::Command(command) | Request::RestoreSetting(command) => {
+                self.check(SET_POWER, &record)?;
+                NodeRequest::Command(command)
+            }
+            Request::Edit(revision, edits) => {
+                self.check("baremetal:node:update:driver_info", &record)?;
+                let expect = Some(revision);
+                let command = Command::NodeEdit(EditNode {
+                    node,
+                    expect,
+                    edits,
+                });
+                return match admin.ports.proposer.propose(command).await? {
+                    Reply::Done { .. } => Ok(Response::Done),
+                    Reply::Refused(refusal) => Err(ApiError::refused(node, refusal)),
+                };
+            }
             Request::ReadLive => NodeRequest::Inspect,
             Request::Password(work) => {
                 self.check("baremetal:node:update:driver_info", &record)?;
@@ -396,11 +426,8 @@ impl Caller {
             }
             _ => return Err(ApiError::no_method()),
         };
-        Ok(match admin.ports.nodes.request(node, id, request).await? {
-            NodeResponse::Machine(response) => Response::Machine(response),
-            NodeResponse::Live(live) => Response::WaitingFor(live.waiting_for),
-            _ => Response::Done,
-        })
+        let request = request.guarded(guard);
+        Ok(admin.ports.nodes.request(node, id, request).await?.into())
     }
 }
 
@@ -419,6 +446,10 @@ impl Backend for Caller {
 
     fn request_id(&self) -> RequestId {
         self.admin.request_id()
+    }
+
+    fn is_dry_run(&self) -> bool {
+        self.cluster.is_dry_run
     }
 
     fn barrier(&self) -> BoxFuture<'_, Result<(), Refused>> {

@@ -178,7 +178,7 @@ struct Admin {
     watchers: Arc<Semaphore>,
     scrapes: Arc<Semaphore>,
     operations: Arc<operations::Running>,
-    qualifications: qualify::Claims,
+    qualifications: Arc<baton_fleet::qualify::Claims>,
     login_tests: Semaphore,
     refused_tests: bmcs::RefusedTests,
     detector: Arc<Detector>,
@@ -272,7 +272,7 @@ impl AdminApi {
             watchers: Arc::new(Semaphore::new(watch::WATCHERS_MAX)),
             scrapes: Arc::new(Semaphore::new(machine_metrics::SCRAPES_MAX)),
             operations: Arc::default(),
-            qualifications: qualify::Claims::default(),
+            qualifications: Arc::default(),
             login_tests: Semaphore::new(bmcs::TRIES_MAX),
             refused_tests: bmcs::RefusedTests::default(),
             file_reads: Arc::new(Semaphore::new(enroll::READS_MAX)),
@@ -321,7 +321,8 @@ impl AdminApi {
             &self.admin.ports,
             caller::Caller::new(&self.admin, api, audit),
         );
-        let restoring = qualify::restore_abandoned(caller.clone().with(Identity::Admin(None)));
+        let restoring =
+            qualify::qualifier(caller.clone().with(Identity::Admin(None))).restore_abandoned();
         let driver = Driver {
             me: ports.cluster.report().me,
             state: ports.state.clone(),

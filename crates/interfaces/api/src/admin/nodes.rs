@@ -2,6 +2,7 @@
 //! epoch (fencing token), its lock, and when its power state was last read.
 
 use super::AdminState;
+use super::caller::Caller;
 use super::error::AdminError;
 use super::locks::lock;
 use super::staleness;
@@ -9,14 +10,18 @@ use super::typed::{Accepted, JsonReply, JsonResult};
 use crate::http::out::time;
 use axum::extract::{Path, Query, State};
 use baton_admin_types as wire;
+use baton_fleet::kinds::{ACTIONS, Action};
+use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse, PowerReading};
 use baton_model::node::power::PowerState;
+use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::{OwnedBy, owner_of, without_route};
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use baton_model::state::ClusterState;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 
 /// Returns the host name of the node's conductor, and how that conductor was chosen: by an operator
 /// (`pin`) or by hashing (`hash`).
@@ -34,10 +39,40 @@ pub(super) fn manager(
     found.unzip()
 }
 
+/// Returns the reason for each action that the node would refuse. Only the Bare Metal API, which
+/// is behind `caller`, knows the options on which power and provision requests depend.
+fn refusals(
+    state: &ClusterState,
+    node: &NodeRecord,
+    caller: Option<&Caller>,
+) -> BTreeMap<String, String> {
+    let check = |request| Some(caller?.cluster.check(node, &request).err()?.text.into());
+    let actions = ACTIONS.map(|(name, action)| {
+        let by_api = match action {
+            Action::Power(request) => check(NodeRequest::PacedPower((request, None))),
+            _ => None,
+        };
+        (
+            name,
+            by_api.or_else(|| Some(action.refusal(state, node)?.text)),
+        )
+    });
+    let verbs = ["manage", "inspect", "abort", "unhold", "active"].map(|name| {
+        let arguments = Json::EMPTY;
+        let request =
+            Verb::parse_target(name).map(|verb| NodeRequest::Provision { verb, arguments });
+        (name, request.and_then(check))
+    });
+    let all = actions.into_iter().chain(verbs);
+    all.filter_map(|(name, text)| Some((name.to_owned(), text?)))
+        .collect()
+}
+
 /// `GET /admin/v1/nodes/{node}`.
 pub(super) async fn show(
     State(admin): AdminState,
     Path(ident): Path<String>,
+    caller: Result<Caller, AdminError>,
 ) -> JsonResult<wire::Node> {
     let node = admin.node(&ident)?;
     let response = admin.request(node.id, NodeRequest::Inspect).await;
@@ -47,7 +82,7 @@ pub(super) async fn show(
         Err(error) => (None, Some(error.to_string())),
     };
     let now = admin.ports.env.clock.wall();
-    let state = admin.ports.state.read();
+    let state = admin.ports.state.copy();
     let (conductor, why) = manager(&state, &node);
     let document = wire::Node {
         uuid: node.id.0,
@@ -113,6 +148,7 @@ pub(super) async fn show(
             reason: one.reason.clone(),
             help: one.kind.remedy().into(),
         })),
+        refusals: refusals(&state, &node, caller.ok().as_ref()),
         live: known,
         live_unknown_because: unknown_because,
         system: node.deployed_system().map(|system| wire::InstalledSystem {
@@ -121,7 +157,6 @@ pub(super) async fn show(
             address: system.started.map(|started| started.address.to_string()),
         }),
     };
-    drop(state);
     Ok(JsonReply::of(&document))
 }
 

@@ -87,14 +87,14 @@ pub(super) fn findings<'a>(
     }
     for protection in node.protections().iter() {
         let is_reported = match protection.kind {
-            // The summary counts the nodes in maintenance, and the others are problems of their own.
+            // The summary counts the nodes in maintenance, and a restore shows as a hold.
             ProtectionKind::Maintenance | ProtectionKind::Restore => false,
             ProtectionKind::Fault(fault) => node.fault != Some(fault),
             ProtectionKind::Leak => {
                 node.awaiting_decision().map(held_for) != Some(HoldReason::Fault)
             }
             ProtectionKind::Erasure => !node.has_provision_lock(),
-            ProtectionKind::Lockout | ProtectionKind::Fence | ProtectionKind::EmergencyStop => true,
+            _ => true,
         };
         if is_reported {
             add(
@@ -186,16 +186,7 @@ impl NodeProblem<'_> {
                     }
                 }
             }
-            Self::Protected(kind) => match kind {
-                ProtectionKind::Lockout => "locked out",
-                ProtectionKind::Fence => "fenced",
-                ProtectionKind::EmergencyStop => "stopped in an emergency",
-                ProtectionKind::Leak => "kept off because of a leak",
-                ProtectionKind::Erasure => "not erased yet",
-                ProtectionKind::Fault(fault) => fault.as_str(),
-                ProtectionKind::Maintenance | ProtectionKind::Restore => kind.as_str(),
-            }
-            .to_owned(),
+            Self::Protected(kind) => kind.description().to_owned(),
             Self::NoConductor => "node without a conductor".to_owned(),
             Self::NoRoute(host) => {
                 format!("BMC not reachable from conductor {host}, but from another one")

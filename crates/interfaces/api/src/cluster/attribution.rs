@@ -77,8 +77,13 @@ fn describe(state: &StateView, command: &Command) -> Option<(NodeId, String)> {
 
 fn describe_edits(edits: &[NodeEdit]) -> Option<String> {
     match edits {
-        [NodeEdit::Maintenance { on: true, .. }] => return Some("set maintenance".to_owned()),
-        [NodeEdit::Maintenance { .. } | NodeEdit::Lift(Kind::Maintenance | Kind::Fault(_))] => {
+        [NodeEdit::Maintenance { on: true, .. } | NodeEdit::Protect((Kind::Fence, _))] => {
+            return Some("set maintenance".to_owned());
+        }
+        [
+            NodeEdit::Maintenance { .. }
+            | NodeEdit::Lift(Kind::Maintenance | Kind::Fence | Kind::Fault(_)),
+        ] => {
             return Some("ended maintenance".to_owned());
         }
         [NodeEdit::Protect((kind, _))] => {

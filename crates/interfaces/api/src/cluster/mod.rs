@@ -21,6 +21,7 @@ use crate::options::{ApiOptions, LiveOptions};
 use crate::request_checks::check_command;
 use axum::extract::State;
 use barrier::Barriers;
+use baton_model::apply;
 use baton_model::boot_report::BootReporter;
 use baton_model::command::{Command, EditNode, Refusal, Reply};
 use baton_model::env::Env;
@@ -101,6 +102,8 @@ pub(crate) struct Cluster {
     pub(crate) resolver: Resolver,
     pub(crate) lists: Semaphore,
     warnings: Throttle<String>,
+    /// Whether changes and requests are only checked.
+    pub(crate) is_dry_run: bool,
 }
 
 /// A command for the Raft log, and the nodes whose locks can block it.
@@ -131,6 +134,7 @@ impl Cluster {
             resolver: Resolver::default(),
             lists: Semaphore::new(LISTS_MAX),
             warnings: Throttle::new(WARN_AGAIN_AFTER, WARNINGS_MAX),
+            is_dry_run: false,
             env: deps.env,
             notifier: deps.notifier,
             state: deps.state,
@@ -210,7 +214,12 @@ impl Cluster {
                 continue;
             }
             let command = attribution::command(&self.state, user, change.command);
-            match self.proposer.propose(command).await? {
+            let reply = if self.is_dry_run {
+                apply::dry_run(self.copy(), self.env.clock.wall(), command)
+            } else {
+                self.proposer.propose(command).await?
+            };
+            match reply {
                 Reply::Done { .. } => return Ok(()),
                 Reply::Refused(Refusal::Moved { .. }) => {}
                 Reply::Refused(Refusal::Locked { .. }) => {
@@ -333,6 +342,15 @@ impl Cluster {
         }
     }
 
+    /// Checks whether the node's record allows a request.
+    pub(crate) fn check(&self, node: &NodeRecord, request: &NodeRequest) -> Result<(), Refused> {
+        let options = self.options();
+        check_enabled(node, &options.enabled)?;
+        let allows_unmanaged = options.inspection.allows_unmanaged;
+        self.rules
+            .check_request(node, request, options.provided, allows_unmanaged)
+    }
+
     /// Sends a request to the conductor that manages the node.
     pub(crate) async fn request(
         &self,
@@ -340,11 +358,10 @@ impl Cluster {
         node: &NodeRecord,
         request: NodeRequest,
     ) -> Result<NodeResponse, ApiError> {
-        let options = self.options();
-        check_enabled(node, &options.enabled)?;
-        let allows_unmanaged = options.inspection.allows_unmanaged;
-        self.rules
-            .check_request(node, &request, options.provided, allows_unmanaged)?;
+        self.check(node, &request)?;
+        if self.is_dry_run {
+            return Ok(NodeResponse::Accepted);
+        }
         log_power_request(call, node.id, &request);
         let mut id = call.request_id();
         if let NodeRequest::Connect(Rewiring::Detach(_)) = request {
@@ -354,10 +371,7 @@ impl Cluster {
             id.0 = format!("{id}-detach").into();
         }
         let request = attribution::request(&self.state, call.user.as_deref(), node.id, request);
-        let request = match call.guard {
-            Some(guard) => NodeRequest::Guarded(Box::new((guard, request))),
-            None => request,
-        };
+        let request = request.guarded(call.guard);
         Ok(self.nodes.request(node.id, id, request).await?)
     }
 }

@@ -132,7 +132,9 @@ async fn machines_in_maintenance_are_switched_by_name_only_with_old_and_new_cond
             format!("{skipped}\n2 of 2 machines succeeded")
         );
         assert_eq!(names(&world, "power=on").await, "n1 n3");
-        assert_eq!(run("power on n2").await, "1 of 1 machines succeeded");
+        let warning = has_bulk_actions.then_some("warning: n2: it is in maintenance: no reason\n");
+        let expected = format!("{}1 of 1 machines succeeded", warning.unwrap_or_default());
+        assert_eq!(run("power on n2").await, expected);
         assert_eq!(run("power on x*").await, "error: no node matches `x*`");
     }
 }

@@ -546,7 +546,7 @@ fn a_restore_forgets_which_machines_ran_before_an_outage() {
 
 /// Returns a `World` that was restored from a backup, in which the node was available and off.
 /// `now` is the actual power state of the machine.
-fn restored(now: PowerReading) -> World {
+pub(super) fn restored(now: PowerReading) -> World {
     let mut world = World::new(|node| {
         node.provision_state = ProvisionState::Available;
         node.power_state = Some(PowerState::Off);
@@ -564,7 +564,7 @@ fn restored(now: PowerReading) -> World {
     world
 }
 
-fn deploy_refusal(world: &World) -> String {
+pub(super) fn deploy_refusal(world: &World) -> String {
     let request = NodeRequest::Provision {
         verb: Verb::Deploy,
         arguments: Json::EMPTY,
@@ -599,7 +599,7 @@ fn a_restored_machine_that_differs_waits_for_an_operator() {
         world.decide(CorrectionsCommand::Resume(vec![NODE]));
         world.advance(SECOND * 3600);
         assert!(world.record().maintenance);
-        assert!(deploy_refusal(&world).contains("differs from the backup"));
+        assert!(deploy_refusal(&world).contains("may have been deployed since"));
         release(&mut world);
         assert_eq!(world.record().held, None);
         assert!(!world.record().maintenance);

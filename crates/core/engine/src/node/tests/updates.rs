@@ -178,3 +178,13 @@ fn a_list_that_is_busy_for_a_while_does_not_count_as_missing() {
     world.advance(SECOND * 70);
     assert_eq!(world.commands, []);
 }
+
+#[test]
+fn nova_is_refused_while_a_known_task_would_make_its_request_fail() {
+    let mut world = with_task(Running);
+    assert!(!obeys(&mut world, PowerRequest::Reboot));
+    assert_eq!(world.nova_requests(PowerRequest::Reboot), 409);
+    world.lists(&[(7, Done)]);
+    world.advance(SECOND * 40);
+    assert_eq!(world.nova_requests(PowerRequest::Reboot), 202);
+}

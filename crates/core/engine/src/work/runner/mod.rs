@@ -93,6 +93,9 @@ pub(crate) enum WorkEvent {
     /// The deploy agent or the network service has called baton, which usually means that it has
     /// finished something. The work should poll now.
     PollNow,
+    /// The machine runs although it must stay off. Only power sync switches it off, and that needs
+    /// the lock.
+    MachineRuns,
 }
 
 /// The result of handling a `WorkEvent`: the next action of the node core.
@@ -156,8 +159,9 @@ enum WorkState {
     },
     /// Sleeping until this time.
     Settling(Mono),
-    /// Waiting for the end of the maintenance, which is checked again at this time.
-    Paused(Mono),
+    /// Waiting for the end of the maintenance, which is checked again at this time. The work then
+    /// sends the command, or else plans its next actions.
+    Paused(Mono, Option<PendingCommand>),
     /// `changes` have been proposed. After the commit, the next actions are planned from the
     /// updated record. A failed proposal is retried at `at`.
     Saving { at: Mono, changes: Vec<NodeChange> },
@@ -281,6 +285,10 @@ impl Work {
                 }
                 self.apply_next(Next::Save(changes), ctx)
             }
+            WorkEvent::MachineRuns => {
+                let error = "the machine was found running while it was fenced or locked out";
+                self.fail(error, false, ctx)
+            }
             WorkEvent::PollNow => match &self.state {
                 WorkState::Calling { poll, .. } if !poll.is_in_flight() => self.make_call(ctx),
                 _ => Transition::Wait,
@@ -296,6 +304,11 @@ impl Work {
         )
     }
 
+    /// Whether the work waits for the end of a maintenance.
+    pub(crate) const fn is_paused(&self) -> bool {
+        matches!(self.state, WorkState::Paused(..))
+    }
+
     /// Whether another conductor can take the work over right now. That requires that the work only
     /// waits for the BMC, that no command is in flight, and that no caller waits for the outcome.
     pub(crate) const fn can_be_interrupted(&self) -> bool {
@@ -305,6 +318,7 @@ impl Work {
             WorkState::Sending { .. }
             | WorkState::OpeningSession { .. }
             | WorkState::CheckingUpdates { .. } => true,
+            WorkState::Paused(_, pending) => pending.is_some(),
             _ => false,
         };
         waits_for_bmc && self.caller.is_none()
@@ -340,7 +354,7 @@ impl Work {
             | WorkState::SavingAcceptance
             | WorkState::AwaitingAgent { .. }
             | WorkState::Settling(_)
-            | WorkState::Paused(_)
+            | WorkState::Paused(..)
             | WorkState::Saving { .. }
             | WorkState::Closing { .. } => false,
         }
@@ -419,7 +433,7 @@ impl Work {
                 .into();
             }
             WorkState::Settling(_) => "the machine to settle",
-            WorkState::Paused(_) => "the end of the maintenance",
+            WorkState::Paused(..) => "the end of the maintenance",
             WorkState::Saving { .. } => "the commit of the next step",
             WorkState::Closing { .. } => "the commit of the outcome",
         };
@@ -438,7 +452,7 @@ impl Work {
             WorkState::Sending { at, .. }
             | WorkState::AwaitingAgent { deadline: at, .. }
             | WorkState::Settling(at)
-            | WorkState::Paused(at)
+            | WorkState::Paused(at, _)
             | WorkState::Saving { at, .. } => *at,
             // The work has already failed, so its overall deadline no longer applies.
             WorkState::FinalPowerRead { deadline, .. } => return (*deadline).max(now),
@@ -517,7 +531,10 @@ impl Work {
                 self.apply_next(next, ctx)
             }
             WorkState::Settling(at) if *at <= now => self.advance(ctx),
-            WorkState::Paused(at) if *at <= now => self.start(ctx),
+            WorkState::Paused(at, pending) if *at <= now => match pending.clone() {
+                Some(pending) => self.send_now(pending, ctx),
+                None => self.start(ctx),
+            },
             WorkState::Saving { at, changes } if *at <= now => Transition::Save(changes.clone()),
             _ => Transition::Wait,
         }
@@ -561,7 +578,7 @@ impl Work {
         // Clearing `kind` makes `start` set a new deadline after the pause.
         self.kind = None;
         self.deadline = Mono(u64::MAX);
-        self.state = WorkState::Paused(ctx.now() + MAINTENANCE_CHECK_INTERVAL);
+        self.state = WorkState::Paused(ctx.now() + MAINTENANCE_CHECK_INTERVAL, None);
         Transition::Wait
     }
 

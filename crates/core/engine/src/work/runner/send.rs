@@ -13,7 +13,7 @@ use baton_model::machine::{BmcCommand, BmcError, Call};
 use baton_model::node::boot;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::ramdisk::Ramdisk;
-use baton_model::node::verdict::Verdict;
+use baton_model::node::verdict::{Verdict, decide_command};
 use std::time::Duration;
 
 /// The maximum number of consecutive attempts to open a BMC session for one command. One lost
@@ -99,9 +99,13 @@ impl Work {
             return Transition::Wait;
         };
         let relative_flashes = ctx.context.relative_flashes;
-        let checked = match safety::decide_command(ctx.node, &pending.command) {
+        let checked = match decide_command(ctx.node, &pending.command) {
             Verdict::Wait(_) if ctx.context.settings.pauses => {
-                return self.send_later(MAINTENANCE_CHECK_INTERVAL, ctx);
+                // The time limit of the work does not include the pause.
+                self.deadline = self.deadline + MAINTENANCE_CHECK_INTERVAL;
+                let at = ctx.now() + MAINTENANCE_CHECK_INTERVAL;
+                self.state = WorkState::Paused(at, Some(pending.clone()));
+                return Transition::Wait;
             }
             verdict => verdict.into_result(),
         };

@@ -168,6 +168,7 @@ fn describe(
         deploy: (action == Action::Deploy)
             .then(|| kinds::deploy::preview(records, &plan.nodes, limit.min(PLANS_MAX))),
         effects: action.effects(&plan.nodes, provided),
+        refusals: Some(action.refusals(records, &plan.nodes)),
         warning: plan.warning,
         as_of: records
             .has(Feature::Preconditions)
@@ -187,6 +188,15 @@ pub(super) async fn run(
         let text = "Only emergency-off works without a majority.";
         return Err(AdminError::bad(text));
     }
+    if request.dry_run && (action.is_emergency() || action == Action::Deploy) {
+        let text = "This action does not take `dry_run`; a deployment has `deploy.dry_run`.";
+        return Err(AdminError::bad(text));
+    }
+    let caller = if request.dry_run {
+        caller.for_dry_run()
+    } else {
+        caller
+    };
     if matches!(action, Action::Lockout | Action::Lift) {
         admin.needs(Feature::Protections, "This action")?;
     }
@@ -228,7 +238,8 @@ pub(super) async fn run(
         })?;
     }
     let limits = match action {
-        Action::EmergencyOff | Action::Lockout | Action::Fence => Limits::EMERGENCY,
+        _ if action.is_emergency() => Limits::EMERGENCY,
+        _ if request.dry_run => Limits::NONE,
         _ => Limits::new(request.at_once, request.failures),
     };
     let checked = (action == Action::Deploy)

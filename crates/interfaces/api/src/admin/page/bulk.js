@@ -74,6 +74,7 @@ const question = (plan, note) => {
     plan.skipped > 0 && `Skipped because they are in maintenance or leak: ${count(plan.skipped)}.`,
     note,
     ...(plan.effects ?? []).map(({ cause, nodes }) => `${nodes.length < plan.matching ? listed(nodes) : ''} ${capitalized(cause)}.`),
+    ...(plan.refusals ?? []).map(({ cause, nodes }) => `This will fail for ${listed(nodes)} ${capitalized(cause)}`),
   ]
     .filter(Boolean)
     .map((line) => el('p', {}, line));

@@ -23,22 +23,11 @@ const LABELS = { manage: 'Make manageable', inspect: 'Inspect hardware', abort: 
 const EFFECTS = { active: 'This overwrites its root disk.' };
 /** The states in which the bulk action `deploy` begins. */
 const DEPLOYABLE = new Set(['enroll', 'manageable', 'available', 'active', 'deploy failed', 'inspect failed']);
-const IN_RESCUE = new Set(['rescue', 'rescue failed', 'unrescue failed']);
-const WITHOUT_INSTANCE = new Set(['enroll', 'manageable', 'available', 'clean failed', 'inspect failed', 'adopt failed']);
 
-/** The actions of `LIFECYCLE` that make sense for a node now. */
-const lifecycle = ({ provision_state: state, maintenance, retired, instance_uuid: instance }) => {
-  const fits = {
-    edit: true,
-    rescue: !maintenance && state !== 'rescue' && (state === 'active' || IN_RESCUE.has(state)),
-    unrescue: !maintenance && IN_RESCUE.has(state),
-    release: !maintenance && state !== 'available' && !(retired && WITHOUT_INSTANCE.has(state)),
-    erase: !maintenance,
-    retire: !retired,
-    unretire: retired,
-    remove: !instance && WITHOUT_INSTANCE.has(state),
-  };
-  return LIFECYCLE.filter((action) => fits[action.name]);
+/** The actions of `LIFECYCLE` that would change something. The conductor says which of them it would refuse. */
+const lifecycle = ({ provision_state: state, retired }) => {
+  const isPointless = { rescue: state === 'rescue', unrescue: state === 'active', release: state === 'available', retire: retired, unretire: !retired };
+  return LIFECYCLE.filter((action) => !isPointless[action.name]);
 };
 
 const fact = (name, ...value) => [el('dt', {}, name), el('dd', {}, value)];
@@ -209,6 +198,7 @@ export const machine = ({ root, rest: name }) => {
         known.queued && fact('Queued', `${known.queued}, until its turn in the rack`),
         known.health && fact('Health', healthTag(known.health)),
         node.maintenance && fact('Maintenance', tag(node.fault ?? 'set manually', 'warn'), ` ${reason ?? ''}`),
+        known.protections.length > 0 && fact('Protections', known.protections.map(({ kind, holder }) => (holder ? `${kind} by ${holder}` : kind)).join(', ')),
         lock && fact('Operation', `${lock.purpose} (${lock.action}${lock.step ? `, step ${lock.step}` : ''}) for ${span(lock.age_ms)}`,
           lock.overdue ? ', past its deadline' : deadline(lock) && `, deadline ${deadline(lock)}`),
         details.retired && fact('Retired', node.retired_reason ?? 'yes'),
@@ -222,14 +212,16 @@ export const machine = ({ root, rest: name }) => {
         macs && fact('Ports', el('span', { class: 'mono' }, macs)),
         record?.owner && fact('Owner', el('span', { class: 'mono' }, node.owner)),
       ].flat().filter(Boolean));
-      const actions = lifecycle(node);
-      drawButtons([actions, state, node.power_state, node.maintenance, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
-        DEPLOYABLE.has(state) && !node.maintenance && bulk(DEPLOY),
-        node.power_state !== 'power on' && act('power', 'Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
-        node.power_state !== 'power off' && act('power', 'Power off', 'PUT', `${path}/states/power`, { target: 'power off' }),
-        node.power_state !== 'power off' && act('power', 'Reboot', 'PUT', `${path}/states/power`, { target: 'rebooting' }),
-        node.maintenance ? act('power', 'End maintenance', 'DELETE', `${path}/maintenance`) : act('power', 'Set maintenance', 'PUT', `${path}/maintenance`, null, true),
-        ...(VERBS[state] ?? []).map((verb) => act('member', LABELS[verb], 'PUT', `${path}/states/provision`, { target: verb })),
+      const allows = (action) => !known.refusals[action];
+      const actions = lifecycle(node).filter((action) => allows(action.name));
+      drawButtons([actions, state, node.power_state, node.maintenance, known.refusals, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
+        DEPLOYABLE.has(state) && allows('deploy') && bulk(DEPLOY),
+        node.power_state !== 'power on' && allows('on') && act('power', 'Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
+        node.power_state !== 'power off' && allows('off') && act('power', 'Power off', 'PUT', `${path}/states/power`, { target: 'power off' }),
+        node.power_state !== 'power off' && allows('reboot') && act('power', 'Reboot', 'PUT', `${path}/states/power`, { target: 'rebooting' }),
+        node.maintenance ? allows('end-maintenance') && act('power', 'End maintenance', 'DELETE', `${path}/maintenance`)
+          : act('power', 'Set maintenance', 'PUT', `${path}/maintenance`, null, true),
+        ...(VERBS[state] ?? []).filter(allows).map((verb) => act('member', LABELS[verb], 'PUT', `${path}/states/provision`, { target: verb })),
         ...actions.map(bulk)].filter(Boolean))));
       const seen = live?.timeline ?? [];
       const all = seen.length && Date.parse(seen.at(-1).at) - Date.parse(seen[0].at);

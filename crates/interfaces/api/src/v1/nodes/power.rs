@@ -48,7 +48,7 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
 pub(crate) enum Source {
     Api,
     /// A fleet operation, whose machines are started one after another.
-    Fleet,
+    Fleet(Caller),
     Emergency,
 }
 
@@ -73,6 +73,10 @@ pub(crate) async fn change(
         Caller::Compute
     } else if call.is_metal3 && cluster.state().has(Feature::Protections) {
         Caller::Metal3
+    } else if let Source::Fleet(caller) = source
+        && cluster.state().has(Feature::Protections)
+    {
+        caller
     } else {
         Caller::Operator
     };

@@ -1,10 +1,11 @@
 //! The checks that switch, boot and erase the machine.
 
+use super::checklist::{
+    CALL_LIMIT, Checklist, NotPassed, Outcome, failed, not_offered, not_tried, seconds,
+};
 use super::read::{Found, describe};
-use super::restore::end_cleaning;
-use super::run::{CALL_LIMIT, NotPassed, Outcome, Run, failed, not_offered, not_tried, seconds};
-use super::subject::{POLL, unexpected};
-use baton_fleet::backend::{Backend as _, Request};
+use super::subject::unexpected;
+use crate::backend::{Request, Response};
 use baton_model::driver::BmcTarget;
 use baton_model::hardware::{BootInterface, ConsoleInterface, Slot, Validation, validate};
 use baton_model::machine::{
@@ -18,17 +19,21 @@ use baton_model::node::ramdisk::{BootMethod, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::port::console::{ConsoleRequest, ConsoleResponse, Cursor};
-use baton_model::port::node::{NodeLive, NodeRequest, NodeResponse};
+use baton_model::port::node::NodeLive;
 use baton_model::qualification::{Check, Level, Saved, SavedMachine, Verdict};
 use serde_json::{Map, json};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
+
+/// The shortest pause between two looks at the BMC, its console or its events.
+const POLL: Duration = Duration::from_millis(100);
 
 /// The time to open a console or an event stream, and for an event to arrive. A conductor gives
 /// a BMC as long to open a stream.
 const CONNECT_LIMIT: Duration = Duration::from_secs(30);
 
-pub(super) async fn check(run: &mut Run, found: Found) -> Result<(), NotPassed> {
+pub(super) async fn check(run: &mut Checklist, found: Found) -> Result<(), NotPassed> {
     let saved = save(run, &found).await?;
     if saved.is_on
         && let Err(cause) = switch(run, Check::PowerOff, PowerRequest::Off).await
@@ -82,7 +87,7 @@ pub(super) async fn check(run: &mut Run, found: Found) -> Result<(), NotPassed> 
         if run.report(check, outcome) {
             working = Some(method);
         }
-        end_cleaning(&run.subject).await?;
+        run.subject.end_cleaning().await?;
     }
     if run.options.level == Level::Erase {
         let method = working.ok_or_else(|| not_tried("the agent has not booted"))?;
@@ -95,7 +100,7 @@ pub(super) async fn check(run: &mut Run, found: Found) -> Result<(), NotPassed> 
 }
 
 /// Commits the present settings. Nothing is changed before that.
-async fn save(run: &Run, found: &Found) -> Result<SavedMachine, NotPassed> {
+async fn save(run: &Checklist, found: &Found) -> Result<SavedMachine, NotPassed> {
     run.go_on()?;
     if !found.has_power_state {
         return Err(not_tried("power-state has not passed"));
@@ -124,11 +129,11 @@ async fn save(run: &Run, found: &Found) -> Result<SavedMachine, NotPassed> {
             .check_undisturbed(node)
             .map(|()| vec![saved.edit()])
     };
-    run.subject.edit_when_idle(edits).await?;
+    run.subject.store(edits).await?;
     Ok(machine)
 }
 
-async fn switch(run: &Run, check: Check, request: PowerRequest) -> Outcome {
+async fn switch(run: &Checklist, check: Check, request: PowerRequest) -> Outcome {
     run.begin(check)?;
     let took = seconds(run.subject.switch(request).await?);
     Ok(match request {
@@ -137,7 +142,7 @@ async fn switch(run: &Run, check: Check, request: PowerRequest) -> Outcome {
     })
 }
 
-async fn boot_device(run: &Run, is_possible: Result<(), NotPassed>) -> Outcome {
+async fn boot_device(run: &Checklist, is_possible: Result<(), NotPassed>) -> Outcome {
     is_possible.and_then(|()| run.go_on())?;
     let order = BootOrder {
         device: BootDevice::Pxe,
@@ -145,7 +150,7 @@ async fn boot_device(run: &Run, is_possible: Result<(), NotPassed>) -> Outcome {
         mode: wanted_mode(&*run.subject.node()?),
     };
     let command = BmcCommand::SetBootDevice(order);
-    run.subject.command(command).await?;
+    run.subject.send(Request::Command(command)).await?;
     let boot = run.subject.boot().await?;
     let shown = format!("the BMC has accepted pxe, and shows {}", describe(boot));
     match boot.device.zip(boot.persistent) {
@@ -154,7 +159,7 @@ async fn boot_device(run: &Run, is_possible: Result<(), NotPassed>) -> Outcome {
     }
 }
 
-async fn one_time_boot(run: &Run, has_device: bool, began: Instant) -> Outcome {
+async fn one_time_boot(run: &Checklist, has_device: bool, began: Instant) -> Outcome {
     run.begin(Check::OneTimeBoot)?;
     if !has_device {
         return Err(not_tried("boot-device has not passed"));
@@ -176,12 +181,12 @@ async fn one_time_boot(run: &Run, has_device: bool, began: Instant) -> Outcome {
 }
 
 async fn read_console(
-    run: &Run,
+    run: &Checklist,
     after: Option<Cursor>,
 ) -> Result<Result<(String, Cursor), String>, NotPassed> {
-    let request = NodeRequest::Console(ConsoleRequest::Read(after));
+    let request = Request::Console(ConsoleRequest::Read(after));
     match run.subject.request(request).await? {
-        NodeResponse::Console(ConsoleResponse::Read {
+        Response::Console(ConsoleResponse::Read {
             text,
             cursor,
             problem,
@@ -191,7 +196,7 @@ async fn read_console(
 }
 
 /// Opens the console while the machine is off.
-async fn open_console(run: &Run) -> Result<Cursor, NotPassed> {
+async fn open_console(run: &Checklist) -> Result<Cursor, NotPassed> {
     run.begin(Check::Console)?;
     let interface = run.subject.node()?.interfaces.console.clone();
     if !matches!(interface, ConsoleInterface::Ipmi | ConsoleInterface::Ssh) {
@@ -199,7 +204,7 @@ async fn open_console(run: &Run) -> Result<Cursor, NotPassed> {
         return Err(not_tried(cause));
     }
     let enable = |_: &NodeRecord| Ok(vec![NodeEdit::ConsoleEnabled(true)]);
-    run.subject.edit_when_idle(enable).await?;
+    run.subject.store(enable).await?;
     let (began, mut last) = (Instant::now(), None);
     loop {
         let is_late = began.elapsed() > CONNECT_LIMIT.min(run.options.timeout);
@@ -214,11 +219,11 @@ async fn open_console(run: &Run) -> Result<Cursor, NotPassed> {
     }
 }
 
-async fn console_output(run: &Run, opened: Result<Cursor, NotPassed>) -> Outcome {
+async fn console_output(run: &Checklist, opened: Result<Cursor, NotPassed>) -> Outcome {
     let (cursor, began) = (opened?, Instant::now());
     // Some consoles print only after a key. This early, it cannot choose from a boot menu.
     let (stream, keys) = (cursor.stream, b"\r".to_vec());
-    let enter = NodeRequest::Console(ConsoleRequest::Type { stream, keys });
+    let enter = Request::Console(ConsoleRequest::Type { stream, keys });
     drop(run.subject.request(enter).await);
     loop {
         match read_console(run, Some(cursor)).await? {
@@ -232,21 +237,21 @@ async fn console_output(run: &Run, opened: Result<Cursor, NotPassed>) -> Outcome
     }
 }
 
-async fn live(run: &Run) -> Result<NodeLive, Refused> {
-    match run.subject.request(NodeRequest::Inspect).await? {
-        NodeResponse::Live(live) => Ok(live),
+async fn live(run: &Checklist) -> Result<NodeLive, Refused> {
+    match run.subject.request(Request::ReadLive).await? {
+        Response::Live(live) => Ok(*live),
         _ => Err(unexpected()),
     }
 }
 
 /// Waits until the conductor gets events. Returns how, and how many it has got.
-async fn await_event_source(run: &Run) -> Result<(&'static str, u16), NotPassed> {
+async fn await_event_source(run: &Checklist) -> Result<(&'static str, u16), NotPassed> {
     if !matches!(run.target, BmcTarget::Redfish(_)) {
         return Err(not_offered("needs Redfish"));
     }
     run.begin(Check::Events)?;
     // A conductor asks for events after a read of power sync.
-    run.subject.request(NodeRequest::SyncNow).await?;
+    run.subject.request(Request::Sync).await?;
     let service = Call::ReadResource("/redfish/v1/EventService".into());
     let CallResponse::Resource(service) = run.subject.ask(service).await? else {
         return Err(unexpected().into());
@@ -275,7 +280,7 @@ fn has_risen(count: u16, last: &mut u16) -> bool {
     count > std::mem::replace(last, count)
 }
 
-async fn event(run: &Run, source: Result<(&'static str, u16), NotPassed>) -> Outcome {
+async fn event(run: &Checklist, source: Result<(&'static str, u16), NotPassed>) -> Outcome {
     let ((way, mut last), began) = (source?, Instant::now());
     while !has_risen(live(run).await?.events_received, &mut last) {
         if began.elapsed() > CONNECT_LIMIT.min(run.options.timeout) {
@@ -286,9 +291,9 @@ async fn event(run: &Run, source: Result<(&'static str, u16), NotPassed>) -> Out
     Ok(format!("the {way} has delivered an event"))
 }
 
-async fn end_session(run: &Run) -> Outcome {
+async fn end_session(run: &Checklist) -> Outcome {
     run.begin(Check::EndSession)?;
-    let machines = &run.subject.ports().machines;
+    let machines = &run.subject.qualifier.machines;
     match machines.end_second_session(&run.target, CALL_LIMIT).await? {
         Some(true) => Ok("one session has ended another".into()),
         Some(false) => Err(failed("the other session still works after it was ended")),
@@ -299,9 +304,13 @@ async fn end_session(run: &Run) -> Outcome {
 }
 
 /// Gives the node a boot interface with this method, and starts a manual cleaning.
-async fn begin_cleaning(run: &Run, method: BootMethod, steps: &[&str]) -> Result<(), Refused> {
+async fn begin_cleaning(
+    run: &Checklist,
+    method: BootMethod,
+    steps: &[&str],
+) -> Result<(), Refused> {
     let subject = &run.subject;
-    if BootMethod::of(&*subject.idle().await?) != Some(method) {
+    if BootMethod::of(&*subject.node()?) != Some(method) {
         let interface = match method {
             BootMethod::Media => BootInterface::RedfishVirtualMedia,
             _ => BootInterface::Ipxe,
@@ -310,10 +319,12 @@ async fn begin_cleaning(run: &Run, method: BootMethod, steps: &[&str]) -> Result
         subject.send(Request::Patch(patch)).await?;
     }
     let node = subject.node()?;
-    if let Validation::Bad(cause) = validate(&node, Slot::Boot, subject.caller.provided()) {
+    if let Validation::Bad(cause) =
+        validate(&node, Slot::Boot, subject.qualifier.backend.provided())
+    {
         return Err(Refused::new(400, cause));
     }
-    let state = subject.ports().state.copy();
+    let state = subject.qualifier.backend.state().copy();
     if state.objects().count_of_node(node.id, Kind::Port) == 0 {
         return Err(Refused::new(400, "the node has no port; inspect it first"));
     }
@@ -324,43 +335,43 @@ async fn begin_cleaning(run: &Run, method: BootMethod, steps: &[&str]) -> Result
     let arguments = Map::from_iter([("clean_steps".into(), steps.iter().map(step).collect())]);
     let request = Request::Provision(Verb::Clean, arguments);
     subject.send(request).await?;
-    subject.set_cleaning(true);
+    subject.is_cleaning.store(true, Relaxed);
     Ok(())
 }
 
 /// Boots the agent and runs steps. Their time is limited by the cleaning itself.
-async fn clean(run: &Run, method: BootMethod, steps: &[&str]) -> Outcome {
+async fn clean(run: &Checklist, method: BootMethod, steps: &[&str]) -> Outcome {
     run.go_on()?;
     let begun = begin_cleaning(run, method, steps).await;
     begun.map_err(|refused| not_tried(refused.text))?;
     let (device, steps) = (method.device(), steps.join(" and "));
     run.progress(&format!("booting from {device} to run {steps}"));
-    let (began, mut called) = (Instant::now(), None);
-    loop {
-        run.pause(POLL).await?;
-        let node = run.subject.node()?;
-        if Ramdisk::of(&node).is_some_and(|ramdisk| ramdisk.url.is_some()) {
-            called.get_or_insert_with(|| began.elapsed());
-        }
-        let waited = seconds(called.unwrap_or_else(|| began.elapsed()));
-        match node.provision_state {
-            ProvisionState::Manageable => {
-                return Ok(format!("the agent has called within {waited}"));
-            }
-            ProvisionState::CleanFailed => {
-                return Err(failed(node.last_error.clone().unwrap_or_default()));
-            }
-            _ if called.is_none() && began.elapsed() > run.options.timeout => {
-                let mut live = live(run).await?;
-                let last = live.timeline.pop().map(|(_, text)| text);
-                let cause = live.boot_problem.or(last).unwrap_or_default();
-                return Err(failed(format!(
-                    "no call of the agent in {waited}; last: {cause}"
-                )));
-            }
-            _ => {}
-        }
+    let began = Instant::now();
+    let has_called = |node: &NodeRecord| {
+        has_ended(node) || Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_some())
+    };
+    let called = timeout(run.options.timeout, run.until(has_called)).await;
+    let waited = seconds(began.elapsed());
+    let Ok(called) = called else {
+        let mut live = live(run).await?;
+        let last = live.timeline.pop().map(|(_, text)| text);
+        let cause = live.boot_problem.or(last).unwrap_or_default();
+        return Err(failed(format!(
+            "no call of the agent in {waited}; last: {cause}"
+        )));
+    };
+    called?;
+    run.until(has_ended).await?;
+    let node = run.subject.node()?;
+    match node.provision_state {
+        ProvisionState::Manageable => Ok(format!("the agent has called within {waited}")),
+        _ => Err(failed(node.last_error.clone().unwrap_or_default())),
     }
+}
+
+const fn has_ended(node: &NodeRecord) -> bool {
+    use ProvisionState::{CleanFailed, Manageable};
+    matches!(node.provision_state, Manageable | CleanFailed)
 }
 
 #[cfg(test)]

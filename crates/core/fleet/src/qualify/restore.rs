@@ -1,21 +1,20 @@
 //! Restores what a qualification has saved. It needs only the node's record and can be repeated,
 //! so any conductor can do it after any interruption.
 
+use super::Qualifier;
+use super::checklist::{CALL_LIMIT, Outcome, failed, not_tried};
 use super::read::describe;
-use super::run::{CALL_LIMIT, Outcome, failed, not_tried};
-use super::subject::{POLL, Subject, WORK_LIMIT, failure};
-use crate::admin::caller::Caller;
-use baton_fleet::backend::Request;
+use super::subject::Subject;
 use baton_model::hardware::{PowerDriver, Slot};
 use baton_model::machine::{BmcCommand, BootOrder, BootState};
 use baton_model::node::boot::{remembered, wanted_mode};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::PowerRequest;
-use baton_model::node::provision::{ProvisionState, Verb};
-use baton_model::node::record::{Fault, NodeRecord};
+use baton_model::node::record::NodeRecord;
+use baton_model::port::BoxFuture;
 use baton_model::qualification::{Saved, SavedMachine};
 use baton_model::state::Attribute;
-use serde_json::{Map, json};
+use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -24,26 +23,29 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after a failed restoration. A BMC needs longer to restart.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Restores the nodes of this conductor whose qualification no longer runs. It never ends.
-pub(in crate::admin) async fn restore_abandoned(caller: Caller) {
-    let ports = &caller.admin.ports;
-    let me = ports.cluster.report().me;
-    loop {
-        sleep(SCAN_INTERVAL).await;
-        let state = ports.state.copy();
-        for node in state.nodes_with(Attribute::Pinned) {
-            if state.owner(node) == Some(me)
-                && let Some(saved) = Saved::of(node)
-                && let Ok(subject) = Subject::claim(caller.clone(), node.id, &saved)
-            {
-                tokio::spawn(Box::pin(async move {
-                    drop(restore(&subject).await);
-                    if subject.node().is_ok_and(|node| Saved::of(&node).is_some()) {
-                        sleep(RETRY_INTERVAL).await;
-                    }
-                }));
+impl Qualifier {
+    /// Restores the nodes of this conductor whose qualification no longer runs. It never ends.
+    pub async fn restore_abandoned(self) {
+        loop {
+            sleep(SCAN_INTERVAL).await;
+            for node in self.backend.state().copy().nodes_with(Attribute::Pinned) {
+                self.restoration(node).map(tokio::spawn);
             }
         }
+    }
+
+    /// Returns the restoration of a node, if it is due and falls to this conductor.
+    #[must_use]
+    pub fn restoration(&self, node: &NodeRecord) -> Option<BoxFuture<'static, ()>> {
+        let is_own = self.backend.state().read().owner(node) == Some(self.me);
+        let saved = is_own.then(|| Saved::of(node))??;
+        let subject = Subject::new(self.clone(), self.claims.claim(node.id).ok()?, saved);
+        Some(Box::pin(async move {
+            drop(restore(&subject).await);
+            if subject.node().is_ok_and(|node| Saved::of(&node).is_some()) {
+                sleep(RETRY_INTERVAL).await;
+            }
+        }))
     }
 }
 
@@ -58,7 +60,7 @@ pub(super) async fn restore(subject: &Subject) -> Outcome {
         Ok(Some(left)) => format!("restore by hand: {}", left.join("; ")),
         Err(refused) => format!("the node's conductor keeps trying: {refused}"),
     };
-    tracing::warn!(node = %subject.id, cause, "could not restore a machine after its qualification");
+    tracing::warn!(node = %subject.id(), cause, "could not restore a machine after its qualification");
     Err(failed(cause))
 }
 
@@ -69,7 +71,7 @@ async fn attempt(subject: &Subject) -> Result<Option<Vec<String>>, Refused> {
     };
     let mut left = None;
     if let Some(machine) = &saved.machine {
-        end_cleaning(subject).await?;
+        subject.end_cleaning().await?;
         let node = subject.node()?;
         left = Some(match subject.check_same_machine(&node) {
             Ok(()) => restore_machine(subject, machine).await?,
@@ -89,41 +91,8 @@ async fn attempt(subject: &Subject) -> Result<Option<Vec<String>>, Refused> {
         }
         Ok(edits)
     };
-    subject.edit_when_idle(edits).await?;
+    subject.store(edits).await?;
     Ok(left)
-}
-
-/// Aborts the qualification's cleaning if it runs, and makes the node `manageable` again.
-pub(super) async fn end_cleaning(subject: &Subject) -> Result<(), Refused> {
-    let (began, mut is_aborted) = (Instant::now(), false);
-    let verb = |verb| Request::Provision(verb, Map::new());
-    while began.elapsed() < WORK_LIMIT {
-        let node = subject.node()?;
-        if !matches!(
-            node.provision_state,
-            ProvisionState::Cleaning | ProvisionState::CleanWait
-        ) {
-            subject.set_cleaning(false);
-        }
-        match node.provision_state {
-            // A step that cannot be aborted ends first.
-            ProvisionState::CleanWait if !is_aborted => {
-                let sent = subject.send(verb(Verb::Abort)).await;
-                is_aborted = sent.is_ok();
-                if subject.node()?.provision_state == ProvisionState::CleanWait {
-                    sent?;
-                }
-            }
-            ProvisionState::Cleaning | ProvisionState::CleanWait => {}
-            _ if node.is_locked() => {}
-            _ if subject.check_undisturbed(&node).is_err() => return Ok(()),
-            _ if node.fault == Some(Fault::Clean) => subject.send(Request::EndMaintenance).await?,
-            ProvisionState::CleanFailed => subject.send(verb(Verb::Manage)).await?,
-            _ => return Ok(()),
-        }
-        sleep(POLL).await;
-    }
-    Err(failure("the cleaning does not end; see `baton lock list`"))
 }
 
 async fn restore_machine(subject: &Subject, saved: &SavedMachine) -> Result<Vec<String>, Refused> {

@@ -1,10 +1,13 @@
 //! One qualification: collects the results of its checks, and tells the client.
 
+use super::Options;
+use super::steps::Until;
 use super::subject::Subject;
 use baton_admin_types::{CheckResult, Qualification, QualifyLine};
 use baton_model::driver::BmcTarget;
 use baton_model::machine::BmcError;
 use baton_model::node::edit::Refused;
+use baton_model::node::record::NodeRecord;
 use baton_model::qualification::{Check, Level, Verdict};
 use baton_model::text::one_line;
 use serde::Serialize;
@@ -96,13 +99,7 @@ pub(super) fn seconds(time: Duration) -> String {
     format!("{:.1} s", time.as_secs_f32())
 }
 
-pub(super) struct Options {
-    pub(super) level: Level,
-    pub(super) skip: Vec<Check>,
-    pub(super) timeout: Duration,
-}
-
-pub(super) struct Run {
+pub(super) struct Checklist {
     pub(super) subject: Subject,
     pub(super) target: BmcTarget,
     pub(super) options: Options,
@@ -111,7 +108,7 @@ pub(super) struct Run {
     lines: Sender<QualifyLine>,
 }
 
-impl Run {
+impl Checklist {
     pub(super) fn new(
         subject: Subject,
         target: BmcTarget,
@@ -158,6 +155,18 @@ impl Run {
     pub(super) async fn pause(&self, time: Duration) -> Result<(), NotPassed> {
         timeout(time, self.lines.closed()).await.unwrap_or_default();
         self.go_on()
+    }
+
+    /// Waits until `is_reached` is true for the node, or the checks must end.
+    pub(super) async fn until(&self, is_reached: fn(&NodeRecord) -> bool) -> Result<(), NotPassed> {
+        let subject = &self.subject;
+        let checked =
+            |node: &NodeRecord| subject.check_undisturbed(node).map(|()| is_reached(node));
+        tokio::select! {
+            biased;
+            () = self.lines.closed() => self.go_on(),
+            result = subject.run(Until(subject, checked)) => Ok(result?),
+        }
     }
 
     pub(super) fn progress(&self, text: &str) {

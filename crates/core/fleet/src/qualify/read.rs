@@ -1,6 +1,6 @@
 //! The checks that only read.
 
-use super::run::{CALL_LIMIT, NotPassed, Outcome, Run, failed, not_offered};
+use super::checklist::{CALL_LIMIT, Checklist, NotPassed, Outcome, failed, not_offered};
 use super::subject::unexpected;
 use baton_model::driver::BmcTarget;
 use baton_model::machine::{BmcSession, BootState, Call, CallResponse, LogSource, SensorSource};
@@ -23,7 +23,7 @@ pub(super) struct Found {
     pub(super) drives: Result<Vec<bool>, NotPassed>,
 }
 
-pub(super) async fn check(run: &mut Run) -> Result<Found, NotPassed> {
+pub(super) async fn check(run: &mut Checklist) -> Result<Found, NotPassed> {
     // A further call could repeat a refused login.
     let outcome = login(run).await;
     run.require(Check::Login, outcome)?;
@@ -61,14 +61,14 @@ pub(super) fn describe(boot: BootState) -> String {
     text + &mode.unwrap_or_default()
 }
 
-fn begin_redfish(run: &Run, check: Check) -> Result<(), NotPassed> {
+fn begin_redfish(run: &Checklist, check: Check) -> Result<(), NotPassed> {
     match run.target {
         BmcTarget::Redfish(_) => run.begin(check),
         _ => Err(not_offered("needs Redfish")),
     }
 }
 
-async fn login(run: &Run) -> Outcome {
+async fn login(run: &Checklist) -> Outcome {
     let CallResponse::Power(read) = run.subject.ask(Call::ReadPower).await? else {
         return Err(unexpected().into());
     };
@@ -79,7 +79,7 @@ async fn login(run: &Run) -> Outcome {
     })
 }
 
-async fn power_state(run: &Run) -> Outcome {
+async fn power_state(run: &Checklist) -> Outcome {
     let (mut seen, mut slowest) = (Vec::new(), 0);
     for pause in PAUSES_MS {
         run.pause(Duration::from_millis(pause)).await?;
@@ -97,7 +97,7 @@ async fn power_state(run: &Run) -> Outcome {
     }
 }
 
-async fn identity(run: &mut Run) -> Outcome {
+async fn identity(run: &mut Checklist) -> Outcome {
     let CallResponse::Identity(found) = run.subject.ask(Call::Identify).await? else {
         return Err(unexpected().into());
     };
@@ -112,7 +112,7 @@ async fn identity(run: &mut Run) -> Outcome {
     Ok(text)
 }
 
-async fn firmware(run: &mut Run) -> Outcome {
+async fn firmware(run: &mut Checklist) -> Outcome {
     begin_redfish(run, Check::Firmware)?;
     let CallResponse::Firmware(found) = run.subject.ask(Call::ReadFirmware).await? else {
         return Err(unexpected().into());
@@ -127,7 +127,7 @@ async fn firmware(run: &mut Run) -> Outcome {
     }
 }
 
-async fn inventory(run: &Run) -> Outcome {
+async fn inventory(run: &Checklist) -> Outcome {
     begin_redfish(run, Check::Inventory)?;
     let CallResponse::Inventory(found) = run.subject.ask(Call::ReadInventory).await? else {
         return Err(unexpected().into());
@@ -141,20 +141,20 @@ async fn inventory(run: &Run) -> Outcome {
     }
 }
 
-async fn drives(run: &Run) -> Result<Vec<bool>, NotPassed> {
+async fn drives(run: &Checklist) -> Result<Vec<bool>, NotPassed> {
     begin_redfish(run, Check::VirtualDrives)?;
     let drives = Some(run.subject.drives().await?).filter(|all| !all.is_empty());
     drives.ok_or_else(|| not_offered("the BMC shows no virtual drive; it may need a license"))
 }
 
 /// Calls the conductor's client directly, because the node's actor would respond from its cache.
-async fn read_now(run: &Run, check: Check, call: Call) -> Result<CallResponse, NotPassed> {
+async fn read_now(run: &Checklist, check: Check, call: Call) -> Result<CallResponse, NotPassed> {
     run.begin(check)?;
-    let machines = &run.subject.ports().machines;
+    let machines = &run.subject.qualifier.machines;
     Ok(machines.call(&run.target, &call, CALL_LIMIT).await?)
 }
 
-async fn sensors(run: &Run) -> Outcome {
+async fn sensors(run: &Checklist) -> Outcome {
     let (mut sources, mut count) = (vec![SensorSource::All], 0);
     for done in 0..CALLS_MAX {
         let Some(call) = sources.get(done).cloned().map(Call::ReadSensors) else {
@@ -175,7 +175,7 @@ async fn sensors(run: &Run) -> Outcome {
     }
 }
 
-async fn event_log(run: &Run) -> Outcome {
+async fn event_log(run: &Checklist) -> Outcome {
     let (mut next, mut total) = (Some(LogSource::Start), None);
     for _ in 0..CALLS_MAX {
         let Some(source) = next.take() else { break };

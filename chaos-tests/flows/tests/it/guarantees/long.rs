@@ -1,0 +1,49 @@
+//! Seeded sequences of up to twelve events, each of which can arrive in the middle of work. A
+//! violation is shrunk to the shortest sequence.
+
+use super::DEPLOY;
+use super::events::Event;
+use super::search::{Defaults, Search};
+use proptest::prelude::*;
+use proptest::test_runner::{TestError, TestRunner};
+
+/// A deployment, the longest work, makes about this many changes.
+const CHANGES_MAX: usize = 30;
+
+/// `times` multiplies the number of cases, which `PROPTEST_CASES` sets.
+fn hold(defaults: Defaults, times: u32) {
+    let search = Search::new(defaults, &[Event::Backup, DEPLOY]);
+    // Most work makes only a few changes.
+    let moment = prop_oneof![2 => Just(None), 2 => (1..5_usize).prop_map(Some), 1 => (5..CHANGES_MAX).prop_map(Some)];
+    let steps = prop::collection::vec((prop::sample::select(Event::all()), moment), 1..=12);
+    let config = ProptestConfig::default();
+    let cases = config.cases * times;
+    let result = TestRunner::new(ProptestConfig { cases, ..config }).run(&steps, |path| {
+        prop_assert!(search.is_safe(&path));
+        Ok(())
+    });
+    if let Err(TestError::Fail(_, path)) = &result {
+        let (guarantee, trace) = search.trace(path).expect_err("it repeats");
+        panic!("{trace}\n{guarantee:?} is violated by {path:?}");
+    }
+    result.expect("no case is rejected");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_few_long_sequences() {
+    hold(Defaults::Plain, 1);
+    hold(Defaults::Setup, 1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn many_long_sequences_with_plain_defaults() {
+    hold(Defaults::Plain, 40);
+}
+
+#[test]
+#[ignore = "slow"]
+fn many_long_sequences_with_the_defaults_of_setup() {
+    hold(Defaults::Setup, 40);
+}

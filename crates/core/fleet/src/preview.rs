@@ -1,0 +1,91 @@
+//! What an action would do with its machines, by the records alone.
+
+use crate::backend::Request;
+use crate::bulk::Summary;
+use crate::kind::{Failure, Kind, Step, View};
+use crate::kinds::Action;
+use crate::kinds::deploy::check_node;
+use crate::kinds::release::{self, Release};
+use crate::kinds::rescue::Rescue;
+use crate::kinds::retire::Retire;
+use baton_admin_types::FailureCause;
+use baton_model::hardware::Provided;
+use baton_model::ids::WallMs;
+use baton_model::node::power::PowerState;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{self, Initiator, decide};
+use baton_model::state::ClusterState;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+fn check(node: &NodeRecord, action: verdict::Action) -> Result<(), Failure> {
+    Ok(decide(node, Initiator::Operator, action).into_result()?)
+}
+
+/// Checks the first step of a kind.
+fn check_first<K: Kind>(kind: &K, view: &View<'_>) -> Result<(), Failure> {
+    match kind.next(&K::FIRST, view)? {
+        Step::Send(Request::Provision(verb, _), _) => {
+            check(view.node, verdict::Action::Provision(verb))
+        }
+        _ => Ok(()),
+    }
+}
+
+impl Action {
+    /// Returns why the action would fail at once for a machine that the operator names.
+    #[must_use]
+    pub fn refusal(self, state: &ClusterState, node: &NodeRecord) -> Option<Failure> {
+        let view = &View {
+            state,
+            node,
+            now: WallMs(0),
+            elapsed: Duration::ZERO,
+            response: None,
+            is_halted: false,
+        };
+        let overwrites = self == Self::Erase;
+        let result = match self {
+            Self::Power(request) if request.target() == PowerState::On => {
+                check(node, verdict::Action::Start)
+            }
+            Self::EndMaintenance => check(node, verdict::Action::EndMaintenance),
+            Self::Deploy => check_node(node),
+            Self::Release | Self::Erase => check_first(&Release { overwrites }, view),
+            Self::Rescue => check_first(&Rescue::Begin(""), view),
+            Self::Unrescue => check_first(&Rescue::End, view),
+            Self::Retire => check_first(&Retire::Begin(None), view),
+            Self::Remove => check_first(&Retire::Remove, view),
+            _ => Ok(()),
+        };
+        result.err()
+    }
+
+    /// Groups the nodes that have a [`refusal`](Self::refusal) by its cause.
+    #[must_use]
+    pub fn refusals(self, state: &ClusterState, nodes: &[Arc<NodeRecord>]) -> Vec<FailureCause> {
+        let mut summary = Summary::default();
+        for node in nodes {
+            if let Some(failure) = self.refusal(state, node) {
+                summary.fail(node.label(), &failure);
+            }
+        }
+        summary.line(nodes.len(), false).causes
+    }
+
+    /// Groups nodes by what the action does to their disks, if that depends on the node.
+    #[must_use]
+    pub fn effects(self, nodes: &[Arc<NodeRecord>], provided: Provided) -> Vec<FailureCause> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for node in nodes.iter().filter(|_| self == Self::Release) {
+            let group = groups.entry(release::effect(node, provided));
+            group.or_default().push(node.label());
+        }
+        let effect = |(cause, nodes): (&str, _)| FailureCause {
+            cause: cause.to_owned(),
+            nodes,
+        };
+        groups.into_iter().map(effect).collect()
+    }
+}
