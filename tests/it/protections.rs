@@ -14,9 +14,9 @@ use std::process::Command;
 
 const NAME: &str = "sim-00000";
 
-fn start(data: &Path) -> Dev {
+fn start(machines: u32, data: &Path) -> Dev {
     let arguments = ["--conductors=1", "--redfish=1", "--sync-interval=1"];
-    let dev = Dev::start_with(1, data, &arguments);
+    let dev = Dev::start_with(machines, data, &arguments);
     reaches(&dev, 1, NAME, "available");
     dev
 }
@@ -65,7 +65,7 @@ fn end_maintenance(dev: &Dev, agent: &str) -> String {
 #[ignore = "slow"]
 fn a_lockout_and_a_fence_outlast_each_other_and_the_maintenance() {
     let data = tempfile::tempdir().unwrap();
-    let dev = start(data.path());
+    let dev = start(1, data.path());
     assert!(fence(&dev, 1, NAME, "off"));
     baton(&dev, "power off --emergency --lockout --yes sim-*", true);
     baton(&dev, "maintenance on sim-* --reason switch --yes", true);
@@ -74,7 +74,7 @@ fn a_lockout_and_a_fence_outlast_each_other_and_the_maintenance() {
     assert!(baton(&dev, "power on sim-00000", false).contains("is locked out"));
     assert!(end_maintenance(&dev, "python-ironicclient").contains("is locked out"));
     let status = baton(&dev, "status", true);
-    for remedy in ["lift lockout", "fence_baton -o on", "2 in maintenance"] {
+    for remedy in ["lift lockout", "fence_baton -o on", "1 in maintenance"] {
         assert!(status.contains(remedy), "{status}");
     }
     assert!(baton(&dev, "nodes protection=fence", true).contains(NAME));
@@ -108,7 +108,7 @@ fn a_lockout_and_a_fence_outlast_each_other_and_the_maintenance() {
 #[ignore = "slow"]
 fn an_erasure_outlasts_a_restart_of_the_conductor() {
     let data = tempfile::tempdir().unwrap();
-    let mut dev = start(data.path());
+    let mut dev = start(1, data.path());
     let mut release = Command::new(BATON);
     release.args(["release", "--erase", "--yes", NAME, "--config"]);
     let _release = Running(release.arg(dev.config(1)).spawn().unwrap());
@@ -135,7 +135,7 @@ fn an_erasure_outlasts_a_restart_of_the_conductor() {
 #[ignore = "slow"]
 fn a_dry_run_refuses_what_the_command_would_refuse_and_changes_nothing() {
     let data = tempfile::tempdir().unwrap();
-    let dev = start(data.path());
+    let dev = start(2, data.path());
     reaches(&dev, 1, "sim-00001", "available");
     dev.set(
         "sim-00001",

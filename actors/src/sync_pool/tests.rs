@@ -144,7 +144,7 @@ impl Bench {
         let report = tokio::time::timeout(TIMEOUT, self.reports.recv()).await;
         report
             .expect("a report in time")
-            .expect("the initiator lives")
+            .expect("the asker lives")
     }
 }
 

@@ -50,8 +50,8 @@ pub(crate) enum Bug {
     RequestLifts(ProtectionKind),
     /// The end of one protection ends all that show as maintenance.
     LiftEndsAll,
-    /// The request of a fleet operation has no precondition.
-    DropGuard,
+    /// A fleet operation ignores what others have done since its confirmation.
+    NoPrecondition,
     /// Running work does not learn of a maintenance.
     HideMaintenance,
     /// Power sync reads no machine in maintenance.

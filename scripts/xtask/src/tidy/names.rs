@@ -9,7 +9,7 @@ use super::tree::Tree;
 const WORDS: &[(&str, &str)] = &[
     ("told", "delivered, notified or response"),
     ("wish", "request"),
-    ("initiator", "caller"),
+    ("asker", "caller"),
     ("knobs", "settings"),
     ("errand", "call or task"),
 ];
@@ -101,7 +101,7 @@ mod tests {
             ),
             (r##"let text = r#"a " told"##, false),
             (r##"wish"#;"##, false),
-            ("self.initiator", true),
+            ("self.asker", true),
         ];
         let code = lines.map(|(line, _)| line).join("\n");
         let findings = check(&Tree::of(&[("a/src/a.rs", &code), ("a/tests/a.rs", &code)]));

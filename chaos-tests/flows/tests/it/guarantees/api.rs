@@ -185,7 +185,6 @@ impl Site<'_> {
     pub(super) fn serve(&mut self, event: Event, sent: Sent) {
         let responder = Some(sent.responder);
         let bug = self.now.world.bug;
-        let guard = sent.guard.filter(|_| bug != Some(Bug::DropGuard));
         let edits = |site: &mut Self, edits| match site.now.world.edit(edits) {
             Reply::Done { .. } => Ok(()),
             Reply::Refused(Refusal::Rule(refused)) => Err(refused),
@@ -265,7 +264,7 @@ impl Site<'_> {
             | Request::Compare { .. } => unreachable!("{event:?} does not send this request"),
         };
         match work {
-            Ok(work) => self.forward(event, sent.id, work.guarded(guard), responder),
+            Ok(work) => self.forward(event, sent.id, work.guarded(sent.guard), responder),
             Err(result) => self.respond(event, responder, result.map(|()| Response::Done)),
         }
     }

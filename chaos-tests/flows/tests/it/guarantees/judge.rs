@@ -87,6 +87,7 @@ pub(super) struct Promises {
 /// The requests that may still be in progress.
 #[derive(Clone, Copy, Hash, Debug, Default)]
 struct Asked {
+    /// By Nova or Metal3.
     start: bool,
     /// By an operator, for this one machine.
     named_start: bool,
@@ -129,7 +130,7 @@ impl Judge {
             return;
         }
         asked.obedience = None;
-        asked.start |= starts;
+        asked.start |= starts && matches!(event, Event::NovaPower(_) | Event::Metal3);
         asked.work |= event.asks_for_work();
         asked.named_start |=
             starts && matches!(event, Event::Power(_) | Event::Named(Action::Power(_)));
@@ -217,7 +218,8 @@ impl Judge {
                 let may_be_wet = !promises.leak.holds() || asked.named_start;
                 ensure(may_be_wet, Guarantee::LeakingStaysOff)?;
                 ensure(!promises.stop.holds(), Guarantee::StoppedStaysOff)?;
-                let is_allowed = !promises.maintenance.holds() || asked.start || asked.work;
+                let is_allowed =
+                    !promises.maintenance.holds() || asked.start || asked.named_start || asked.work;
                 ensure(is_allowed, Guarantee::MaintenanceStopsBaton)
             }
             Seen::LeakReported => {

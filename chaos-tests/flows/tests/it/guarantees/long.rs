@@ -39,11 +39,11 @@ fn a_few_long_sequences() {
 #[test]
 #[ignore = "slow"]
 fn many_long_sequences_with_plain_defaults() {
-    hold(Defaults::Plain, 40);
+    hold(Defaults::Plain, 100);
 }
 
 #[test]
 #[ignore = "slow"]
 fn many_long_sequences_with_the_defaults_of_setup() {
-    hold(Defaults::Setup, 40);
+    hold(Defaults::Setup, 100);
 }

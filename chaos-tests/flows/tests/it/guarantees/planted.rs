@@ -33,11 +33,11 @@ fn case(guarantee: Guarantee) -> (Bug, &'static [Event], Vec<Event>) {
         }
         Guarantee::StoppedStaysOff => {
             let events = vec![
-                Selected(Action::Power(PowerRequest::Reboot)),
-                Selected(Action::EmergencyOff),
+                Selected(Action::Erase),
                 Event::Overwrite,
+                Selected(Action::EmergencyOff),
             ];
-            (Bug::DropGuard, DEPLOYED, events)
+            (Bug::NoPrecondition, DEPLOYED, events)
         }
         Guarantee::MaintenanceStopsBaton => (
             Bug::HideMaintenance,
@@ -49,7 +49,7 @@ fn case(guarantee: Guarantee) -> (Bug, &'static [Event], Vec<Event>) {
             (RequestLifts(Kind::Restore), RESTORED, events)
         }
         Guarantee::ErasureIsDone => {
-            let events = vec![Selected(Action::Erase), Event::Takeover, DEPLOY];
+            let events = vec![Selected(Action::Erase), Event::Takeover, Event::NovaSpawn];
             (RequestLifts(Kind::Erasure), &[], events)
         }
         Guarantee::ProtectionsAreIndependent => {

@@ -15,6 +15,7 @@ fn the_manual_shows_the_verdicts() {
     let columns = [
         (Initiator::Operator, Action::Start),
         (Initiator::Program, Action::Start),
+        (Initiator::Fleet, Action::Start),
         (Initiator::PowerSync, Action::Start),
         (Initiator::Work(IntentId(0)), Action::Start),
         (Initiator::Program, Action::Provision(Verb::Deploy)),

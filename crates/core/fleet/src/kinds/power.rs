@@ -22,7 +22,7 @@ pub(super) struct Power {
 #[must_use]
 pub fn skip_reason(request: PowerRequest, node: &NodeRecord) -> Option<Failure> {
     let starts = request.target() == PowerState::On;
-    let verdict = decide(node, Initiator::Program, Action::Start).into_result();
+    let verdict = decide(node, Initiator::Fleet, Action::Start).into_result();
     let refused = verdict.err().filter(|_| starts);
     let protection = refused.map(|refused| Failure::skipped(refused.text));
     check_in_service(node).err().or(protection)

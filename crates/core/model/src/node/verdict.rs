@@ -17,9 +17,11 @@ use crate::machine::{BmcCommand, PowerAction};
 pub enum Initiator {
     /// A person or a tool whose request names this one machine.
     Operator,
-    /// Nova, Metal3, a fleet operation, or the request for a parent or child node: nobody has
-    /// looked at this machine. So are provision requests, because they do not name their sender.
+    /// Nova, Metal3, or the request for a parent or child node: nobody has looked at this machine.
+    /// So are provision requests, because they do not name their sender.
     Program,
+    /// A fleet operation, such as a start by selector. Unlike a program, it respects maintenance.
+    Fleet,
     /// Power sync.
     PowerSync,
     /// The clean-up after work that has ended early.
@@ -32,7 +34,8 @@ impl From<Caller> for Initiator {
     fn from(caller: Caller) -> Self {
         match caller {
             Caller::Operator | Caller::Emergency => Self::Operator,
-            Caller::Compute | Caller::Metal3 | Caller::Fleet | Caller::Relative => Self::Program,
+            Caller::Compute | Caller::Metal3 | Caller::Relative => Self::Program,
+            Caller::Fleet => Self::Fleet,
         }
     }
 }
@@ -135,7 +138,7 @@ fn forbids(protection: &Protection, initiator: Initiator, action: Action) -> boo
         (Kind::Restore, Provision(_)) => needs_free_machine(action),
         // Ironic accepts some provision requests during maintenance, such as an inspection.
         (Kind::Maintenance, Start) => match initiator {
-            Initiator::PowerSync | Initiator::CleanUp => true,
+            Initiator::Fleet | Initiator::PowerSync | Initiator::CleanUp => true,
             Initiator::Work(lock) => lock < protection.first_work,
             Initiator::Operator | Initiator::Program => false,
         },
