@@ -139,7 +139,7 @@ fn a_dry_run_refuses_what_the_command_would_refuse_and_changes_nothing() {
     reaches(&dev, 1, "sim-00001", "available");
     dev.set(
         "sim-00001",
-        "instance_uuid",
+        "/instance_uuid",
         &uuid::Uuid::from_u128(7).to_string(),
     );
     let before = (dev.nodes(1), dev.machine(NAME)["commands"].take());

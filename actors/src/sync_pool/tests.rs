@@ -142,9 +142,7 @@ impl Bench {
 
     async fn report(&mut self) -> Report {
         let report = tokio::time::timeout(TIMEOUT, self.reports.recv()).await;
-        report
-            .expect("a report in time")
-            .expect("the asker lives")
+        report.expect("a report in time").expect("the asker lives")
     }
 }
 

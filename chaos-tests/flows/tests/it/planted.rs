@@ -50,8 +50,8 @@ pub(crate) enum Bug {
     RequestLifts(ProtectionKind),
     /// The end of one protection ends all that show as maintenance.
     LiftEndsAll,
-    /// A fleet operation ignores what others have done since its confirmation.
-    NoPrecondition,
+    /// Power sync does not learn of an emergency stop, and takes it for a power loss.
+    HideStop,
     /// Running work does not learn of a maintenance.
     HideMaintenance,
     /// Power sync reads no machine in maintenance.

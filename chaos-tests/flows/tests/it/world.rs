@@ -22,6 +22,7 @@ use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, St
 use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::cleanup;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
@@ -289,6 +290,12 @@ impl World {
         let mut record = self.node().clone();
         if self.bug == Some(Bug::HideMaintenance) && record.maintenance {
             NodeEdit::Lift(ProtectionKind::Maintenance).apply(Arc::make_mut(&mut record));
+        }
+        if self.bug == Some(Bug::HideStop) && record.is_protected_by(ProtectionKind::EmergencyStop)
+        {
+            let record = Arc::make_mut(&mut record);
+            NodeEdit::Lift(ProtectionKind::EmergencyStop).apply(record);
+            record.power_state = Some(PowerState::On);
         }
         self.step(Input::Record(record));
     }

@@ -210,7 +210,7 @@ features! {
     }
     // Since baton 0.5.0.
     5 => {
-        /// A node stores its protections as a set. Metal3 and fleet operations are callers of
+        /// A node stores its protections as a set. Programs and fleet operations are callers of
         /// their own.
         Protections,
     }

@@ -107,7 +107,7 @@ pub(super) fn node(
     // Indent continuation lines, so that a line feed in a value cannot fake another field.
     let mut line = |name: &str, text: String| {
         let text = text.replace('\n', &format!("\n{:14}", ""));
-        lines.push(format!("  {name:<12}{text}"));
+        lines.push(format!("  {name:<11} {text}"));
     };
     let mut power = display_text(&node.power_state);
     if let Some(wire::PowerSource { cause, at, .. }) = &node.power_state_from {

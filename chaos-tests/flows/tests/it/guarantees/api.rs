@@ -80,7 +80,7 @@ impl Site<'_> {
                 let node = world.node();
                 let is_off = node.power_state == Some(PowerState::Off);
                 if is_off && node.target_power_state.is_none() && !node.maintenance {
-                    self.ask(event, power(PowerRequest::On, Caller::Metal3));
+                    self.ask(event, power(PowerRequest::On, Caller::Program));
                 }
             }
             Event::NovaPower(_) | Event::NovaSpawn | Event::Metal3 => {}

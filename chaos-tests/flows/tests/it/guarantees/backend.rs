@@ -1,6 +1,5 @@
 //! Runs a real fleet operation one poll at a time, and hands its requests to the site.
 
-use crate::planted::Bug;
 use crate::world::{NODE, World};
 use baton_admin_types::BulkLine;
 use baton_fleet::backend::{Backend, Request, Response};
@@ -38,7 +37,6 @@ pub(super) struct Sent {
 pub(super) struct Conductor {
     state: StateView,
     provided: Provided,
-    bug: Option<Bug>,
     now: AtomicU64,
     last_id: AtomicU64,
     changed: Notify,
@@ -129,7 +127,6 @@ impl Conductor {
         Arc::new(Self {
             state: StateView::new(world.state.clone()),
             provided: world.settings.provided,
-            bug: world.bug,
             now: world.now.0.into(),
             last_id: (number << 32).into(),
             changed: Notify::new(),
@@ -176,10 +173,7 @@ impl FleetOperation {
     pub(super) fn start(conductor: Arc<Conductor>, action: Action, arguments: Arguments) -> Self {
         let (state, now) = (conductor.state.copy(), conductor.now());
         let node = state.node(NODE).expect("the node exists");
-        let (mut confirmed, items) = (state.confirm([&**node], now), vec![Item::of(node, NODE)]);
-        if conductor.bug == Some(Bug::NoPrecondition) {
-            confirmed.as_of = u64::MAX;
-        }
+        let (confirmed, items) = (state.confirm([&**node], now), vec![Item::of(node, NODE)]);
         let (operation, mut lines) =
             Operation::new(conductor.clone(), confirmed, Limits::NONE, items);
         let run = Box::pin(async move {

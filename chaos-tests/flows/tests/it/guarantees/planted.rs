@@ -31,14 +31,11 @@ fn case(guarantee: Guarantee) -> (Bug, &'static [Event], Vec<Event>) {
             let events = vec![Event::Leak, Selected(Action::EmergencyOff), START];
             (RequestLifts(Kind::Leak), DEPLOYED, events)
         }
-        Guarantee::StoppedStaysOff => {
-            let events = vec![
-                Selected(Action::Erase),
-                Event::Overwrite,
-                Selected(Action::EmergencyOff),
-            ];
-            (Bug::NoPrecondition, DEPLOYED, events)
-        }
+        Guarantee::StoppedStaysOff => (
+            Bug::HideStop,
+            DEPLOYED,
+            vec![Selected(Action::EmergencyOff)],
+        ),
         Guarantee::MaintenanceStopsBaton => (
             Bug::HideMaintenance,
             DEPLOYED,

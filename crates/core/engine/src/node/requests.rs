@@ -305,13 +305,13 @@ impl NodeCore {
         self.check_no_update(request)
     }
 
-    /// Refuses a power change of Nova that would wait for a known update. Nova does not read
+    /// Refuses a program's power change that would wait for a known update. Nova does not read
     /// `last_error`, so it would report a change that has timed out as a success.
     fn check_no_update(&self, request: &NodeRequest) -> Result<(), Refused> {
         let node = &self.record;
         if let NodeRequest::Power {
             request,
-            caller: Caller::Compute,
+            caller: Caller::Compute | Caller::Program,
             ..
         } = request
             && (request.is_reboot() || node.power_state != Some(request.target()))

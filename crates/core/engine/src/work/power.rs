@@ -128,7 +128,7 @@ impl Power {
                 .is_some_and(|source| source.cause == PowerCause::Sync);
         let is_program = matches!(
             self.caller,
-            Some(Caller::Compute | Caller::Metal3 | Caller::Fleet)
+            Some(Caller::Compute | Caller::Program | Caller::Fleet)
         );
         (self.is_by_sync() || is_program && is_unexpected)
             && self.request.target() == PowerState::On

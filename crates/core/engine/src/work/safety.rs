@@ -53,7 +53,7 @@ pub(super) fn awaits_updates(
     let is_emergency = match node.lock_caller() {
         Some(Caller::Emergency) => true,
         // This is how operators stop a machine during baton's own job.
-        Some(Caller::Operator | Caller::Metal3 | Caller::Fleet) => node.unfinished.job,
+        Some(Caller::Operator | Caller::Program | Caller::Fleet) => node.unfinished.job,
         Some(Caller::Compute | Caller::Relative) | None => false,
     };
     matches!(command, BmcCommand::Power(action) if *action != PowerAction::Nmi)

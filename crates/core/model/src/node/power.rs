@@ -179,9 +179,9 @@ pub enum Caller {
     /// An operator's emergency power-off, which does not wait for the tasks of the BMC.
     #[serde(serialize_with = "Since::<4>::unit_variant")]
     Emergency,
-    /// Metal3's baremetal-operator, which starts each host that it wants to be on.
+    /// Metal3's baremetal-operator, or a caller that looks like Nova and is not `compute_user`.
     #[serde(serialize_with = "Since::<5>::unit_variant")]
-    Metal3,
+    Program,
     /// A fleet operation, unless it is a power action for a machine that the operator has named.
     /// Its start always waits for its turn in the rack.
     #[serde(serialize_with = "Since::<5>::unit_variant")]

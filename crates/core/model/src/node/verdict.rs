@@ -34,7 +34,7 @@ impl From<Caller> for Initiator {
     fn from(caller: Caller) -> Self {
         match caller {
             Caller::Operator | Caller::Emergency => Self::Operator,
-            Caller::Compute | Caller::Metal3 | Caller::Relative => Self::Program,
+            Caller::Compute | Caller::Program | Caller::Relative => Self::Program,
             Caller::Fleet => Self::Fleet,
         }
     }

@@ -140,6 +140,27 @@ async fn machines_in_maintenance_are_switched_by_name_only_with_old_and_new_cond
 }
 
 #[tokio::test]
+async fn nova_starts_no_leaking_machine_even_if_baton_does_not_notify_it() {
+    use baton_model::command::EditNode;
+    use baton_model::node::{edit::NodeEdit, protection::ProtectionKind::Leak};
+    let (world, nodes) = fleet(LEVEL).await;
+    world.cluster.apply(Command::NodeEdit(EditNode {
+        node: nodes[0],
+        expect: None,
+        edits: vec![NodeEdit::Protect((Leak, None))],
+    }));
+    for (user, status) in [("nova", 409), ("ann", 202)] {
+        let request = Request::put("/v1/nodes/n1/states/power")
+            .header("x-openstack-ironic-api-version", "1.109")
+            .header("content-type", "application/json")
+            .header("x-user-name", user)
+            .body(Full::new(Bytes::from(r#"{"target": "power on"}"#)));
+        let response = world.api.handle(request.expect("valid")).await;
+        assert_eq!(response.status(), status, "{user}");
+    }
+}
+
+#[tokio::test]
 async fn starts_are_paced_once_all_conductors_know_how() {
     for level in [2, LEVEL] {
         let (world, _) = fleet(level).await;

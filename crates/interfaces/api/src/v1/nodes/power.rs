@@ -71,8 +71,10 @@ pub(crate) async fn change(
         }
         hold_rules::check_compute(node, request, !is_known_to_compute(cluster, node))?;
         Caller::Compute
-    } else if call.is_metal3 && cluster.state().has(Feature::Protections) {
-        Caller::Metal3
+    } else if (call.is_metal3 || source == Source::Api && may_be_compute(call))
+        && cluster.state().has(Feature::Protections)
+    {
+        Caller::Program
     } else if let Source::Fleet(caller) = source
         && cluster.state().has(Feature::Protections)
     {
@@ -111,9 +113,9 @@ pub(crate) async fn inject_nmi(cluster: Handle, call: Call) -> Result<Reply, Api
     Ok(Reply::done(None))
 }
 
-/// Whether the caller looks like Nova by its role or user name. This guess protects held nodes even
-/// if `[notifier] compute_user` is not set. A node is held if its machine is in an unexpected power
-/// state and baton waits for an operator's decision.
+/// Whether the caller looks like Nova by its role or user name. This guess protects held nodes and
+/// leaking machines even if `[notifier] compute_user` is not set. A node is held if its machine is
+/// in an unexpected power state and baton waits for an operator's decision.
 fn may_be_compute(call: &Call) -> bool {
     call.access.is_service() || call.user.as_deref() == Some("nova")
 }
