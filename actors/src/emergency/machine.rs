@@ -26,7 +26,8 @@ pub(super) async fn switch_off(
         PowerDriver::Fake => Ok(()),
         PowerDriver::None => Err(failed("its power interface cannot do that".to_owned())),
         PowerDriver::Ipmi | PowerDriver::Redfish => {
-            let bmc = DirectCalls::new(shared, records, node, Priority::User).map_err(failed)?;
+            let bmc =
+                DirectCalls::new(shared, records, node, Priority::Emergency).map_err(failed)?;
             let result = until_off(&bmc, shared.settings().change_timeout).await;
             bmc.close();
             result.map_err(failed)

@@ -43,7 +43,7 @@ const fn call_timeout(call: &Call, priority: Priority) -> Duration {
     match (call, priority) {
         (Call::Send { command, .. }, _) => command.limit(),
         _ if call.is_laborious() => WALK_TIMEOUT,
-        (_, Priority::User) if !call.is_long() => USER_READ_TIMEOUT,
+        (_, Priority::Emergency | Priority::User) if !call.is_long() => USER_READ_TIMEOUT,
         _ => READ_TIMEOUT,
     }
 }

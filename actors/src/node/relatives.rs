@@ -5,13 +5,13 @@ use super::NodeActor;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_engine::interface::Input;
 use baton_engine::relatives::{
-    RelativeProgress, Relatives, caller_for_relatives, relative_progress,
+    RelativeProgress, Relatives, caller_for_relatives, check_emergency, relative_progress,
 };
 use baton_model::ids::{NodeId, RequestId, Ticket};
 use baton_model::node::power::PowerRequest;
 use baton_model::port::node::{Caller, NodeGateway, NodeRequest};
 use baton_model::state::StateView;
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,6 +73,9 @@ impl NodeActor {
             let Some(gateway) = gateway else {
                 return Err("this conductor is still starting; please retry".into());
             };
+            if caller == Caller::Emergency {
+                check_emergency(&state.read(), &relatives)?;
+            }
             let each = relatives.into_iter().map(|relative| {
                 switch(
                     gateway.clone(),
@@ -83,6 +86,11 @@ impl NodeActor {
                     caller,
                 )
             });
+            if caller == Caller::Emergency {
+                // The children lose their power with the parent, whatever their BMCs do.
+                drop(actix::spawn(tokio::time::timeout(limit, join_all(each))));
+                return Ok(());
+            }
             match tokio::time::timeout(limit, try_join_all(each)).await {
                 Ok(all) => all.map(drop),
                 Err(_) => Err(format!(

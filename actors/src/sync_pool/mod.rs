@@ -25,11 +25,12 @@ use actix::{
     Actor, Addr, AsyncContext, Context, Handler, MessageResult, Recipient, SpawnHandle,
     StreamHandler,
 };
-use baton_engine::pool::{Effect, Failure, JobId, Outcome, Report, SyncPool};
+use baton_engine::pool::{Effect, Failure, Job, JobId, Outcome, Priority, Report, SyncPool};
 use baton_model::driver::BmcTarget;
 use baton_model::endpoint::{BmcKey, MachineKey};
 use baton_model::env::{Env, Mono};
 use baton_model::ids::NodeId;
+use baton_model::machine::Call;
 use baton_model::planted::planted;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
@@ -78,6 +79,8 @@ pub struct SyncPoolActor {
     forgets: Arc<Semaphore>,
     /// Cancels a logout that waits for its turn, if the node returns to this conductor.
     waiting_forgets: BTreeMap<(BmcKey, NodeId), oneshot::Sender<()>>,
+    /// Cancels the slow read that runs at a BMC.
+    slow_reads: BTreeMap<BmcKey, oneshot::Sender<()>>,
     effects: Vec<Effect<Payload>>,
     timer: Option<(Mono, SpawnHandle)>,
 }
@@ -104,6 +107,7 @@ impl SyncPoolActor {
             results_rx: Some(landed),
             forgets: Arc::new(Semaphore::new(FORGETS_MAX)),
             waiting_forgets: BTreeMap::new(),
+            slow_reads: BTreeMap::new(),
             effects: Vec::new(),
             timer: None,
         }
@@ -153,7 +157,7 @@ impl SyncPoolActor {
         self.arm(ctx);
     }
 
-    fn launch(&self, id: JobId, budget: Duration) {
+    fn launch(&mut self, id: JobId, budget: Duration) {
         let Some((job, payload)) = self.core.job(id) else {
             return;
         };
@@ -165,8 +169,31 @@ impl SyncPoolActor {
             machines: self.machines.clone(),
             lease: self.lease.clone(),
         };
+        // An emergency power-off needs these calls itself, and a command may have had its effect.
+        let is_needed = matches!(
+            job.call,
+            Call::ReadPower | Call::LogIn | Call::EndSession(_) | Call::Send { .. }
+        );
+        let cancelled = (!is_needed).then(|| {
+            let (cancel, cancelled) = oneshot::channel();
+            self.slow_reads.insert(job.endpoint.bmc, cancel);
+            cancelled
+        });
         // The task reports through `results_tx`; the pool counts the call as in flight until then.
-        drop(self.runtime.spawn(flight.run(self.results_tx.clone())));
+        let call = flight.run(self.results_tx.clone(), cancelled);
+        drop(self.runtime.spawn(call));
+    }
+
+    fn submit(&mut self, job: Job, payload: Payload, ctx: &mut Context<Self>) {
+        if job.priority == Priority::Emergency
+            && let Some(cancel) = self.slow_reads.remove(&job.endpoint.bmc)
+        {
+            // This fails if the read has just ended.
+            cancel.send(()).unwrap_or_default();
+        }
+        self.core
+            .submit(self.env.clock.now(), job, payload, &mut self.effects);
+        self.run_effects(ctx);
     }
 
     fn arm(&mut self, ctx: &mut Context<Self>) {
@@ -200,6 +227,7 @@ impl SyncPoolActor {
         else {
             return;
         };
+        self.slow_reads.remove(&ended.job.endpoint.bmc);
         let was_made = !matches!(outcome, Err(Failure::Refused(_)));
         let report = Report {
             node: ended.job.node,
@@ -288,10 +316,7 @@ impl Handler<Submit> for SyncPoolActor {
             cancel.send(()).unwrap_or_default();
         }
         let reply_to = ReplyTo::Actor(reply_to);
-        let payload = Payload { target, reply_to };
-        self.core
-            .submit(self.env.clock.now(), job, payload, &mut self.effects);
-        self.run_effects(ctx);
+        self.submit(job, Payload { target, reply_to }, ctx);
     }
 }
 
@@ -305,9 +330,7 @@ impl Handler<Probe> for SyncPoolActor {
             target: probe.target,
             reply_to: ReplyTo::Probe(probe.reply_to),
         };
-        self.core
-            .submit(self.env.clock.now(), probe.job, payload, &mut self.effects);
-        self.run_effects(ctx);
+        self.submit(probe.job, payload, ctx);
     }
 }
 

@@ -7,9 +7,10 @@ use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse,
 use baton_model::planted::planted;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
+use futures_util::future::OptionFuture;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 /// How far a call is allowed to exceed its time budget before it is cancelled. The BMC client must
@@ -62,8 +63,12 @@ impl Drop for CompletionGuard {
 }
 
 impl RunningCall {
-    /// Makes the call and sends its outcome to `results`.
-    pub(super) async fn run(self, results: mpsc::UnboundedSender<FinishedCall>) {
+    /// Makes the call and sends its outcome to `results`. A message on `cancelled` abandons it.
+    pub(super) async fn run(
+        self,
+        results: mpsc::UnboundedSender<FinishedCall>,
+        cancelled: Option<oneshot::Receiver<()>>,
+    ) {
         let Job {
             node, epoch, call, ..
         } = &self.job;
@@ -80,7 +85,14 @@ impl RunningCall {
             return;
         }
         let mut call = std::pin::pin!(self.call());
-        let mut ended = timeout(self.budget, &mut call).await;
+        let cancelled = OptionFuture::from(cancelled);
+        let mut ended = tokio::select! {
+            biased;
+            ended = timeout(self.budget, &mut call) => ended,
+            Some(Ok(())) = cancelled => {
+                return guard.finish(Err(PoolRefusal::Cancelled { operation }.into()));
+            }
+        };
         if ended.is_err() {
             // `OVERTIME` is counted from now, not from the end of the budget. The process might
             // have been suspended until long after the budget ended. In that case the BMC client's

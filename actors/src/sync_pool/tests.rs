@@ -505,3 +505,25 @@ async fn new_limits_apply_to_the_next_calls() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_emergency_cancels_a_read_that_hangs_and_goes_first() {
+    local(async {
+        let mut bench = Bench::new(Arc::new(Faulty::default()), PoolSettings::default());
+        let began = tokio::time::Instant::now();
+        bench.submit_call(1, Call::ReadTasks);
+        bench.submit_call(1, Call::ReadFaults);
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let (job, target) = bench.job(1, Call::ReadPower, Priority::Emergency);
+        bench.submit(job, target);
+        let operation = Call::ReadTasks.operation();
+        let cancelled = Failure::Refused(PoolRefusal::Cancelled { operation });
+        assert_eq!(bench.report().await.outcome, Err(cancelled));
+        assert!(matches!(
+            bench.report().await.outcome,
+            Ok(CallResponse::Power(_))
+        ));
+        assert!(began.elapsed() < Duration::from_secs(2));
+    })
+    .await;
+}

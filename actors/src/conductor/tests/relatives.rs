@@ -114,6 +114,39 @@ async fn a_child_that_cannot_be_switched_off_keeps_its_parent_on() {
     .await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_a_child_that_it_would_damage_keeps_an_emergency_from_its_parent() {
+    use baton_model::command::EditNode;
+    use baton_model::node::edit::NodeEdit;
+    for must_stay_on in [false, true] {
+        local(async {
+            let world = World::new();
+            let parent = world.node(1);
+            let blade = child(&world, 2, parent, PowerState::On, false);
+            world.cluster.commit(Command::NodeEdit(EditNode {
+                node: blade,
+                expect: None,
+                edits: vec![NodeEdit::DisablePowerOff(must_stay_on)],
+            }));
+            let only = alone(&world, 2).await;
+            world
+                .machines
+                .with("10.0.0.2", |machine| machine.silent = true);
+
+            let emergency = NodeRequest::Power {
+                request: PowerRequest::Off,
+                timeout_s: None,
+                caller: baton_model::node::power::Caller::Emergency,
+            };
+            only.request(parent, emergency).await.expect("taken");
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            assert_eq!(acted(&world, 1).is_empty(), must_stay_on);
+            assert_eq!(world.record(parent).last_error.is_some(), must_stay_on);
+        })
+        .await;
+    }
+}
+
 /// Runs the provision verb `service` with `steps`, and waits until the steps have finished.
 async fn service(world: &World, only: &Conductor, node: NodeId, steps: Value) {
     let arguments = json!({ "service_steps": steps });

@@ -82,7 +82,7 @@ impl BmcClient {
             && let Some(order) = command.boot_order()
             && let Ok(CallResponse::Boot(state)) =
                 self.dispatch(target, &Call::ReadBoot, left() / 2).await
-            && state.device != Some(order.device)
+            && (state.device != Some(order.device) || state.persistent.is_none())
         {
             let (bmc, device) = (bmc(), order.device);
             return Err(BmcError::BootDeviceNotShown { bmc, device });

@@ -8,6 +8,7 @@
 
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::node::edit::Refused;
+use baton_model::node::emergency::obstacle;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
@@ -139,11 +140,23 @@ pub fn relative_progress(
 }
 
 /// Returns the origin of the power requests that the node's work sends to its relatives. An
-/// emergency extends to the children: if one waited for an update, the parent would stay on.
+/// emergency extends to the children, and does not wait for them.
 #[must_use]
 pub fn caller_for_relatives(node: &NodeRecord) -> Caller {
     match node.lock_caller() {
         Some(Caller::Emergency) => Caller::Emergency,
         _ => Caller::Relative,
     }
+}
+
+/// Checks that an emergency power-off may take the power from these children.
+///
+/// # Errors
+/// The first child that the loss of power could damage.
+pub fn check_emergency(state: &ClusterState, children: &[NodeId]) -> Result<(), Box<str>> {
+    let mut children = children.iter().filter_map(|id| state.node(*id));
+    children.try_for_each(|child| match obstacle(child) {
+        Some(reason) => Err(format!("for its child node {}, {reason}", child.id).into()),
+        None => Ok(()),
+    })
 }

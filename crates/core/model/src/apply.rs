@@ -566,6 +566,7 @@ impl Entry<'_> {
                 protections::enter_maintenance(record, fault, &reason);
             }
             NodeChange::LeaveMaintenance(fault) => protections::leave_maintenance(record, fault),
+            NodeChange::Identity(uuid) => record.identity = Some(uuid),
             NodeChange::LoginRefused(refusal) => record.login_refused = refusal,
             NodeChange::InternalInfo(info) => record.driver_internal_info = info,
             NodeChange::InstanceInfo(info) => record.instance_info = info,
@@ -725,6 +726,7 @@ impl Entry<'_> {
                 record.note_interventions(old, self.position.serial());
             }
             protections::update_hold(old, &mut record);
+            protections::forget_identity(old, &mut record);
             record.update_queued(old, self.state.level());
             if old.login_refused.is_some() && record.login_refused.is_none() {
                 record.login_reason = self.position.index;

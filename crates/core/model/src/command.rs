@@ -491,6 +491,9 @@ pub enum NodeChange {
     /// Add the request that caused these changes to the node history.
     #[serde(serialize_with = "Since::<4>::variant")]
     UserAction(Box<UserAction>),
+    /// Set the UUID of the node's machine.
+    #[serde(serialize_with = "Since::<5>::variant")]
+    Identity(uuid::Uuid),
 }
 
 impl NodeChange {

@@ -210,8 +210,8 @@ features! {
     }
     // Since baton 0.5.0.
     5 => {
-        /// A node stores its protections as a set. Programs and fleet operations are callers of
-        /// their own.
+        /// A node stores its protections as a set, and the UUID of its machine. Programs and fleet
+        /// operations are callers of their own.
         Protections,
     }
 }

@@ -72,7 +72,7 @@ pub struct BulkRequest {
     /// Since 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub edit: Option<EditRequest>,
-    /// For `lift`: `lockout`, `emergency-stop`, `leak` or `erasure`. Since 0.5.0.
+    /// For `lift`: `lockout`, `emergency-stop`, `leak`, `erasure` or `identity`. Since 0.5.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protection: Option<String>,
     /// For power actions: treat named machines like those of a pattern or a filter. Since 0.5.0.

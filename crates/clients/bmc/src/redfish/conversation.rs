@@ -206,6 +206,19 @@ impl Conversation<'_> {
                     {
                         return Ok(response);
                     }
+                    // An iLO does so now and then for a sensor. The login has just worked.
+                    if self.link.session.is_some()
+                        && !had_session
+                        && *method == Method::GET
+                        && self
+                            .link
+                            .system
+                            .as_ref()
+                            .is_some_and(|system| system != path)
+                    {
+                        let text = self.error_text(&response);
+                        return Err(self.garbled(&format!("{}: {text}", path.path())));
+                    }
                     if self.scope.bound_to.is_some() {
                         self.link.session = None;
                         return Err(self.session_is_over());

@@ -4,6 +4,7 @@
 use super::conversation::Conversation;
 use super::decode;
 use super::resource::links;
+use super::task_lists::Entries;
 use crate::vendor::Extensions;
 use baton_model::machine::{BmcError, FirmwareInventory};
 use hyper::Uri;
@@ -38,8 +39,9 @@ impl Conversation<'_> {
             .unwrap_or_default();
         let entries = match decode::link_at(&service, "/FirmwareInventory") {
             Some(list) => self.entries(&root, &list).await?.unwrap_or_default(),
-            None => Vec::new(),
+            None => Entries::default(),
         };
+        let entries = entries.gap.map_or(Ok(entries.last), Err)?;
         // The parts are keyed by name, because the ids of Dell and OpenBMC change with the version.
         let (mut parts, mut bios) = (BTreeMap::<String, Vec<Box<str>>>::new(), None);
         for (path, entry) in entries.into_iter().filter(|(path, _)| !is_inactive(path)) {

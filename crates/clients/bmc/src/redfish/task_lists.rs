@@ -12,15 +12,30 @@ use baton_model::machine::{BmcError, ErrorClass, ListedTask, Task, TaskState};
 use hyper::Uri;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+use tokio::time::Instant;
 
-/// Maximum number of entries in one list: twice the 256 jobs that an iDRAC keeps. OpenBMC keeps 100
-/// tasks, and a Supermicro with GPUs has 106 parts with firmware.
+/// Maximum number of entries that are read of one list: twice the 256 jobs that an iDRAC
+/// keeps. OpenBMC keeps 100 tasks, and a Supermicro with GPUs has 106 parts with firmware.
 const ENTRIES_MAX: usize = 512;
 /// Maximum number of pages of one list. An iDRAC has 50 entries on a page.
 const PAGES_MAX: usize = 32;
 /// Maximum size of a page: 4 KiB for each entry.
 const PAGE_BYTES_MAX: usize = ENTRIES_MAX * 4096;
+/// When a running task is found, older entries are read only for this long. The whole call would
+/// otherwise time out on a slow BMC, and its result would be lost.
+const OLD_ENTRIES_WITHIN: Duration = Duration::from_secs(10);
+
+/// The entries of a collection, in the order of the BMC. An entry is the member itself if the BMC
+/// can expand lists, and otherwise its link.
+#[derive(Default)]
+pub(super) struct Entries {
+    /// The last `ENTRIES_MAX`, which are the newest.
+    pub(super) last: VecDeque<(Uri, Value)>,
+    /// Why the collection has further entries.
+    pub(super) gap: Option<BmcError>,
+}
 
 fn last_segment(path: &Uri) -> &str {
     let path = path.path().trim_end_matches('/');
@@ -109,25 +124,38 @@ impl Conversation<'_> {
             lists.extend(decode::link_at(&service, list).map(|path| (path, false)));
         }
         // A job in the vendor's queue appears in the other lists too, under the same id.
-        let mut queued = BTreeSet::new();
+        let (mut queued, mut gap, began) = (BTreeSet::new(), None, Instant::now());
         for (list, is_queue) in lists {
             let Some(entries) = self.entries(&root, &list).await? else {
                 continue;
             };
-            let found: &mut Vec<_> = found.get_or_insert_default();
-            for (path, entry) in entries {
+            gap = gap.or(entries.gap);
+            let found: &mut Vec<ListedTask> = found.get_or_insert_default();
+            let first = found.len();
+            for (path, entry) in entries.last.into_iter().rev() {
+                if began.elapsed() > OLD_ENTRIES_WITHIN && found.iter().any(ListedTask::is_running)
+                {
+                    return Ok(());
+                }
                 let id = last_segment(&path).to_owned();
                 if queued.contains(&id) {
                     continue;
                 }
-                // A task can be deleted while the list is read.
-                let Some(resource) = self.expanded(&path, entry).await? else {
-                    continue;
+                let resource = match self.expanded(&path, entry).await {
+                    Ok(Some(resource)) => resource,
+                    // A task can be deleted while the list is read.
+                    Ok(None) => continue,
+                    // Another task may be running.
+                    Err(error @ BmcError::Garbled { .. }) => {
+                        gap.get_or_insert(error);
+                        continue;
+                    }
+                    Err(error) => return Err(error),
                 };
                 queued.extend(is_queue.then_some(id));
                 let task = task(&resource).filter(|task| task.state != TaskState::Gone);
                 if let Some(task) = task.filter(|_| !is_harmless(&resource)) {
-                    found.push(listed(&path, &resource, self.for_this_bmc(task)));
+                    found.insert(first, listed(&path, &resource, self.for_this_bmc(task)));
                 }
             }
         }
@@ -143,16 +171,15 @@ impl Conversation<'_> {
                 found.get_or_insert_default().extend(task);
             }
         }
-        Ok(())
+        gap.map_or(Ok(()), Err)
     }
 
-    /// Reads the entries on all pages of a collection; `None` if it is absent. An entry is the
-    /// member itself if the BMC can expand lists, and otherwise its link.
+    /// Reads the entries on all pages of a collection; `None` if it is absent.
     pub(super) async fn entries(
         &mut self,
         root: &Value,
         list: &Uri,
-    ) -> Result<Option<Vec<(Uri, Value)>>, BmcError> {
+    ) -> Result<Option<Entries>, BmcError> {
         self.body_max = PAGE_BYTES_MAX;
         let can_expand = root["ProtocolFeaturesSupported"]["ExpandQuery"]["NoLinks"] == true;
         let mut page = None;
@@ -165,26 +192,32 @@ impl Conversation<'_> {
         let Some(mut page) = page else {
             return Ok(None);
         };
-        let mut entries = Vec::new();
-        for _ in 0..PAGES_MAX {
-            if entries.len() + decode::items(&page["Members"]).count() > ENTRIES_MAX {
-                break;
+        let (mut last, mut pages, mut is_whole) = (VecDeque::new(), 1, true);
+        loop {
+            for member in decode::items(&page["Members"]) {
+                last.extend(decode::link_at(member, "").map(|path| (path, member.clone())));
+                if last.len() > ENTRIES_MAX {
+                    last.pop_front();
+                    is_whole = false;
+                }
             }
-            let members = decode::items(&page["Members"]);
-            entries
-                .extend(members.filter_map(|one| Some((decode::link_at(one, "")?, one.clone()))));
-            match page["Members@odata.nextLink"]
+            let Some(next) = page["Members@odata.nextLink"]
                 .as_str()
                 .and_then(decode::link)
-            {
-                Some(next) => page = self.required(&next).await?,
-                None => return Ok(Some(entries)),
+            else {
+                break;
+            };
+            if pages == PAGES_MAX {
+                is_whole = false;
+                break;
             }
+            (page, pages) = (self.required(&next).await?, pages + 1);
         }
-        Err(self.unsupported(&format!(
+        let gap = (!is_whole).then(|| self.unsupported(&format!(
             "{} has more than {ENTRIES_MAX} entries or {PAGES_MAX} pages; delete its old entries, or restart the BMC",
             list.path()
-        )))
+        )));
+        Ok(Some(Entries { last, gap }))
     }
 
     /// Returns the member for an entry of [`Self::entries`]; `None` if it is absent.

@@ -171,13 +171,15 @@ impl NodeCore {
         /// Substrings of the messages with which BMCs log cooling and power faults.
         const KEYWORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
         let recorded = self.record.log_alarm.as_deref();
-        let sensing = self.side_reads.sensors.as_ref();
+        // What a user has merely looked at must not change a decision.
+        let sensing = self.periodic_sensors();
         let read = sensing.and_then(|sensing| sensing.log.alarm(recorded, context.wall));
         let alarm = read.as_ref().or(recorded).filter(|alarm| {
             let text = alarm.text.to_lowercase();
             alarm.is_open && KEYWORDS.iter().any(|word| text.contains(word))
         });
-        safety::hazard(self.sensors())
+        sensing
+            .and_then(|_| safety::hazard(&self.record, self.sensors()))
             .or_else(|| alarm.map(|alarm| format!("the BMC has logged: {}", alarm.text).into()))
             .or_else(|| safety::start_fault(&self.record, self.faults.as_ref()?))
     }

@@ -97,15 +97,15 @@ impl NodeCore {
         }
     }
 
-    /// Whether a user's request may retry a refused login. It leaves a login for new credentials,
-    /// but after a restart of the BMC it waits for only 10 s.
-    pub(super) fn has_login_to_spare(&self, context: Context<'_>) -> bool {
+    /// Whether a user's request may retry a refused login. It leaves `reserve` logins, but after a
+    /// restart of the BMC it waits for only 10 s.
+    pub(super) fn has_login_to_spare(&self, context: Context<'_>, reserve: usize) -> bool {
         let (refused, window) = (self.logins().refused, context.settings.login_window);
         match refused[..] {
             // Calls may log in already.
             [.., last] if self.is_retried(last) => false,
-            [at] if self.has_bmc_restarted() => age(at, context.wall) >= window / 90,
-            _ => budget_wait(refused, 1, context.wall, window).is_none(),
+            [at] if self.has_bmc_restarted() && reserve > 0 => age(at, context.wall) >= window / 90,
+            _ => budget_wait(refused, reserve, context.wall, window).is_none(),
         }
     }
 

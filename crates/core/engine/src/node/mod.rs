@@ -19,6 +19,7 @@ mod compat;
 mod correct;
 mod events;
 mod health;
+mod identity;
 mod lock;
 mod login;
 mod login_budget;
@@ -231,6 +232,7 @@ pub struct NodeCore {
     /// The response to `Call::ReadFaults`, while the node is held.
     faults: Option<Box<[Sensor]>>,
     leak: Option<Box<protections::LeakReport>>,
+    identity: identity::IdentityRead,
     /// The most recent actions and observations.
     timeline: NodeTimeline,
 }
@@ -305,6 +307,7 @@ impl NodeCore {
             health: None,
             faults: None,
             leak: None,
+            identity: identity::IdentityRead::default(),
             timeline: NodeTimeline::default(),
         }
     }

@@ -70,7 +70,8 @@ impl NodeCore {
             && obstacle(&self.record).is_none()
             && let Some(work) = self.phase.take_work_if(Work::is_paused)
         {
-            self.drive_work(context, work, WorkEvent::MachineRuns, out);
+            let reason = "the machine was found running while it was fenced or locked out";
+            self.drive_work(context, work, WorkEvent::Interrupted(reason), out);
         }
     }
 

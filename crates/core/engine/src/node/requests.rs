@@ -10,7 +10,7 @@ use super::suspend::suspends;
 use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, check_request, compat};
 use crate::interface::{CallerId, Context, Effect, LogEvent};
 use crate::pool::Priority;
-use crate::work::{self, NodeView, Rules, WorkKind, early_end};
+use crate::work::{self, NodeView, Rules, Work, WorkEvent, WorkKind, early_end};
 use baton_model::command::{NodeChange, UserAction};
 use baton_model::compat::texts;
 use baton_model::env::Mono;
@@ -20,7 +20,7 @@ use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
-use baton_model::node::power::Caller;
+use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
@@ -53,6 +53,18 @@ pub(super) struct QueuedRequest {
     /// Whether this request is a reason to retry a refused BMC login. Becomes `false` if the BMC
     /// refuses a login while the request waits.
     retries_login: bool,
+}
+
+impl QueuedRequest {
+    const fn is_emergency(&self) -> bool {
+        matches!(
+            self.request,
+            NodeRequest::Power {
+                caller: Caller::Emergency,
+                ..
+            }
+        )
+    }
 }
 
 impl NodeCore {
@@ -210,6 +222,50 @@ impl NodeCore {
         queued.any(|waiting| suspends(&waiting.request, context.level))
     }
 
+    /// Whether the lock is held for an emergency power-off, or for a hard power-off that has an
+    /// emergency power-off behind it. That one is not broken, because it does the same.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.record.lock_caller() == Some(Caller::Emergency)
+            || self.running_power_request() == Some(PowerRequest::Off)
+                && self.queue.iter().any(QueuedRequest::is_emergency)
+    }
+
+    fn running_power_request(&self) -> Option<PowerRequest> {
+        match self.record.intent.as_ref()?.kind {
+            IntentKind::Power { request, .. } => Some(request),
+            _ => None,
+        }
+    }
+
+    /// Ends a soft power request that only waits, if a hard power-off is queued: a system that hangs
+    /// ignores the power button. Returns whether it did.
+    pub(super) fn replace_soft_request(
+        &mut self,
+        context: Context<'_>,
+        out: &mut Vec<Effect>,
+    ) -> bool {
+        let is_hard_off = |waiting: &QueuedRequest| {
+            matches!(
+                waiting.request,
+                NodeRequest::Power {
+                    request: PowerRequest::Off,
+                    ..
+                } | NodeRequest::PacedPower((PowerRequest::Off, _))
+            )
+        };
+        if self
+            .running_power_request()
+            .is_some_and(PowerRequest::is_soft)
+            && self.queue.iter().any(is_hard_off)
+            && let Some(work) = self.phase.take_work_if(Work::awaits_power)
+        {
+            let event = WorkEvent::Interrupted("a hard power-off has replaced it");
+            self.drive_work(context, work, event, out);
+            return true;
+        }
+        false
+    }
+
     /// Responds with 409 to the queued requests whose deadline has passed.
     pub(super) fn expire_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let waits = |waiting: &QueuedRequest| waiting.deadline > context.now;
@@ -245,7 +301,12 @@ impl NodeCore {
                 continue;
             }
             if self.needs_initial_read(context, &waiting) {
-                let ticket = self.contact.call(Call::ReadPower, Priority::User, out);
+                let priority = if waiting.is_emergency() {
+                    Priority::Emergency
+                } else {
+                    Priority::User
+                };
+                let ticket = self.contact.call(Call::ReadPower, priority, out);
                 self.contact.detach_read(ticket);
                 let deadline = context.now + INITIAL_READ_TIMEOUT;
                 let waiting = Box::new(waiting);
@@ -335,11 +396,13 @@ impl NodeCore {
         waiting: QueuedRequest,
         out: &mut Vec<Effect>,
     ) {
+        // An emergency power-off may use the login that is otherwise kept for new credentials.
+        let reserve = usize::from(!waiting.is_emergency());
         let (caller, id, request) = (waiting.caller, waiting.id, waiting.request);
         self.lock_requested_at = waiting.since;
         if waiting.retries_login
             && self.record.login_refused.is_some()
-            && self.has_login_to_spare(context)
+            && self.has_login_to_spare(context, reserve)
         {
             self.login = LoginStatus::RetryAllowed;
         }

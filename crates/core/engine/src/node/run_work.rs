@@ -56,6 +56,7 @@ impl NodeCore {
         }
         let mut ctx = WorkContext {
             password_stage: self.password_stage(),
+            is_urgent: self.is_urgent(),
             node: &self.record,
             context,
             contact: &mut self.contact,

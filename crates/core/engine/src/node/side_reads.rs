@@ -11,6 +11,7 @@
 //! | tasks | periodically, while one prevents power changes | never |
 //! | hardware faults | after a power state read of a held node | never |
 //! | power state | periodically, while paused work locks a machine that must stay off | never |
+//! | UUID of the machine | after verification, or a power state read that matches the record | without capacity |
 //! | sensors, event log | in rounds; see `health.rs` | if the response is lost |
 
 use super::health::SensorState;
@@ -55,6 +56,7 @@ enum Topic {
     Tasks,
     Faults,
     Power,
+    Identity,
     Other,
 }
 
@@ -163,6 +165,7 @@ impl NodeCore {
             Call::ReadTasks => (Topic::Tasks, Priority::Sync),
             Call::ReadFaults => (Topic::Faults, Priority::Sync),
             Call::ReadPower if caller.is_none() => (Topic::Power, Priority::Sync),
+            Call::ReadSystemUuid if caller.is_none() => (Topic::Identity, Priority::Sync),
             Call::ReadBoot => (Topic::Boot, Priority::Recovery),
             _ => (Topic::Other, Priority::Recovery),
         };
@@ -171,7 +174,12 @@ impl NodeCore {
             .in_flight
             .iter()
             .any(|read| read.topic == topic);
-        if is_running && matches!(topic, Topic::Tasks | Topic::Faults | Topic::Power) {
+        if is_running
+            && matches!(
+                topic,
+                Topic::Tasks | Topic::Faults | Topic::Power | Topic::Identity
+            )
+        {
             return;
         }
         let priority = caller.map_or(priority, |_| Priority::User);
@@ -220,7 +228,7 @@ impl NodeCore {
     /// Proposes the buffered results, or else reads the registry if that is due. Runs when the core
     /// is idle. Returns whether anything was proposed.
     pub(super) fn store_side_reads(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
-        if self.store_leak(context, out) {
+        if self.store_leak(context, out) || self.store_identity(out) {
             return true;
         }
         let (node, reads) = (&self.record, &mut self.side_reads);
@@ -273,6 +281,7 @@ impl NodeCore {
                 return;
             }
             _ if !is_current => {}
+            (Topic::Identity, _) => self.on_identity(&result),
             (Topic::Tasks, _) => self.contact.record_tasks(context, &result),
             (_, Ok(CallResponse::Faults(found))) => self.on_faults(context, found, is_idle, out),
             (Topic::Power, Ok(CallResponse::Power(read))) if read.power == PowerReading::On => {

@@ -68,7 +68,10 @@ impl NodeCore {
             self.due = context.now + RETRY_AFTER;
             return;
         }
-        let purpose = if context.has(Feature::Protections) && self.record.must_stay_off() {
+        let purpose = if self.record.has_other_machine() {
+            self.read_identity(context, out);
+            None
+        } else if context.has(Feature::Protections) && self.record.must_stay_off() {
             let interval = context.settings.sync_interval;
             interval.map(|_| ReadPurpose::KeepOff)
         } else if needs_recovery(&self.record) {
@@ -257,6 +260,7 @@ impl NodeCore {
         self.was_unreachable = false;
         let mut changes = Vec::from_iter(self.health_change(context));
         self.read_faults(context, out);
+        self.read_identity(context, out);
         changes.extend(self.update_fault(context));
         changes.extend(self.log_alarm_change(context));
         // Ironic clears any `last_error` here. baton keeps the error of a failed provision state,

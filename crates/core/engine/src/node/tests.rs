@@ -17,6 +17,7 @@ mod flash_guard;
 mod handover;
 mod hardware_faults;
 mod health;
+mod identity;
 mod inspection;
 mod job_lists;
 mod jobs;
@@ -29,6 +30,7 @@ mod rules;
 mod second_opinion;
 mod steps;
 mod updates;
+mod urgent;
 
 use super::*;
 use crate::interface::{CallError, LogEvent, Probed};
@@ -457,6 +459,7 @@ impl World {
                 Ok(CallResponse::Tasks(self.listed_tasks.clone()))
             }
             Call::ReadFaults => Ok(self.hardware.faults()),
+            Call::ReadSystemUuid => Ok(CallResponse::SystemUuid(self.hardware.uuid)),
             Call::ReadBiosRegistry => Ok(self.registry.clone()),
             Call::ReadInventory => Ok(CallResponse::Inventory(Box::new(self.inventory.clone()))),
             Call::Provision(call) => self.agent.respond(self.now, call),

@@ -139,7 +139,7 @@ impl BmcState {
     /// The waiting jobs in the order in which they are to be tried.
     pub(super) fn candidates(&self) -> impl Iterator<Item = (Priority, JobId)> + '_ {
         let first = self.queue.first().map(|(priority, _)| *priority);
-        let overdue = self.passed_over >= PASSED_OVER_MAX;
+        let overdue = self.passed_over >= PASSED_OVER_MAX && first != Some(Priority::Emergency);
         let favoured = self.queue.iter().find(|(priority, _)| {
             overdue && Some(*priority) != first && *priority != Priority::Sensors
         });
@@ -187,10 +187,10 @@ impl BmcState {
                     user_at,
                 } => {
                     lane = Lane::Suspect;
-                    let opens = if job.priority == Priority::User {
-                        user_at
-                    } else {
-                        probe_at
+                    let opens = match job.priority {
+                        Priority::Emergency => now,
+                        Priority::User => user_at,
+                        _ => probe_at,
                     };
                     // A sensor call is already refused after a single timeout of this BMC; other
                     // calls only after `open_after` timeouts.
@@ -450,7 +450,9 @@ impl BmcState {
             Some(_) | None => 0,
         };
         let learned = match (self.srtt_us, job.priority) {
-            (0, Priority::User) => settings.read_timeout_initial * FIRST_CONTACT,
+            (0, Priority::Emergency | Priority::User) => {
+                settings.read_timeout_initial * FIRST_CONTACT
+            }
             (0, _) => settings.read_timeout_initial,
             (srtt, _) => {
                 let us = u64::from(srtt) * 2 + u64::from(self.deviation_us) * 8;

@@ -78,6 +78,8 @@ pub enum Outcome<'a> {
     Failed(&'a BmcError),
     /// The call was never made, because this conductor's lease on the node had expired.
     NotMade,
+    /// The read was cancelled, which says nothing about the BMC.
+    Cancelled,
     /// The call was made, but its outcome is unknown.
     Lost,
 }
@@ -89,6 +91,7 @@ impl<'a> Outcome<'a> {
         match result {
             Ok(_) => Self::Answered,
             Err(Failure::Bmc(error)) => Self::Failed(error),
+            Err(Failure::Refused(PoolRefusal::Cancelled { .. })) => Self::Cancelled,
             Err(Failure::Refused(_)) => Self::NotMade,
             Err(Failure::Lost { .. }) => Self::Lost,
         }
@@ -422,7 +425,11 @@ impl<T> SyncPool<T> {
         };
         // When a job is checked against the queue limits, waiting sensor reads are counted only if
         // the job is a sensor read too.
-        let last = job.priority.max(Priority::Sync);
+        let last = match job.priority {
+            // Each node has at most one such job.
+            Priority::Emergency => return Ok(()),
+            other => other.max(Priority::Sync),
+        };
         let queued = |state: &BmcState| state.queue.partition_point(|(one, _)| *one <= last);
         let waiting: usize = self.waiting[..=last.index()].iter().sum();
         if waiting >= self.settings.queue_max {

@@ -15,6 +15,9 @@ const PERIODIC_LEFT_MIN: Duration = Duration::from_secs(10);
 /// The priority of a job, most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Priority {
+    /// A call of an emergency power-off. It goes first at its BMC, passes an open circuit breaker,
+    /// and cancels a slow read. Otherwise it counts as `User`.
+    Emergency,
     /// A person or a service is waiting for the result.
     User,
     /// A read that checks whether a node has recovered from a power fault.
@@ -27,16 +30,16 @@ pub enum Priority {
 }
 
 impl Priority {
-    /// The number of priorities.
+    /// The number of priorities that are scheduled and counted apart.
     pub const COUNT: usize = 4;
-    /// All priorities, most urgent first.
+    /// Those priorities, most urgent first.
     pub const ALL: [Self; Self::COUNT] = [Self::User, Self::Recovery, Self::Sync, Self::Sensors];
 
     /// The position of this priority in [`Priority::ALL`].
     #[must_use]
     pub const fn index(self) -> usize {
         match self {
-            Self::User => 0,
+            Self::Emergency | Self::User => 0,
             Self::Recovery => 1,
             Self::Sync => 2,
             Self::Sensors => 3,
@@ -91,7 +94,7 @@ pub enum Failure {
     /// The BMC call was made and failed.
     #[error(transparent)]
     Bmc(#[from] BmcError),
-    /// The call was never made: nothing was sent to the BMC.
+    /// The call was never made, or was a read that was cancelled.
     #[error(transparent)]
     Refused(#[from] PoolRefusal),
     /// The call was made, but an internal fault of baton lost its outcome. If the call was a write,
@@ -178,6 +181,12 @@ pub enum PoolRefusal {
         /// The name of the job's operation.
         operation: &'static str,
     },
+    /// The read had begun, and was in the way of an emergency power-off.
+    #[error("`{operation}` was cancelled for an emergency power-off")]
+    Cancelled {
+        /// The name of the job's operation.
+        operation: &'static str,
+    },
     /// The node was deleted or has moved to another BMC.
     #[error("`{operation}` was dropped: the node no longer uses this BMC")]
     Forgotten {
@@ -197,6 +206,7 @@ impl PoolRefusal {
             | Self::Late { .. }
             | Self::PoolFull { .. }
             | Self::LeaseOver { .. }
+            | Self::Cancelled { .. }
             | Self::Forgotten { .. } => ErrorClass::Transient,
         }
     }
@@ -211,6 +221,7 @@ impl PoolRefusal {
             Self::Late { .. }
             | Self::PoolFull { .. }
             | Self::LeaseOver { .. }
+            | Self::Cancelled { .. }
             | Self::Forgotten { .. } => None,
         }
     }
@@ -227,6 +238,7 @@ impl PoolRefusal {
             Self::Late { .. }
             | Self::PoolFull { .. }
             | Self::LeaseOver { .. }
+            | Self::Cancelled { .. }
             | Self::Forgotten { .. } => None,
         }
     }
@@ -277,7 +289,7 @@ pub(super) const CLASSES: usize = LANES * Priority::COUNT;
 
 impl Class {
     pub(super) const fn new(lane: Lane, priority: Priority) -> Self {
-        Self(lane as u8 * 4 + priority as u8)
+        Self(lane as u8 * 4 + (priority as u8).saturating_sub(Priority::User as u8))
     }
 
     pub(super) const fn index(self) -> usize {

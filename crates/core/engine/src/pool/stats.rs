@@ -72,7 +72,9 @@ impl Counters {
             PoolRefusal::Late { .. } => &mut self.refused_late,
             PoolRefusal::PoolFull { .. } => &mut self.refused_full,
             PoolRefusal::LeaseOver { .. } => &mut self.refused_lease,
-            PoolRefusal::Forgotten { .. } => &mut self.refused_forgotten,
+            PoolRefusal::Forgotten { .. } | PoolRefusal::Cancelled { .. } => {
+                &mut self.refused_forgotten
+            }
         };
         *count += 1;
     }

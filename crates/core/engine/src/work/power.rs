@@ -16,10 +16,11 @@ use baton_model::level::Feature;
 use baton_model::machine::{
     BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading, Sensor,
 };
-use baton_model::node::edit::Refused;
+use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::error_info::{ErrorInfo, ErrorKind};
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::power::{Caller, FAILED, PowerCause, PowerRequest, PowerState};
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
@@ -142,7 +143,7 @@ impl Power {
         // Only a part that is known to have failed keeps a tenant from starting the machine.
         let fault = match self.caller {
             None => safety::start_fault(view.node, faults),
-            Some(Caller::Compute) => safety::hazard(faults),
+            Some(Caller::Compute) => safety::hazard(view.node, faults),
             Some(_) => safety::leak(faults),
         };
         let Some(fault) = fault else {
@@ -315,6 +316,16 @@ impl WorkKind for Power {
         if let Some(error) = fake::failure(node, Slot::Power, "power") {
             return Next::Fail(error);
         }
+        // Power sync also repeats emergency power-offs, which then have no request.
+        let has_request = node
+            .intent
+            .as_ref()
+            .is_some_and(|lock| lock.request.is_some());
+        let is_automatic =
+            self.is_by_sync() || self.caller == Some(Caller::Emergency) && !has_request;
+        if is_automatic && node.identity.is_some() && PowerDriver::of(node).has_bmc() {
+            return Next::Run(vec![Action::call(Call::ReadSystemUuid)]);
+        }
         let is_reset = self.request == PowerRequest::Reboot && node.disable_power_off;
         if PowerDriver::of(node).has_bmc() && (!is_reset || self.interrupted(view).is_some()) {
             Next::Run(vec![Action::call(Call::ReadPower)])
@@ -324,8 +335,22 @@ impl WorkKind for Power {
     }
 
     fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
-        if let CallResponse::Faults(faults) = read.response {
-            return Ok(self.on_faults(view, faults));
+        match read.response {
+            CallResponse::Faults(faults) => return Ok(self.on_faults(view, faults)),
+            CallResponse::SystemUuid(Some(found))
+                if view.node.identity.is_some_and(|own| own != *found) =>
+            {
+                let reason = format!("the BMC now reports the machine {found}").into();
+                let protect = NodeEdit::Protect((ProtectionKind::Identity, Some(reason)));
+                return Ok(Next::Done(vec![
+                    NodeChange::TargetPower(None),
+                    NodeChange::Edit(protect),
+                ]));
+            }
+            CallResponse::SystemUuid(_) => {
+                return Ok(Next::Run(vec![Action::call(Call::ReadPower)]));
+            }
+            _ => {}
         }
         let seen = read.power();
         let target = self.request.target();

@@ -13,9 +13,9 @@ use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Health, PowerAction, Sensor, SensorKind};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::emergency;
-use baton_model::node::power::Caller;
+use baton_model::node::power::{Caller, PowerState};
 use baton_model::node::protection::ProtectionKind;
-use baton_model::node::record::NodeRecord;
+use baton_model::node::record::{NodeRecord, Onsets, PowerSource};
 use std::fmt::Display;
 
 /// Checks whether the holder of the node's lock is allowed to send this command now.
@@ -50,12 +50,8 @@ pub(super) fn awaits_updates(
     context: Context<'_>,
     command: &BmcCommand,
 ) -> bool {
-    let is_emergency = match node.lock_caller() {
-        Some(Caller::Emergency) => true,
-        // This is how operators stop a machine during baton's own job.
-        Some(Caller::Operator | Caller::Program | Caller::Fleet) => node.unfinished.job,
-        Some(Caller::Compute | Caller::Relative) | None => false,
-    };
+    // This is how operators stop a machine during baton's own job.
+    let is_emergency = node.unfinished.job && node.lock_caller().is_some_and(Caller::is_operator);
     matches!(command, BmcCommand::Power(action) if *action != PowerAction::Nmi)
         && PowerDriver::of(node) == PowerDriver::Redfish
         && !context.settings.safeguards.update_timeout.is_zero()
@@ -66,24 +62,40 @@ pub(super) fn awaits_updates(
 
 /// Describes the first sensor that forbids an automatic start. A machine can run with a failed disk
 /// or memory module, but even a small leak can cause a short circuit.
-pub(crate) fn hazard(sensors: &[Sensor]) -> Option<Box<str>> {
-    sensors.iter().find_map(|sensor| {
-        let name = &sensor.name;
-        match (sensor.kind, sensor.health?) {
-            (_, Health::Ok) | (SensorKind::Disk | SensorKind::Memory, _) => None,
-            (SensorKind::Leak, _) => Some(format!("the detector {name} reports a leak").into()),
-            (_, Health::Critical) if !sensor.is_overall() => {
-                Some(format!("the sensor {name} is critical").into())
-            }
-            _ => None,
+pub(crate) fn hazard(node: &NodeRecord, sensors: &[Sensor]) -> Option<Box<str>> {
+    let while_running = health_while_running(node);
+    let is_harmless = |sensor: &Sensor| match sensor.kind {
+        SensorKind::Disk | SensorKind::Memory => true,
+        SensorKind::Leak | SensorKind::Temperature | SensorKind::Fan => false,
+        // Some BMCs report the loss of a redundant supply as a warning.
+        SensorKind::Power => while_running > Some(Health::Ok),
+        SensorKind::System | SensorKind::Voltage => {
+            sensor.is_overall() || while_running == Some(Health::Critical)
         }
+    };
+    let mut failed = sensors
+        .iter()
+        .filter(|one| one.health == Some(Health::Critical));
+    leak(sensors).or_else(|| {
+        let sensor = failed.find(|one| !is_harmless(one))?;
+        Some(format!("the sensor {} is critical", sensor.name).into())
     })
+}
+
+/// Returns the recorded health if the machine has run with it. Then its cause is not what has
+/// switched the machine off.
+fn health_while_running(node: &NodeRecord) -> Option<Health> {
+    let began_before = |source: PowerSource| Onsets::of(node).health < Some(source.at);
+    let has_run =
+        node.power_state == Some(PowerState::On) || node.power_source.is_some_and(began_before);
+    node.health().filter(|_| has_run)
 }
 
 /// Describes the first leak that these sensors report.
 pub(crate) fn leak(sensors: &[Sensor]) -> Option<Box<str>> {
-    let mut detectors = sensors.iter().filter(|one| one.kind == SensorKind::Leak);
-    detectors.find_map(|detector| hazard(std::slice::from_ref(detector)))
+    let is_wet = |one: &&Sensor| one.kind == SensorKind::Leak && one.health > Some(Health::Ok);
+    let detector = sensors.iter().find(is_wet)?;
+    Some(format!("the detector {} reports a leak", detector.name).into())
 }
 
 /// Returns the change that protects a leaking machine, if the cluster can store that.
@@ -112,7 +124,8 @@ pub(crate) fn start_fault(node: &NodeRecord, faults: &[Sensor]) -> Option<Box<st
     };
     let is_critical = node.health() == Some(Health::Critical) || critical().next().is_some();
     let is_unexplained = is_critical && critical().all(Sensor::is_overall);
-    hazard(faults).or_else(|| is_unexplained.then(|| "the BMC reports critical health".into()))
+    hazard(node, faults)
+        .or_else(|| is_unexplained.then(|| "the BMC reports critical health".into()))
 }
 
 /// Refuses a power-off for a node with `disable_power_off`: the BMC of such a machine is

@@ -91,7 +91,9 @@ pub struct Arguments {
 fn lifted(request: &BulkRequest) -> Result<ProtectionKind, &'static str> {
     let mut kinds = ProtectionKind::LIFTABLE.into_iter();
     let found = kinds.find(|kind| Some(kind.as_str()) == request.protection.as_deref());
-    found.ok_or(r#"Send "protection": "lockout", "emergency-stop", "leak" or "erasure"."#)
+    found.ok_or(
+        r#"Send "protection": "lockout", "emergency-stop", "leak", "erasure" or "identity"."#,
+    )
 }
 
 impl Action {

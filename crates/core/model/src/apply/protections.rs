@@ -10,7 +10,7 @@ use crate::node::power::{Caller, PowerState};
 use crate::node::protection::ProtectionKind as Kind;
 use crate::node::provision::Verb;
 use crate::node::record::{Fault, NodeRecord};
-use crate::qualification::Saved;
+use crate::qualification::{Saved, fingerprint};
 
 impl Entry<'_> {
     /// Gives a record its set of protections, before its first change at feature level 5.
@@ -115,5 +115,14 @@ pub(super) fn accept(record: &mut NodeRecord) {
     record.accept_power_state();
     if is_migrated(record) {
         record.lift(|kind| matches!(kind, Kind::Restore | Kind::EmergencyStop));
+    }
+}
+
+/// Forgets the machine of a node that a user has given another BMC address.
+pub(super) fn forget_identity(old: &NodeRecord, record: &mut NodeRecord) {
+    let is_edited = old.driver_info != record.driver_info || old.driver != record.driver;
+    if record.identity.is_some() && is_edited && fingerprint(old) != fingerprint(record) {
+        record.lift(|kind| kind == Kind::Identity);
+        record.identity = None;
     }
 }

@@ -60,11 +60,13 @@ pub enum ProtectionKind {
     Erasure,
     /// `baton qualify` changes the machine, or has yet to restore its settings.
     Qualification,
+    /// The BMC's address leads to another machine than before.
+    Identity,
 }
 
 impl ProtectionKind {
     /// One kind for each name.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Maintenance,
         Self::Lockout,
         Self::Fence,
@@ -74,14 +76,16 @@ impl ProtectionKind {
         Self::Leak,
         Self::Erasure,
         Self::Qualification,
+        Self::Identity,
     ];
 
     /// The kinds that `baton lift` ends.
-    pub const LIFTABLE: [Self; 4] = [
+    pub const LIFTABLE: [Self; 5] = [
         Self::Lockout,
         Self::EmergencyStop,
         Self::Leak,
         Self::Erasure,
+        Self::Identity,
     ];
 
     /// Returns the name in the admin API, in selectors and on the command line.
@@ -97,6 +101,7 @@ impl ProtectionKind {
             Self::Leak => "leak",
             Self::Erasure => "erasure",
             Self::Qualification => "qualification",
+            Self::Identity => "identity",
         }
     }
 
@@ -113,6 +118,7 @@ impl ProtectionKind {
             Self::Leak => "kept off because of a leak",
             Self::Erasure => "not erased yet",
             Self::Qualification => "being qualified",
+            Self::Identity => "not synced, because the BMC's address leads to another machine",
         }
     }
 
@@ -150,6 +156,9 @@ impl ProtectionKind {
             }
             Self::Qualification => {
                 "Wait until its settings are restored. Ctrl-C or `baton power off NAME` ends the checks."
+            }
+            Self::Identity => {
+                "Correct the address in DHCP or with `baton edit NAME --bmc`. If the mainboard was replaced, `baton lift identity NAME` accepts the new machine."
             }
         }
     }

@@ -31,10 +31,17 @@ impl NodeRecord {
         self.protections().iter().any(|one| one.kind == kind)
     }
 
+    /// Whether the BMC's address is known to lead to another machine than the node's.
+    #[must_use]
+    pub fn has_other_machine(&self) -> bool {
+        self.identity.is_some() && self.is_protected_by(ProtectionKind::Identity)
+    }
+
     /// Whether power sync switches the machine off whenever it runs, even in maintenance.
     #[must_use]
     pub fn must_stay_off(&self) -> bool {
-        self.is_protected_by(ProtectionKind::Lockout) || self.is_protected_by(ProtectionKind::Fence)
+        let kinds = [ProtectionKind::Lockout, ProtectionKind::Fence];
+        kinds.into_iter().any(|kind| self.is_protected_by(kind)) && !self.has_other_machine()
     }
 
     /// Adds a protection, or replaces the one of this kind.
@@ -66,6 +73,9 @@ impl NodeRecord {
                 _ => false,
             })
         });
+        // Power sync then learns the machine that the address leads to now.
+        self.identity
+            .take_if(|_| ended.iter().any(|one| one.kind == ProtectionKind::Identity));
         self.store_protections(kept);
     }
 

@@ -198,6 +198,10 @@ pub struct NodeRecord {
     /// `None` until the first change at feature level 5. Read it with [`Self::protections`].
     #[serde(default, with = "Since::<5>")]
     pub protections: Option<Box<[Protection]>>,
+    /// The UUID of the machine that the BMC's address led to when baton first asked. Unlike the UUID
+    /// in `driver_info`, it binds only power sync.
+    #[serde(default, with = "Since::<5>")]
+    pub identity: Option<Uuid>,
 
     /// `name`
     pub name: Option<Box<str>>,
@@ -383,8 +387,10 @@ impl NodeRecord {
 
     /// Whether power sync reads the node at all. Unlike in Ironic, child nodes are included.
     #[must_use]
-    pub const fn wants_power_sync(&self) -> bool {
-        !self.maintenance && !self.provision_state.is_excluded_from_power_sync()
+    pub fn wants_power_sync(&self) -> bool {
+        !self.maintenance
+            && !self.provision_state.is_excluded_from_power_sync()
+            && !self.has_other_machine()
     }
 
     /// Returns `health`. It is stored in `kept`, so that every version of baton can read the

@@ -142,10 +142,13 @@ fn forbids(protection: &Protection, initiator: Initiator, action: Action) -> boo
             Initiator::Work(lock) => lock < protection.first_work,
             Initiator::Operator | Initiator::Program => false,
         },
-        (Kind::EmergencyStop, Start) => {
+        (Kind::EmergencyStop | Kind::Identity, Start) => {
             matches!(initiator, Initiator::PowerSync | Initiator::CleanUp)
         }
-        (Kind::Maintenance | Kind::EmergencyStop, Provision(_) | EndMaintenance)
+        (
+            Kind::Maintenance | Kind::EmergencyStop | Kind::Identity,
+            Provision(_) | EndMaintenance,
+        )
         | (Kind::Leak | Kind::Erasure | Kind::Qualification, EndMaintenance)
         | (Kind::Restore | Kind::Erasure | Kind::Qualification, Start)
         | (Kind::Fault(_), _) => false,
@@ -172,6 +175,7 @@ fn refusal(node: &NodeRecord, kind: ProtectionKind, reason: Option<&str>) -> Ref
         ProtectionKind::Leak => "must stay off",
         ProtectionKind::Erasure => "must be erased first",
         ProtectionKind::Qualification => "is being qualified",
+        ProtectionKind::Identity => "has another machine at the address of its BMC",
     };
     // The reason of a user is not for the tenant, who can read this text.
     let cause = reason.filter(|_| kind == ProtectionKind::Leak);

@@ -603,13 +603,14 @@ async fn denying_a_resource(bmc: &FakeBmc) -> (Server, Call) {
 }
 
 #[tokio::test]
-async fn a_401_for_a_resource_does_not_fill_the_session_table() {
+async fn a_401_for_a_resource_is_no_refused_login_and_does_not_fill_the_session_table() {
     let bmc = FakeBmc::new();
     let (server, denied) = denying_a_resource(&bmc).await;
     let (client, target) = (client(), target(&server.origin, json!({})));
     for _ in 0..3 {
         assert!(client.power_state(&target, BUDGET).await.is_ok());
-        assert!(client.call_once(&target, denied.clone()).await.is_err());
+        let error = client.call_once(&target, denied.clone()).await.err();
+        assert!(matches!(error, Some(BmcError::Garbled { .. })), "{error:?}");
     }
     assert_eq!(bmc.state().sessions.len(), 1);
 }

@@ -172,6 +172,20 @@ async fn only_a_running_task_outweighs_an_unreadable_one() {
 }
 
 #[tokio::test]
+async fn a_running_task_is_found_at_the_end_of_a_long_list() {
+    let mut list = members(&["/old"; 520]);
+    list["Members"]
+        .as_array_mut()
+        .expect("a list")
+        .push(link("/new"));
+    let resources = json!({"/Tasks": list, "/old": {"TaskState": "Completed"}, "/new": {"TaskState": "Running"}});
+    let Ok(CallResponse::Tasks(Some(tasks))) = call(resources, Call::ReadTasks).await else {
+        panic!("no tasks");
+    };
+    assert!(tasks.last().is_some_and(|one| one.is_running()));
+}
+
+#[tokio::test]
 async fn an_endless_list_is_refused() {
     let endless = json!({"Members": [], "Members@odata.nextLink": "/Tasks"});
     for list in [members(&["/Tasks/1"; 5000]), endless] {

@@ -3,7 +3,7 @@
 use super::corrections::{SECOND, running, running_with_redfish};
 use super::*;
 use baton_model::corrections::CorrectionsCommand;
-use baton_model::machine::SensorKind::{Disk, Fan, Leak, Memory};
+use baton_model::machine::SensorKind::{Disk, Fan, Leak, Memory, Power};
 
 #[test]
 fn only_a_failed_disk_or_memory_module_allows_a_correction() {
@@ -21,6 +21,24 @@ fn only_a_failed_disk_or_memory_module_allows_a_correction() {
         world.is_switched_off();
         assert_eq!(world.commands == [ON], is_started, "{failed:?}");
         assert_eq!(world.held_for(), (!is_started).then_some(HoldReason::Fault));
+    }
+}
+
+#[test]
+fn a_supply_that_had_failed_while_the_machine_ran_forbids_no_start() {
+    for has_run_with_it in [true, false] {
+        let mut world = running_with_redfish();
+        (world.hardware.health, world.hardware.failed) = (Some(Health::Critical), vec![Power]);
+        if has_run_with_it {
+            world.interval();
+        }
+        world.is_switched_off();
+        world.advance(SECOND * 600);
+        assert_eq!(world.commands == [ON], has_run_with_it);
+        assert_eq!(
+            world.nova_requests(PowerRequest::On) == 202,
+            has_run_with_it
+        );
     }
 }
 

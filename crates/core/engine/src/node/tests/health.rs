@@ -18,6 +18,7 @@ pub(super) struct Hardware {
     pub(super) fan: Option<Health>,
     /// The parts that have failed.
     pub(super) failed: Vec<SensorKind>,
+    pub(super) uuid: Option<uuid::Uuid>,
     has_no_end: bool,
     error: Option<CallError>,
     calls: usize,

@@ -38,6 +38,7 @@ impl<T> SyncPool<T> {
         let mut answered = false;
         match outcome {
             Outcome::NotMade => {}
+            Outcome::Cancelled => return,
             Outcome::Lost => self.counters.lost += 1,
             Outcome::Answered if job.call.is_about_upload() => self.counters.answered += 1,
             // A BMC can fail to report its sensors and still report the power state normally. So a

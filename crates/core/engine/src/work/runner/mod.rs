@@ -93,9 +93,8 @@ pub(crate) enum WorkEvent {
     /// The deploy agent or the network service has called baton, which usually means that it has
     /// finished something. The work should poll now.
     PollNow,
-    /// The machine runs although it must stay off. Only power sync switches it off, and that needs
-    /// the lock.
-    MachineRuns,
+    /// The work only waits, and has to give up its lock for this reason.
+    Interrupted(&'static str),
 }
 
 /// The result of handling a `WorkEvent`: the next action of the node core.
@@ -207,6 +206,8 @@ pub(crate) struct WorkContext<'a> {
     pub(crate) out: &'a mut Vec<Effect>,
     pub(crate) timeline: &'a NodeTimeline,
     pub(crate) password_stage: Option<Stage>,
+    /// Whether the work is an emergency power-off, or a hard power-off for which one waits.
+    pub(crate) is_urgent: bool,
 }
 
 impl WorkContext<'_> {
@@ -231,7 +232,12 @@ impl WorkContext<'_> {
     }
 
     fn call(&mut self, call: Call) -> Ticket {
-        self.contact.call(call, Priority::User, self.out)
+        let priority = if self.is_urgent {
+            Priority::Emergency
+        } else {
+            Priority::User
+        };
+        self.contact.call(call, priority, self.out)
     }
 
     /// Whether this conductor's lease (its time-limited right to manage nodes) is still valid. Logs
@@ -285,10 +291,7 @@ impl Work {
                 }
                 self.apply_next(Next::Save(changes), ctx)
             }
-            WorkEvent::MachineRuns => {
-                let error = "the machine was found running while it was fenced or locked out";
-                self.fail(error, false, ctx)
-            }
+            WorkEvent::Interrupted(reason) => self.fail(reason, false, ctx),
             WorkEvent::PollNow => match &self.state {
                 WorkState::Calling { poll, .. } if !poll.is_in_flight() => self.make_call(ctx),
                 _ => Transition::Wait,
@@ -302,6 +305,11 @@ impl Work {
             self.state,
             WorkState::FinalPowerRead { .. } | WorkState::Closing { .. }
         )
+    }
+
+    /// Whether the work has sent a command, and waits for the power state.
+    pub(crate) const fn awaits_power(&self) -> bool {
+        matches!(self.state, WorkState::AwaitingPower { .. })
     }
 
     /// Whether the work waits for the end of a maintenance.
@@ -495,6 +503,17 @@ impl Work {
             return self.fail(&error, false, ctx);
         }
         match &self.state {
+            WorkState::CheckingUpdates {
+                pending, time_left, ..
+            } if ctx.is_urgent => {
+                self.deadline = now + *time_left;
+                self.send_now(PendingCommand::new(pending.command.clone(), false), ctx)
+            }
+            WorkState::Sending { pending, .. }
+                if ctx.is_urgent && pending.check.waits_since.is_some() =>
+            {
+                self.send_now(PendingCommand::new(pending.command.clone(), false), ctx)
+            }
             WorkState::Fencing(fencing) => self.fence(*fencing, ctx),
             WorkState::AwaitingPower { state, poll, last } if poll.is_expired(now) => {
                 self.on_power_timeout(*state, *last, ctx)

@@ -122,6 +122,7 @@ impl Work {
             return self.open_session(ctx);
         };
         if ctx.now() >= pending.check.valid_until
+            && !ctx.is_urgent
             && safety::awaits_updates(ctx.node, ctx.context, &pending.command)
         {
             return self.check_updates(pending.clone(), ctx);

@@ -1,0 +1,68 @@
+//! Tests of the power-offs that do not wait for other work.
+
+use super::corrections::{SECOND, running_with_redfish};
+use super::*;
+use baton_model::machine::TaskState;
+use baton_model::node::power::Caller;
+
+const EMERGENCY: NodeRequest = NodeRequest::Power {
+    request: PowerRequest::Off,
+    timeout_s: None,
+    caller: Caller::Emergency,
+};
+
+#[test]
+fn a_hard_power_off_replaces_a_soft_request_that_only_waits() {
+    for soft in [PowerRequest::SoftOff, PowerRequest::SoftReboot] {
+        let mut world = running_with_redfish();
+        world.obeys = false;
+        world.power(1, soft);
+        world.advance(SECOND * 5);
+        world.obeys = true;
+        world.power(2, PowerRequest::Off);
+        world.advance(SECOND * 3);
+        assert_eq!(
+            world.commands,
+            [BmcCommand::Power(PowerAction::SoftOff), OFF]
+        );
+        assert_eq!(
+            (world.record().power_state, world.error()),
+            (Some(PowerState::Off), None)
+        );
+    }
+}
+
+#[test]
+fn an_emergency_ends_the_wait_of_an_ordinary_power_off() {
+    let mut world = running_with_redfish();
+    world.lists(&[(7, TaskState::Running)]);
+    world.power(1, PowerRequest::Off);
+    world.advance(SECOND);
+    assert_eq!(world.commands, []);
+    world.request(2, EMERGENCY);
+    assert_eq!(world.commands, [OFF]);
+}
+
+#[test]
+fn only_an_emergency_uses_the_login_in_reserve() {
+    for is_emergency in [false, true] {
+        let mut world = running_with_redfish();
+        world.bmc = Err(CallError::Bmc(BmcError::Refused {
+            bmc: "bmc".into(),
+            username: "admin".into(),
+            reason: "its directory server is down".into(),
+        }));
+        world.request(1, NodeRequest::SyncNow);
+        world.advance(SECOND);
+        assert!(world.record().login_refused.is_some());
+        let reason = world.record().login_reason;
+        // The BMC does not respond, so only the request itself can allow another login.
+        world.delays_reads = true;
+        if is_emergency {
+            world.request(2, EMERGENCY);
+        } else {
+            world.power(2, PowerRequest::Off);
+        }
+        assert_eq!(world.record().login_reason > reason, is_emergency);
+    }
+}
