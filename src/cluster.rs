@@ -181,7 +181,7 @@ async fn restore(config: &Config, file: &Path) -> anyhow::Result<String> {
         "created cluster {} from a backup that {} made of cluster {}, up to log entry {}, with {} nodes\nits only \
          member is conductor {} ({}) at {address}\nmake sure that no conductor of the old cluster is running: both \
          clusters would control the same machines\nall changes since the backup are lost: stop the services that \
-         send requests, such as Nova and Metal3\nfree machines whose power state differs from the backup wait in \
+         send requests, such as Nova and Metal3\nfree machines that may be in use wait in \
          `baton corrections`; check the other nodes yourself, as docs/how-to/backup.md describes\nadd others with: baton cluster join --via {address}\n",
         restored.cluster,
         restored.by,

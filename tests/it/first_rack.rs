@@ -476,3 +476,48 @@ fn a_bond_is_used_and_the_preview_names_hints_and_networks_that_do_not_fit() {
     assert_eq!(data["links"][3]["vlan_link"], "bond0");
     assert_eq!(data["networks"][0]["link"], data["links"][3]["id"]);
 }
+
+#[test]
+#[ignore = "needs programs"]
+fn no_deployment_overwrites_a_system_that_is_newer_than_the_restored_backup() {
+    let mut site = Rehearsal::enroll("--ipmi 1 --redfish 1 --step-ms 50");
+    let (deploy, setup) = (site.shown("baton deploy"), "baton setup --dir site");
+    // With the defaults of `baton setup`, a cleaned machine stays on, like a deployed one.
+    site.succeeds(&format!("baton release rack=r1 {CONFIG}"));
+    site.succeeds(&format!(
+        "{setup} --backup && cp site/backups/*.backup saved"
+    ));
+    site.succeeds(&deploy);
+    site.conductor = None;
+    site.succeeds(&format!("rm -r site/data && {setup} --restore saved"));
+    site.start_conductor();
+
+    let refused = |site: &Rehearsal| {
+        assert!(!site.run(&deploy).0);
+        for number in 0..2 {
+            assert_eq!(site.machine(number, "/disk")["writes"], 1);
+            assert_eq!(site.machine(number, "")["power"], "on");
+        }
+    };
+    refused(&site);
+    eventually("the first reads", || {
+        let nodes = site.nodes();
+        nodes
+            .iter()
+            .all(|node| node["maintenance"] == true)
+            .then_some(())
+    });
+    site.succeeds(&format!(
+        "baton maintenance on rack=r1 --reason switch {CONFIG}"
+    ));
+    assert!(
+        !site
+            .run(&format!("baton maintenance off rack=r1 {CONFIG}"))
+            .0
+    );
+    refused(&site);
+    assert!(
+        site.succeeds(&format!("baton status {CONFIG}"))
+            .contains("may be in use")
+    );
+}

@@ -133,6 +133,8 @@ async fn only_a_child_that_it_would_damage_keeps_an_emergency_from_its_parent() 
                 .machines
                 .with("10.0.0.2", |machine| machine.silent = true);
 
+            // An ordinary power-off already waits for the child.
+            only.power(parent, PowerRequest::Off).await.expect("taken");
             let emergency = NodeRequest::Power {
                 request: PowerRequest::Off,
                 timeout_s: None,

@@ -38,7 +38,7 @@ pub enum CorrectionsCommand {
     /// state. Power-ons are rate-limited per rack. Without a selector, also end the hold.
     Resume(DecisionArgs),
     /// Keep the present power state of the uncorrected machines that wait for an operator's
-    /// decision. After a restore, machines whose power state differs from the backup are included
+    /// decision. After a restore, free machines that may be in use are included
     /// only if you give a selector.
     Accept(DecisionArgs),
 }

@@ -4,7 +4,7 @@
 use super::conversation::Conversation;
 use super::decode;
 use super::resource::links;
-use super::task_lists::Entries;
+use super::task_lists::{Entries, can_expand};
 use crate::vendor::Extensions;
 use baton_model::machine::{BmcError, FirmwareInventory};
 use hyper::Uri;
@@ -38,7 +38,10 @@ impl Conversation<'_> {
             .await?
             .unwrap_or_default();
         let entries = match decode::link_at(&service, "/FirmwareInventory") {
-            Some(list) => self.entries(&root, &list).await?.unwrap_or_default(),
+            Some(list) => self
+                .entries(can_expand(&root), &list)
+                .await?
+                .unwrap_or_default(),
             None => Entries::default(),
         };
         let entries = entries.gap.map_or(Ok(entries.last), Err)?;

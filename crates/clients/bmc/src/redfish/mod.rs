@@ -65,6 +65,7 @@ mod strategies;
 mod stream;
 mod system;
 mod task;
+mod task_cache;
 mod task_lists;
 mod tls;
 mod tls_error;

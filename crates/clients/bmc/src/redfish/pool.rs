@@ -17,6 +17,7 @@ use super::config::Period;
 use super::decode::ResetAction;
 use super::multipart::Upload;
 use super::stream::{Endpoint, Stream};
+use super::task_cache::TaskSources;
 use super::tls::TicketSlot;
 use crate::vendor::Vendor;
 use baton_model::driver::redfish::RedfishTarget;
@@ -100,6 +101,8 @@ pub(super) struct Link {
     pub(super) reuse: Reuse,
     /// The leak detectors that the last search has found.
     pub(super) leak_detectors: Box<[SensorSource]>,
+    /// Known after the first read of the tasks.
+    pub(super) tasks: Option<Box<TaskSources>>,
     /// An image that the BMC is inserting.
     pub(super) insertion: Option<Box<Insertion>>,
     /// The firmware upload to this BMC that is waiting or in progress.
@@ -134,6 +137,7 @@ impl Link {
             any_encoding: false,
             reuse: Reuse::default(),
             leak_detectors: Box::default(),
+            tasks: None,
             insertion: None,
             upload: None,
             subscription: None,
@@ -165,6 +169,7 @@ impl Link {
         self.systems = None;
         self.system = None;
         self.reset = None;
+        self.tasks = None;
     }
 }
 

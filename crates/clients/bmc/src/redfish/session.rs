@@ -121,7 +121,7 @@ impl Conversation<'_> {
         match self.opened(&response) {
             Ok(session) => {
                 Counters::add(&self.shared.counters.logins);
-                self.link.session = Some(session);
+                (self.link.session, self.link.tasks) = (Some(session), None);
                 self.link.login = LoginMethod::Session;
                 history.with(self.target, |account| account.has_had_session = true);
                 self.is_authenticated = true;

@@ -7,6 +7,7 @@
 use super::conversation::Conversation;
 use super::decode;
 use super::task::{details, messages, task};
+use super::task_cache::{SHORT_LIST_MAX, TaskList, TaskSources};
 use crate::vendor::Extensions;
 use baton_model::machine::{BmcError, ErrorClass, ListedTask, Task, TaskState};
 use hyper::Uri;
@@ -35,6 +36,24 @@ pub(super) struct Entries {
     pub(super) last: VecDeque<(Uri, Value)>,
     /// Why the collection has further entries.
     pub(super) gap: Option<BmcError>,
+}
+
+/// The state of one read of all lists.
+struct Search {
+    began: Instant,
+    /// A job in the vendor's queue appears in the other lists too, under the same id.
+    queued: BTreeSet<String>,
+    /// Why some task was not read.
+    gap: Option<BmcError>,
+}
+
+pub(super) fn can_expand(root: &Value) -> bool {
+    root["ProtocolFeaturesSupported"]["ExpandQuery"]["NoLinks"] == true
+}
+
+fn is_expanded(entry: &Value) -> bool {
+    let mut keys = ["TaskState", "JobState", "Version"].into_iter();
+    keys.any(|key| entry.get(key).is_some())
 }
 
 fn last_segment(path: &Uri) -> &str {
@@ -108,58 +127,56 @@ impl Conversation<'_> {
         }
     }
 
-    async fn collect_tasks(&mut self, found: &mut Option<Vec<ListedTask>>) -> Result<(), BmcError> {
+    /// Finds the lists. The flag says whether the BMC has served all resources that lead to them.
+    async fn find_task_sources(&mut self) -> Result<(TaskSources, bool), BmcError> {
         let system = self.read_system().await?;
         let root = self.required(&self.root_path()?).await?;
         self.learn_root(&root);
-        let manager = match self.managers(&system).await?.first() {
-            Some(path) => self.resource(path).await?.unwrap_or_default(),
-            None => Value::Null,
-        };
-        let queues = Extensions::all(|oem| &oem.jobs.queues);
-        let queues = queues.filter_map(|pointer| decode::link_at(&manager, pointer));
-        let mut lists: Vec<(Uri, bool)> = queues.map(|path| (path, true)).collect();
-        for (service, list) in [("/Tasks", "/Tasks"), ("/JobService", "/Jobs")] {
-            let service = self.linked(&root, service).await?.unwrap_or_default();
-            lists.extend(decode::link_at(&service, list).map(|path| (path, false)));
+        let (mut lists, mut is_whole) = (Vec::new(), true);
+        if let Some(path) = self.managers(&system).await?.first() {
+            let manager = self.resource(path).await?.unwrap_or_default();
+            is_whole = !manager.is_null();
+            let queues = Extensions::all(|oem| &oem.jobs.queues);
+            let queues = queues.filter_map(|pointer| decode::link_at(&manager, pointer));
+            lists.extend(queues.map(|path| TaskList::new(path, true)));
         }
-        // A job in the vendor's queue appears in the other lists too, under the same id.
-        let (mut queued, mut gap, began) = (BTreeSet::new(), None, Instant::now());
-        for (list, is_queue) in lists {
-            let Some(entries) = self.entries(&root, &list).await? else {
-                continue;
-            };
-            gap = gap.or(entries.gap);
-            let found: &mut Vec<ListedTask> = found.get_or_insert_default();
-            let first = found.len();
-            for (path, entry) in entries.last.into_iter().rev() {
-                if began.elapsed() > OLD_ENTRIES_WITHIN && found.iter().any(ListedTask::is_running)
-                {
-                    return Ok(());
-                }
-                let id = last_segment(&path).to_owned();
-                if queued.contains(&id) {
-                    continue;
-                }
-                let resource = match self.expanded(&path, entry).await {
-                    Ok(Some(resource)) => resource,
-                    // A task can be deleted while the list is read.
-                    Ok(None) => continue,
-                    // Another task may be running.
-                    Err(error @ BmcError::Garbled { .. }) => {
-                        gap.get_or_insert(error);
-                        continue;
-                    }
-                    Err(error) => return Err(error),
-                };
-                queued.extend(is_queue.then_some(id));
-                let task = task(&resource).filter(|task| task.state != TaskState::Gone);
-                if let Some(task) = task.filter(|_| !is_harmless(&resource)) {
-                    found.insert(first, listed(&path, &resource, self.for_this_bmc(task)));
-                }
+        for (service, list) in [("/Tasks", "/Tasks"), ("/JobService", "/Jobs")] {
+            if let Some(path) = decode::link_at(&root, service) {
+                let service = self.resource(&path).await?.unwrap_or_default();
+                is_whole &= !service.is_null();
+                lists
+                    .extend(decode::link_at(&service, list).map(|path| TaskList::new(path, false)));
             }
         }
-        if let Some(path) = decode::link_at(&root, "/UpdateService") {
+        let sources = TaskSources {
+            can_expand: can_expand(&root),
+            update_service: decode::link_at(&root, "/UpdateService"),
+            lists,
+        };
+        Ok((sources, is_whole))
+    }
+
+    async fn collect_tasks(&mut self, found: &mut Option<Vec<ListedTask>>) -> Result<(), BmcError> {
+        let session = self.open_session();
+        let (mut sources, mut is_whole) = match self.link.tasks.take() {
+            Some(known) => (*known, true),
+            None => self.find_task_sources().await?,
+        };
+        let mut search = Search {
+            began: Instant::now(),
+            queued: BTreeSet::new(),
+            gap: None,
+        };
+        for list in &mut sources.lists {
+            match self.entries(sources.can_expand, &list.path).await? {
+                Some(entries) => {
+                    let found = found.get_or_insert_default();
+                    self.collect_list(list, entries, &mut search, found).await?;
+                }
+                None => is_whole = false,
+            }
+        }
+        if let Some(path) = sources.update_service.clone() {
             let service = self.resource(&path).await?.unwrap_or_default();
             let mut states = Extensions::all(|oem| &oem.jobs.update_states);
             if let Some(word) = states.find_map(|pointer| service.pointer(pointer)?.as_str()) {
@@ -169,19 +186,94 @@ impl Conversation<'_> {
                     ..listed(&path, &Value::Null, task)
                 });
                 found.get_or_insert_default().extend(task);
+            } else if !service.is_null()
+                && self.link.vendor.extensions.jobs.update_states.is_empty()
+            {
+                sources.update_service = None;
             }
         }
-        gap.map_or(Ok(()), Err)
+        if is_whole && found.is_some() && session == self.open_session() {
+            self.link.tasks = Some(Box::new(sources));
+        }
+        search.gap.map_or(Ok(()), Err)
+    }
+
+    /// Reads the entries of one list, the newest first. Of the tasks that had ended at the last
+    /// read, it reads only the newest. If that one has changed, the BMC has reused its ids.
+    async fn collect_list(
+        &mut self,
+        list: &mut TaskList,
+        Entries { last, gap }: Entries,
+        search: &mut Search,
+        found: &mut Vec<ListedTask>,
+    ) -> Result<(), BmcError> {
+        search.gap = search.gap.take().or(gap);
+        let (first, is_long) = (found.len(), last.len() > SHORT_LIST_MAX);
+        let (mut ended, mut is_confirmed) = (std::mem::take(&mut list.ended), false);
+        for (path, entry) in last.into_iter().rev() {
+            if search.began.elapsed() > OLD_ENTRIES_WITHIN
+                && found.iter().any(ListedTask::is_running)
+            {
+                break;
+            }
+            let id = last_segment(&path).to_owned();
+            if search.queued.contains(&id) {
+                continue;
+            }
+            let must_read = !is_expanded(&entry);
+            let known = ended.remove(path.path()).filter(|_| is_long && must_read);
+            let (task, has_ended) = match known {
+                Some(task) if is_confirmed => (task, true),
+                known => {
+                    let resource = match self.expanded(&path, entry).await {
+                        Ok(Some(resource)) => resource,
+                        // A task can be deleted while the list is read.
+                        Ok(None) => continue,
+                        // Another task may be running.
+                        Err(error @ BmcError::Garbled { .. }) => {
+                            search.gap.get_or_insert(error);
+                            continue;
+                        }
+                        Err(error) => return Err(error),
+                    };
+                    let (task, has_ended) = self.listed_task(&path, &resource);
+                    match known {
+                        Some(known) if has_ended && known == task => is_confirmed = true,
+                        Some(_) => ended.clear(),
+                        None => {}
+                    }
+                    (task, has_ended)
+                }
+            };
+            search.queued.extend(list.is_queue.then_some(id));
+            if has_ended && is_long && must_read {
+                list.ended.insert(path.path().into(), task.clone());
+            }
+            found.splice(first..first, task);
+        }
+        Ok(())
+    }
+
+    /// Returns the task unless it is harmless, and whether it has ended.
+    fn listed_task(&self, path: &Uri, resource: &Value) -> (Option<ListedTask>, bool) {
+        let Some(task) = task(resource) else {
+            return (None, false);
+        };
+        let has_ended = !matches!(task.state, TaskState::Running | TaskState::Waiting);
+        let counts = task.state != TaskState::Gone && !is_harmless(resource);
+        (
+            counts.then(|| listed(path, resource, self.for_this_bmc(task))),
+            has_ended,
+        )
     }
 
     /// Reads the entries on all pages of a collection; `None` if it is absent.
     pub(super) async fn entries(
         &mut self,
-        root: &Value,
+        can_expand: bool,
         list: &Uri,
     ) -> Result<Option<Entries>, BmcError> {
         self.body_max = PAGE_BYTES_MAX;
-        let can_expand = root["ProtocolFeaturesSupported"]["ExpandQuery"]["NoLinks"] == true;
         let mut page = None;
         if can_expand && let Some(path) = decode::link(&format!("{}?$expand=.", list.path())) {
             page = self.resource(&path).await.ok().flatten();
@@ -226,10 +318,7 @@ impl Conversation<'_> {
         path: &Uri,
         entry: Value,
     ) -> Result<Option<Value>, BmcError> {
-        if ["TaskState", "JobState", "Version"]
-            .iter()
-            .any(|key| entry.get(key).is_some())
-        {
+        if is_expanded(&entry) {
             return Ok(Some(entry));
         }
         self.resource(path).await

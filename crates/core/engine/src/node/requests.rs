@@ -237,8 +237,8 @@ impl NodeCore {
         }
     }
 
-    /// Ends a soft power request that only waits, if a hard power-off is queued: a system that hangs
-    /// ignores the power button. Returns whether it did.
+    /// Ends a soft power request that only waits, if a hard power-off is queued: a system that
+    /// hangs ignores the power button. Returns whether it did.
     pub(super) fn replace_soft_request(
         &mut self,
         context: Context<'_>,

@@ -198,8 +198,8 @@ pub struct NodeRecord {
     /// `None` until the first change at feature level 5. Read it with [`Self::protections`].
     #[serde(default, with = "Since::<5>")]
     pub protections: Option<Box<[Protection]>>,
-    /// The UUID of the machine that the BMC's address led to when baton first asked. Unlike the UUID
-    /// in `driver_info`, it binds only power sync.
+    /// The UUID of the machine that the BMC's address led to when baton first asked. Unlike the
+    /// UUID in `driver_info`, it binds only power sync.
     #[serde(default, with = "Since::<5>")]
     pub identity: Option<Uuid>,
 

@@ -87,8 +87,10 @@ pub(super) fn findings<'a>(
     }
     for protection in node.protections().iter() {
         let is_reported = match protection.kind {
-            // The summary counts the nodes in maintenance, and a restore shows as a hold.
-            ProtectionKind::Maintenance | ProtectionKind::Restore => false,
+            // The summary counts the nodes in maintenance.
+            ProtectionKind::Maintenance => false,
+            // These three can be problems of their own.
+            ProtectionKind::Restore => !node.is_held_for(HoldReason::Restore),
             ProtectionKind::Fault(fault) => node.fault != Some(fault),
             ProtectionKind::Leak => {
                 node.awaiting_decision().map(held_for) != Some(HoldReason::Fault)

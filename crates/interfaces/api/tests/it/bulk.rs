@@ -9,13 +9,14 @@ use axum::http::{Method, Request, StatusCode};
 use axum::response::IntoResponse as _;
 use baton_api::{Auth, ServeOptions, handle_admin_request, serve};
 use baton_cli::FleetCommand;
-use baton_model::command::{Command, NodeChange};
+use baton_model::command::{Command, EditNode, NodeChange};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::level::LEVEL;
-use baton_model::node::edit::Refused;
+use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::{PowerRequest, PowerState};
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::port::node::NodeRequest;
 use clap::Parser;
@@ -139,16 +140,33 @@ async fn machines_in_maintenance_are_switched_by_name_only_with_old_and_new_cond
     }
 }
 
-#[tokio::test]
-async fn nova_starts_no_leaking_machine_even_if_baton_does_not_notify_it() {
-    use baton_model::command::EditNode;
-    use baton_model::node::{edit::NodeEdit, protection::ProtectionKind::Leak};
+/// Returns a cluster whose node `n1` has a protection.
+async fn protected(kind: ProtectionKind) -> World {
     let (world, nodes) = fleet(LEVEL).await;
     world.cluster.apply(Command::NodeEdit(EditNode {
         node: nodes[0],
         expect: None,
-        edits: vec![NodeEdit::Protect((Leak, None))],
+        edits: vec![NodeEdit::Protect((kind, None))],
     }));
+    world
+}
+
+#[tokio::test]
+async fn the_status_shows_every_protection_with_a_command_that_ends_it() {
+    for kind in ProtectionKind::ALL {
+        let status = baton(&protected(kind).await, "status").await;
+        assert!(
+            status.contains(&format!(" 1 {}", kind.description())),
+            "{status}"
+        );
+        let command = kind.remedy().split('`').nth(1).expect("a command");
+        assert!(status.contains(command), "{status}");
+    }
+}
+
+#[tokio::test]
+async fn nova_starts_no_leaking_machine_even_if_baton_does_not_notify_it() {
+    let world = protected(ProtectionKind::Leak).await;
     for (user, status) in [("nova", 409), ("ann", 202)] {
         let request = Request::put("/v1/nodes/n1/states/power")
             .header("x-openstack-ironic-api-version", "1.109")

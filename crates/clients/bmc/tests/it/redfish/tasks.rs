@@ -186,6 +186,50 @@ async fn a_running_task_is_found_at_the_end_of_a_long_list() {
 }
 
 #[tokio::test]
+async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_ids() {
+    use std::sync::{Arc, Mutex};
+    let bmc = FakeBmc::new();
+    let (handler, system) = (bmc.handler(), bmc.state().system_path);
+    // The start time of all tasks, and the number of the one that runs.
+    let tasks = Arc::new(Mutex::new((100, "2020", None)));
+    let shown = tasks.clone();
+    let server = Server::plain(move |seen| {
+        let (count, start, running) = *shown.lock().expect("no panic");
+        let number = seen.path.strip_prefix("/Tasks/").and_then(|id| id.parse::<u32>().ok());
+        json_response(&match &*seen.path {
+            "/redfish/v1/" | "/redfish/v1" => json!({"Systems": link("/systems"), "Tasks": link("/TaskService")}),
+            "/systems" => members(&[system]),
+            "/TaskService" => json!({"Tasks": link("/Tasks")}),
+            "/Tasks" => json!({"Members": Vec::from_iter((0..count).map(|id| link(&format!("/Tasks/{id}"))))}),
+            _ if number.is_some() => {
+                let state = if number == running { "Running" } else { "Completed" };
+                json!({"TaskState": state, "StartTime": start})
+            }
+            path if path == system => json!({"PowerState": "On"}),
+            _ => return handler(seen),
+        })
+    })
+    .await;
+    let (client, target) = (client(), target(&server.origin, json!({})));
+    let read = async |now| {
+        *tasks.lock().expect("no panic") = now;
+        let Ok(CallResponse::Tasks(Some(all))) = client.call_once(&target, Call::ReadTasks).await
+        else {
+            panic!("no tasks");
+        };
+        let running = all.iter().filter(|one| one.is_running()).count();
+        (all.len(), running, server.take_requests().len())
+    };
+    read((100, "2020", None)).await;
+    assert_eq!(read((100, "2020", None)).await, (100, 0, 2));
+    assert_eq!(read((101, "2020", Some(100))).await, (101, 1, 3));
+    assert_eq!(read((101, "2021", Some(5))).await, (101, 1, 102));
+    // A short list is read whole.
+    read((20, "2021", None)).await;
+    assert_eq!(read((20, "2021", Some(5))).await, (20, 1, 21));
+}
+
+#[tokio::test]
 async fn an_endless_list_is_refused() {
     let endless = json!({"Members": [], "Members@odata.nextLink": "/Tasks"});
     for list in [members(&["/Tasks/1"; 5000]), endless] {

@@ -53,7 +53,6 @@ fn only_an_emergency_uses_the_login_in_reserve() {
             reason: "its directory server is down".into(),
         }));
         world.request(1, NodeRequest::SyncNow);
-        world.advance(SECOND);
         assert!(world.record().login_refused.is_some());
         let reason = world.record().login_reason;
         // The BMC does not respond, so only the request itself can allow another login.

@@ -27,7 +27,7 @@ use baton_model::ids::{IntentId, RequestId, Ticket};
 use baton_model::machine::{Call, CallResponse, Flow, PowerReading};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::logins::Stage;
-use baton_model::node::power::PowerState;
+use baton_model::node::power::{Caller, PowerState};
 use baton_model::node::provision::{Takeover, Verb};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::port::node::{LAST_ACTIVITY, NodeError, NodeResponse};
@@ -513,6 +513,12 @@ impl Work {
                 if ctx.is_urgent && pending.check.waits_since.is_some() =>
             {
                 self.send_now(PendingCommand::new(pending.command.clone(), false), ctx)
+            }
+            // It has sent no command yet, and the emergency power-off does not wait for children.
+            WorkState::AwaitingRelatives(_)
+                if ctx.is_urgent && ctx.node.lock_caller() != Some(Caller::Emergency) =>
+            {
+                self.fail("an emergency power-off has replaced it", false, ctx)
             }
             WorkState::Fencing(fencing) => self.fence(*fencing, ctx),
             WorkState::AwaitingPower { state, poll, last } if poll.is_expired(now) => {
