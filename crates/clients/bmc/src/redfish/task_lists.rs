@@ -157,11 +157,11 @@ impl Conversation<'_> {
     }
 
     async fn collect_tasks(&mut self, found: &mut Option<Vec<ListedTask>>) -> Result<(), BmcError> {
-        let session = self.open_session();
         let (mut sources, mut is_whole) = match self.link.tasks.take() {
             Some(known) => (*known, true),
             None => self.find_task_sources().await?,
         };
+        let session = self.open_session();
         let mut search = Search {
             began: Instant::now(),
             queued: BTreeSet::new(),
