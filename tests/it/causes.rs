@@ -157,3 +157,32 @@ fn a_silent_bmc_is_blamed_and_the_conductor_is_not() {
     });
     dev.stop();
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_kernel_that_no_conductor_can_get_is_named_by_a_dry_run() {
+    const KEY: &str =
+        "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE test";
+    const IN_ANOTHER_GLANCE: &str = "11111111-2222-4333-8444-555555555555";
+    let data = tempfile::tempdir().unwrap();
+    let dev = Dev::start_with(2, data.path(), &[]);
+    let name = machine(&dev, "redfish");
+    dev.set(&name, "/boot_interface", "ipxe");
+    let folder = data.path().display();
+    let (image, key) = (
+        format!("file://{folder}/images/disk.raw"),
+        format!("{folder}/key.pub"),
+    );
+    std::fs::write(&key, KEY).unwrap();
+    let deploy = ["deploy", &name, "--image", &image, "--ssh-key", &key];
+    let dry_run = || printed(&dev, &[&deploy[..], &["--dry-run"]].concat());
+    let before = dry_run();
+    assert!(!before.contains("deploy_kernel"), "{before}");
+
+    dev.set(&name, "/driver_info/deploy_kernel", IN_ANOTHER_GLANCE);
+    let after = dry_run();
+    for part in ["deploy_kernel", IN_ANOTHER_GLANCE, "would be erased"] {
+        assert!(after.contains(part), "{after}");
+    }
+    dev.stop();
+}

@@ -70,23 +70,24 @@ impl Inner {
             Some(image) => self.images.facts(image).await.map_err(describe)?,
             None => ImageFacts::default(),
         };
-        let checked = |digits, unbootable| CheckedImage {
+        let checked = |digits, (unbootable, doubtful)| CheckedImage {
             digits,
             facts,
             unbootable,
+            doubtful,
         };
         if !self.records.state.read().has(Feature::ImageCopies) {
-            return Ok(checked(digits, Unbootable::new()));
+            return Ok(checked(digits, Default::default()));
         }
         let Targets { nodes, author } = targets;
         let nodes: Arc<[_]> = nodes.into();
-        let unbootable = self.check_boot_files(&nodes).await?;
+        let without_files = self.check_boot_files(&nodes).await?;
         let tenancy = |_: &Self, node: &NodeRecord| Some((node.owner.clone(), node.lessee.clone()));
         let groups = self.groups(&nodes, tenancy).await?;
         if let Some(path) = self.images.path_of(&node) {
             // Only the API decides whether a project may name a file of a conductor.
             if author.is_some() {
-                return Ok(checked(digits, unbootable));
+                return Ok(checked(digits, without_files));
             }
             if let (None, Some(image)) = (&digits, &image) {
                 // Without a checksum in the records, a rebuild takes a newer version of the file.
@@ -95,7 +96,7 @@ impl Inner {
                 let found = self.request_all(&all.collect(), &import).await;
                 let same = FileResponse::Sha256(image.sha256().into());
                 if found.iter().all(|(_, response)| *response == same) {
-                    return Ok(checked(digits, unbootable));
+                    return Ok(checked(digits, without_files));
                 }
                 digits = Some(self.images.sha256_of(path).await.map_err(describe)?.into());
                 set_checksum(&mut node, digits.as_deref());
@@ -115,7 +116,7 @@ impl Inner {
                 self.distribute(&image, &conductors).await?;
             }
         }
-        Ok(checked(digits, unbootable))
+        Ok(checked(digits, without_files))
     }
 
     /// Prepares the image of a node, unless its machine downloads it without a conductor.
@@ -145,30 +146,35 @@ impl Inner {
     }
 
     /// Fails if a conductor lacks boot files that another has, or if no machine could boot. Files
-    /// that only some machines need, and that no conductor has, fail only the returned machines.
+    /// that only some machines need, and that no conductor has, fail only the machines of the
+    /// first list. The machines of the second list can get their files from another PXE server.
     async fn check_boot_files(
         self: &Arc<Self>,
         nodes: &Arc<[Arc<NodeRecord>]>,
-    ) -> Result<Unbootable, String> {
+    ) -> Result<(Unbootable, Unbootable), String> {
         let files = |this: &Self, node: &NodeRecord| {
-            let method = BootMethod::of(node).filter(|_| this.boots_own_files(node))?;
-            let is_network = method == BootMethod::Network;
+            let is_network = BootMethod::of(node)? == BootMethod::Network;
+            // The groups that need a conductor come first, because their number is limited.
+            let has_alternative = !this.boots_own_files(node);
             match this.records.options.ramdisks.of(node).ok()? {
                 BootImage::Kernel {
                     kernel,
                     ramdisk,
                     cpu_arch,
-                } => Some((kernel, ramdisk, cpu_arch, is_network)),
+                } => Some((has_alternative, kernel, ramdisk, cpu_arch, is_network)),
                 // A BMC can fetch it without a conductor.
                 BootImage::Iso(_) => None,
             }
         };
         let mut can_any_boot = !nodes.iter().all(|node| self.boots_own_files(node));
-        let mut unbootable = Unbootable::new();
+        let (mut unbootable, mut doubtful) = (Unbootable::new(), Unbootable::new());
         for group in self.groups(nodes, files).await? {
             let request = FileRequest::PrepareBoot(group.first.id);
             let responses = self.request_all(&group.conductors, &request).await;
             match failure(&responses, "provide the deploy agent") {
+                Some(text) if !self.boots_own_files(&group.first) => {
+                    doubtful.push((text, group.nodes));
+                }
                 Some(text) if responses.iter().any(|(_, one)| *one == FileResponse::Done) => {
                     return Err(text);
                 }
@@ -178,7 +184,7 @@ impl Inner {
         }
         match unbootable.last() {
             Some((text, _)) if !can_any_boot => Err(text.clone()),
-            _ => Ok(unbootable),
+            _ => Ok((unbootable, doubtful)),
         }
     }
 

@@ -51,8 +51,10 @@ pub struct CheckedImage {
     pub digits: Option<Box<str>>,
     /// What the image contains.
     pub facts: ImageFacts,
-    /// What the check of the boot files has found.
+    /// The nodes whose boot files no conductor has.
     pub unbootable: Unbootable,
+    /// The same for nodes that can still boot from a PXE server of the site.
+    pub doubtful: Unbootable,
 }
 
 /// A request of another conductor about the files of deployments. It is sent only with

@@ -5,10 +5,14 @@ use super::Calls as _;
 use super::fake::{FakeBmc, error, json_response};
 use super::server::{RecordedRequest, Reply, Server, http_response};
 use super::world::{Machine, World, from};
-use super::{client, target};
+use super::{BUDGET, client, target};
+use baton_bmc::client::BmcClient;
+use baton_bmc::redfish::RedfishConfig;
+use baton_model::driver::BmcTarget;
 use baton_model::machine::{
-    BmcCommand, BmcError, BootDevice, BootMode, BootState, Call, CallResponse,
+    BmcCommand, BmcError, BmcSession, BootDevice, BootMode, BootState, Call, CallResponse,
 };
+use baton_model::port::machine::Machines as _;
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 
@@ -145,6 +149,38 @@ async fn a_version_that_the_bmc_does_not_take_back_is_named_less_and_less() {
         .expect_err("there was nothing left to try");
     assert!(matches!(error, BmcError::Declined { .. }), "{error}");
     assert_eq!(versions(&changes), [None], "an empty version is none");
+}
+
+/// A Supermicro confirms an override, and then shows it as disabled (bmc-toolbox/bmclib#459).
+#[tokio::test]
+async fn an_override_that_the_bmc_shows_as_disabled_is_reported() {
+    for (enabled, is_kept) in [("Once", true), ("Disabled", false)] {
+        let shown =
+            json!({"BootSourceOverrideTarget": "Hdd", "BootSourceOverrideEnabled": enabled});
+        let bmc = FakeBmc::new();
+        let server = Server::plain(move |seen: &RecordedRequest| match &*seen.method {
+            "PATCH" => http_response(204, &[], ""),
+            "GET" if seen.path == SYSTEM => {
+                json_response(&json!({"PowerState": "Off", "Boot": shown}))
+            }
+            _ => bmc.respond(seen),
+        })
+        .await;
+        let client = BmcClient::new(
+            RedfishConfig::default(),
+            Arc::new(crate::ipmi_sim::client()),
+        );
+        let target = BmcTarget::Redfish(target(&server.origin, json!({})));
+        let call = Call::Send {
+            command: from(BootDevice::Disk, false),
+            session: BmcSession::Unbound,
+        };
+        match client.call(&target, &call, BUDGET).await {
+            Ok(_) if is_kept => {}
+            Err(BmcError::BootDeviceNotShown { .. }) if !is_kept => {}
+            other => panic!("{enabled}: {other:?}"),
+        }
+    }
 }
 
 #[tokio::test]

@@ -122,11 +122,8 @@ impl Checked {
         self.wanted.unbootable = image.unbootable;
         let wanted = Arc::new(self.wanted);
         let Some((mut settings, machines)) = self.rollout else {
-            return Ok(Prepared::ForClient(Deploy::new(
-                wanted,
-                caller.provided(),
-                self.is_dry_run,
-            )));
+            let kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);
+            return Ok(Prepared::ForClient(kind.with_warnings(image.doubtful)));
         };
         // Nobody would learn of the rollout.
         if is_cancelled() {
