@@ -78,6 +78,9 @@ impl NodeTimeline {
                 Effect::Log(LogEvent::BootDeviceNotShown { error }) => {
                     Entry::new(EntryKind::Other, "warning", error)
                 }
+                Effect::Log(LogEvent::TasksUnreadable { error }) => {
+                    Entry::new(EntryKind::Other, "could not check for updates", error)
+                }
                 _ => continue,
             };
             self.add(at, entry);

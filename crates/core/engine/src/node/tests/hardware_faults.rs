@@ -43,6 +43,22 @@ fn a_supply_that_had_failed_while_the_machine_ran_forbids_no_start() {
 }
 
 #[test]
+fn a_look_at_the_sensors_changes_no_decision() {
+    for has_looked in [false, true] {
+        let mut world = running_with_redfish();
+        world.hardware.fan = Some(Health::Critical);
+        if has_looked {
+            super::health::view_sensors(&mut world);
+            let seen = super::health::view_sensors(&mut world).sensors;
+            assert_eq!(seen[0].health, Some(Health::Critical));
+        }
+        world.is_switched_off();
+        world.advance(SECOND * 600);
+        assert_eq!(world.commands, [ON], "{has_looked}");
+    }
+}
+
+#[test]
 fn a_leak_outlasts_a_takeover_and_keeps_the_machine_off_until_it_is_dry_and_resumed() {
     for others in [0, 5] {
         let mut world = running_with_redfish();

@@ -75,7 +75,7 @@ fn world() -> World {
     world
 }
 
-fn view_sensors(world: &mut World) -> SensorReport {
+pub(super) fn view_sensors(world: &mut World) -> SensorReport {
     world.request(9, NodeRequest::Ask(Call::ReadSensors(SensorSource::All)));
     match world.responses.pop() {
         Some((9, Ok(NodeResponse::Machine(response)))) => match *response {

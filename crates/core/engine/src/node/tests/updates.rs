@@ -73,9 +73,15 @@ fn a_staged_job_and_a_missing_or_broken_list_block_nothing() {
     paused.listed_tasks.as_mut().unwrap()[0].is_paused = true;
     assert!(obeys(&mut paused, PowerRequest::Off));
     for error in [None, Some(declined()), dead().err()] {
-        let mut world = running_with_redfish();
+        let (mut world, has_failed) = (running_with_redfish(), error.is_some());
         world.read_error = error;
         assert!(obeys(&mut world, PowerRequest::Off));
+        let timeline = format!("{:?}", world.core.timeline.entries());
+        assert_eq!(
+            timeline.contains("could not check for updates"),
+            has_failed,
+            "{timeline}"
+        );
     }
 }
 
