@@ -15,6 +15,7 @@
 
 use super::config::Period;
 use super::decode::ResetAction;
+use super::faults::Search;
 use super::multipart::Upload;
 use super::stream::{Endpoint, Stream};
 use super::task_cache::TaskSources;
@@ -101,6 +102,8 @@ pub(super) struct Link {
     pub(super) reuse: Reuse,
     /// The leak detectors that the last search has found.
     pub(super) leak_detectors: Box<[SensorSource]>,
+    /// The search for faults that is running, or that a call could not finish.
+    pub(super) search: Option<Box<Search>>,
     /// Known after the first read of the tasks.
     pub(super) tasks: Option<Box<TaskSources>>,
     /// An image that the BMC is inserting.
@@ -137,6 +140,7 @@ impl Link {
             any_encoding: false,
             reuse: Reuse::default(),
             leak_detectors: Box::default(),
+            search: None,
             tasks: None,
             insertion: None,
             upload: None,

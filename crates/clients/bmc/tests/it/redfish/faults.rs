@@ -2,11 +2,14 @@
 //! system does not name the chassis with the leak detectors, and those of DSP2046.
 
 use super::fake::{FakeBmc, json_response};
-use super::server::{Server, http_response};
+use super::server::{Reply, Server, http_response};
 use super::tasks::{link, members};
 use super::{Calls as _, client, target};
 use baton_model::machine::{BmcError, Call, CallResponse};
 use serde_json::{Value, json};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// A resource that is `null` is served as invalid JSON.
 async fn read(
@@ -91,6 +94,41 @@ async fn an_unreadable_detector_does_not_count_as_dry() {
         matches!(result, Err(BmcError::Garbled { .. })),
         "{result:?}"
     );
+}
+
+#[tokio::test]
+async fn an_interrupted_search_continues_and_reads_its_detectors_again() {
+    let (bmc, is_first_call) = (FakeBmc::new(), Arc::new(AtomicBool::new(true)));
+    let (system, shared) = (bmc.state().system_path, is_first_call.clone());
+    let server = Server::plain(move |seen| {
+        let is_first_call = shared.load(Ordering::SeqCst);
+        json_response(&match &*seen.path {
+            path if path == system => {
+                json!({"PowerState": "Off", "Links": {"Chassis": [link("/Rack")]}})
+            }
+            "/Rack" => json!({"LeakDetectors": link("/LeakDetectors")}),
+            "/LeakDetectors" => members(&["/LeakDetectors/1", "/LeakDetectors/2"]),
+            "/LeakDetectors/1" if is_first_call => json!({"Name": "Hose", "DetectorState": "OK"}),
+            "/LeakDetectors/1" => json!({"Name": "Hose", "DetectorState": "Critical"}),
+            "/LeakDetectors/2" if is_first_call => return Reply::Hang,
+            "/LeakDetectors/2" => json!({"Name": "Tray", "DetectorState": "OK"}),
+            _ => return bmc.respond(seen),
+        })
+    })
+    .await;
+    let (client, target) = (client(), target(&server.origin, json!({})));
+    let first = client
+        .call(&target, &Call::ReadFaults, Duration::from_secs(2))
+        .await;
+    assert!(first.is_err(), "{first:?}");
+    server.take_requests();
+    is_first_call.store(false, Ordering::SeqCst);
+    let Ok(CallResponse::Faults(found)) = client.call_once(&target, Call::ReadFaults).await else {
+        panic!("the search does not end");
+    };
+    assert_eq!(Vec::from_iter(found.iter().map(|one| &*one.name)), ["Hose"]);
+    let paths = Vec::from_iter(server.take_requests().into_iter().map(|seen| seen.path));
+    assert_eq!(paths, [system, "/LeakDetectors/2", "/LeakDetectors/1"]);
 }
 
 #[tokio::test]
