@@ -2,7 +2,7 @@
 //! module of its subject, such as `boot` or `media`.
 
 use super::conversation::Conversation;
-use super::sensors::Scope;
+use super::fault_search::Scope;
 use super::{CallScope, RedfishClient};
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerRead};

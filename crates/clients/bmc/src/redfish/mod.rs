@@ -39,6 +39,7 @@ mod event_stream;
 mod events;
 mod exchange;
 mod failure;
+mod fault_search;
 mod faults;
 mod findings;
 mod firmware_inventory;

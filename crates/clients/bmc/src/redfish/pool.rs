@@ -15,7 +15,7 @@
 
 use super::config::Period;
 use super::decode::ResetAction;
-use super::faults::Search;
+use super::fault_search::Search;
 use super::multipart::Upload;
 use super::stream::{Endpoint, Stream};
 use super::task_cache::TaskSources;

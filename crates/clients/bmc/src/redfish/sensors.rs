@@ -8,19 +8,13 @@
 use super::chassis::{self, Owners};
 use super::conversation::Conversation;
 use super::decode::{self, link_at};
+use super::fault_search::Scope;
 use super::resource::links;
 use baton_model::machine::{
     BmcError, Health, Measure, Sensor, SensorId, SensorKind, SensorPart, SensorSource, Unit,
 };
 use hyper::Uri;
 use serde_json::Value;
-
-/// Which sensors are wanted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Scope {
-    All,
-    Leaks,
-}
 
 impl Conversation<'_> {
     /// Reads one resource. Returns the sensors in it, and the further resources to read for more
