@@ -91,6 +91,7 @@ fn after_a_lock_is_broken_during_a_job_only_an_operator_switches_the_machine() {
         for request in [
             verb(Verb::Delete),
             power(PowerRequest::Off, Caller::Compute),
+            power(PowerRequest::Off, Caller::Program),
             power(PowerRequest::Off, Caller::Relative),
         ] {
             assert!(is_refused(
@@ -165,14 +166,16 @@ fn a_reboot_during_a_step_of_the_agent_fails_the_flow_at_once() {
 }
 
 #[test]
-fn nova_does_not_interrupt_a_step_that_cannot_be_aborted() {
+fn neither_nova_nor_metal3_interrupts_a_step_that_cannot_be_aborted() {
     let scenario = scenarios::service("service", &["deploy.flash_controller"], State::Active);
     let mut world = World::until(&scenario, runs_step);
-    let stop = power(PowerRequest::Off, Caller::Compute);
-    assert!(is_refused(
-        world.try_request(stop),
-        "must not be interrupted"
-    ));
+    for caller in [Caller::Compute, Caller::Program] {
+        let stop = power(PowerRequest::Off, caller);
+        assert!(is_refused(
+            world.try_request(stop),
+            "must not be interrupted"
+        ));
+    }
     world.ends_in(State::Active);
 }
 

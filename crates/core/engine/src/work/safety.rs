@@ -150,7 +150,7 @@ pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Re
     {
         return Err(refusal(node, reason));
     }
-    if caller.is_some_and(Caller::is_operator) {
+    if caller.is_some_and(|caller| caller.is_operator() && caller != Caller::Program) {
         return Ok(());
     }
     if node.unfinished.job {
