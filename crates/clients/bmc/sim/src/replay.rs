@@ -110,14 +110,14 @@ impl Replay {
         }
         let mut same = Vec::from_iter((0..all.len()).filter(|at| all[*at].request == request));
         let has_worked = same.iter().any(|at| has_succeeded(&all[*at]));
-        // Such a 401 was meant for a session that had ended, which the simulator sees itself.
-        same.retain(|at| {
-            !has_worked
-                || all[*at]
-                    .response
-                    .as_ref()
-                    .is_none_or(|one| one.status != 401)
-        });
+        // Such a 401, or the silence of IPMI in the check `end-session`, was meant for a session
+        // that had ended, which the simulator sees itself.
+        let has_ended_session = self.verdict(Check::EndSession) == Some(Verdict::Passed);
+        let is_for_ended_session = |exchange: &Exchange| match &exchange.response {
+            Some(response) => response.status == 401,
+            None => has_ended_session && matches!(exchange.request, Request::Ipmi { .. }),
+        };
+        same.retain(|at| !has_worked || !is_for_ended_session(&all[*at]));
         if self.has_failed(Check::PowerState) {
             // The few reads of that check must see each state that the BMC has shown.
             same.dedup_by_key(|at| {
