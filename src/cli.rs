@@ -59,8 +59,19 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Make this host a conductor: configuration, certificates, API user, deploy agent and network
-    /// boot. It is safe to run again. It also backs up and restores the site.
+    /// Make this host a conductor, or back up, restore or delete its data. Setup prepares the
+    /// configuration, certificates, an API user, the deploy agent and network boot, and is safe to
+    /// run again. `--backup` and `--restore` back up and restore the site. `--uninstall` deletes
+    /// the records, keys and images on this host.
+    #[command(after_help = "Examples:
+  # Create a site, with this host as its first conductor.
+  sudo baton setup --address 192.0.2.1
+
+  # Back up the site to /var/backups/baton.
+  sudo baton setup --backup
+
+  # Restore the site on a new host, after you have stopped all old conductors.
+  sudo baton setup --restore site.backup --key backup.key")]
     Setup(Box<SetupArgs>),
     /// Run one conductor until SIGTERM or Ctrl-C.
     Run {
@@ -70,8 +81,15 @@ enum Command {
     },
     /// Run a cluster with simulated machines on this host.
     Dev(DevArgs),
-    /// Read a fleet that Ironic or another tool manages, and change nothing. It serves the
-    /// dashboard, and ends with a report by model and firmware.
+    /// Read a fleet that Ironic or another tool manages, and change nothing. The command serves the
+    /// dashboard while it runs. At the end, the command prints a report by machine model and
+    /// firmware version.
+    #[command(after_help = "Examples:
+  # Read the machines of an Ironic until Ctrl-C, with a read-only BMC account.
+  baton observe http://ironic:6385 --username monitor
+
+  # Read the machines of a spreadsheet for 30 minutes.
+  baton observe machines.csv --username monitor --duration 30m")]
     Observe(Box<ObserveArgs>),
     /// Run simulated IPMI and Redfish BMCs.
     BmcSim(BmcSimArgs),
@@ -93,14 +111,14 @@ enum Command {
     Config(ConfigCommand),
     /// Explain which policy rule allows or denies an action. Without an action, list all actions.
     Policy {
-        /// Configuration file, which names the policy file. Default: `/etc/baton/baton.toml`, if it
+        /// Configuration file that names the policy file. Default: `/etc/baton/baton.toml`, if it
         /// is readable.
         #[arg(long, short, value_name = "FILE")]
         config: Option<PathBuf>,
         /// The action, such as `baremetal:node:set_power_state`.
         action: Option<String>,
-        /// A role of the user. Implied roles are added, as in Keystone: an admin is also manager,
-        /// member and reader.
+        /// A role of the user. Can be repeated. Implied roles are added, as in Keystone: an admin
+        /// is also manager, member and reader.
         #[arg(long = "role", value_name = "ROLE")]
         roles: Vec<String>,
         /// User name.
@@ -115,7 +133,7 @@ enum Command {
         /// The project that owns the node, allocation or runbook.
         #[arg(long, value_name = "PROJECT")]
         owner: Option<String>,
-        /// The lessee of the node.
+        /// The project that leases the node.
         #[arg(long, value_name = "PROJECT")]
         lessee: Option<String>,
     },
@@ -143,16 +161,17 @@ enum ConfigCommand {
         /// The configuration file.
         file: PathBuf,
     },
-    /// Print the effective configuration, and where each value came from.
+    /// Print the effective configuration, with the source of each value.
     Show {
         /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
         file: Option<PathBuf>,
     },
-    /// Print a sample file with every option.
+    /// Print a sample configuration file with every option.
     Sample,
-    /// Convert an Ironic configuration to a baton configuration, and print it.
+    /// Convert an Ironic configuration to a baton configuration, and print the result.
     FromIronic {
-        /// Ironic's files, such as `/etc/ironic/ironic.conf`. Later files override earlier ones.
+        /// Ironic's configuration files, such as `/etc/ironic/ironic.conf`. Later files override
+        /// earlier files.
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
     },

@@ -32,29 +32,34 @@ pub(crate) enum ClusterCommand {
     /// Create a cluster with this conductor as its only member. The conductor's data directory must
     /// be empty. Then start the conductor with `baton run`.
     Init(ConfigArgs),
-    /// Join a cluster with this conductor. The conductor's data directory must be empty. Then start
-    /// the conductor with `baton run`.
+    /// Add this conductor to an existing cluster. The conductor's data directory must be empty.
+    /// Then start the conductor with `baton run`.
     Join {
         #[command(flatten)]
         config: ConfigArgs,
-        /// Address of an existing member, as in its `[cluster] listen`. Can be repeated. Default:
-        /// `[cluster] join` and `peers`.
+        /// Address of a conductor in the cluster, as in that conductor's `[cluster] listen`. Can be
+        /// repeated. Default: `[cluster] join` and `peers`.
         #[arg(long, value_name = "HOST:PORT")]
         via: Vec<String>,
     },
     #[command(flatten)]
     Members(MembersCommand),
-    /// Create a cluster from a backup, with this conductor as its only member. The conductor's data
-    /// directory must be empty.
+    /// Create a new cluster from a backup, with this conductor as its only member. All changes
+    /// since the backup are lost. The conductor's data directory must be empty. For a backup from
+    /// `baton setup --backup`, use `baton setup --restore`.
+    #[command(after_help = "Example:
+  # Restore the records, after you have stopped all conductors of the old cluster.
+  sudo cat /var/tmp/baton.backup | sudo -u baton baton cluster restore -")]
     Restore {
         #[command(flatten)]
         config: ConfigArgs,
         /// The file from `baton cluster backup`, or `-` for standard input.
         file: PathBuf,
     },
-    /// Print a new key for `encryption_key_file`.
+    /// Print a new encryption key, for the file that `encryption_key_file` names.
     Key,
-    /// Create certificates for conductors, and a certificate authority if there is none yet.
+    /// Create certificates for conductors. If the output directory has no certificate authority
+    /// (CA), also create a CA.
     Certs {
         /// Host names of the conductors, as in their `[DEFAULT] host`.
         #[arg(required = true, value_name = "HOST")]
@@ -63,7 +68,8 @@ pub(crate) enum ClusterCommand {
         /// balancer. Can be repeated.
         #[arg(long = "also", value_name = "NAME")]
         shared: Vec<String>,
-        /// Output directory. If it contains `ca.pem` and `ca.key`, this CA signs the certificates.
+        /// Output directory. If the directory contains `ca.pem` and `ca.key`, that CA signs the
+        /// certificates.
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
         /// Validity of the conductors' certificates, in days.

@@ -19,8 +19,8 @@ pub struct AdminArgs {
     /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
     #[arg(long, short, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
-    /// Admin endpoint of any conductor. Default: `[admin] listen` in the configuration or, without
-    /// `--config`, the site of `baton login`.
+    /// Admin endpoint of any conductor. Default: `[admin] listen` in the configuration. Without
+    /// `--config`, a site from `baton login` comes first.
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) admin: Option<String>,
 }
@@ -47,7 +47,7 @@ impl AdminArgs {
 /// Arguments that select the output format.
 #[derive(Clone, Debug, Args)]
 pub struct FormatArgs {
-    /// Print the result as JSON, and any progress to standard error.
+    /// Print the result as JSON. Progress messages go to standard error.
     #[arg(long)]
     json: bool,
     /// Output format, as in `kubectl` and `openstack`.

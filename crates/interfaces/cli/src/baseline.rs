@@ -23,37 +23,38 @@ const READ_LIMIT: std::time::Duration = std::time::Duration::from_secs(150);
 /// Arguments of `baton baseline`.
 #[derive(Debug, clap::Args)]
 pub struct BaselineArgs {
-    /// Node names or patterns, such as `rack1-*`, and filters, such as `state=available`. Default
-    /// without `--apply`: all nodes.
+    /// Node names or patterns, such as `rack1-*`, and filters, such as `state=available`. Without
+    /// `--apply`, the default is all nodes.
     #[arg(value_name = "SELECTOR")]
     select: Vec<String>,
-    /// Show only this baseline.
+    /// Show only the baseline of this runbook.
     #[arg(long)]
     runbook: Option<String>,
     /// Read the current values from the BMCs first, to detect drift.
     #[arg(long)]
     read: bool,
-    /// Read the current values, show the differences, and run this runbook on the machines that
-    /// differ. These machines are rebooted. The cluster goes on if this command ends; see
-    /// `baton rollout`.
+    /// Reboot and change the machines that differ from the baseline of this runbook. The command
+    /// reads the current values, shows the differences, and starts a rollout that runs the runbook.
+    /// The rollout continues if the command ends; see `baton rollout`.
     #[arg(long, value_name = "RUNBOOK", conflicts_with_all = ["runbook", "json", "output"])]
     apply: Option<String>,
-    /// Include active machines that are selected by a pattern or filter.
+    /// Also reboot and change the `active` machines that a pattern or a filter selects.
     #[arg(long, requires = "apply", conflicts_with = "runbook")]
     active: bool,
-    /// Show what would change and change nothing.
+    /// Show what would change, and change nothing.
     #[arg(long, requires = "apply", conflicts_with = "runbook")]
     dry_run: bool,
     /// Skip the confirmation prompt.
     #[arg(long, short, requires = "apply", conflicts_with = "runbook")]
     yes: bool,
-    /// Maximum number of machines that are changed concurrently.
+    /// Maximum number of machines that are changed at the same time.
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub(super) at_once: usize,
-    /// Maximum number of machines in one rack that are changed concurrently. Default: 5.
+    /// Maximum number of machines in one rack that are changed at the same time. Default: 5.
     #[arg(long, value_name = "N")]
     pub(super) per_rack: Option<usize>,
-    /// Number of failures to tolerate. After one more, no further machine is changed.
+    /// Number of failed machines to tolerate. After one more failure, baton skips the remaining
+    /// machines.
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(super) failures: usize,
 }

@@ -30,6 +30,12 @@ use std::path::PathBuf;
 #[derive(Debug, Subcommand)]
 pub enum FleetCommand {
     /// Show the status of the fleet and what needs attention.
+    #[command(after_help = "Examples:
+  # Show what needs attention.
+  baton status
+
+  # For monitoring: print JSON, and exit with 1 if anything needs attention.
+  baton status --check --json")]
     Status {
         /// The conductor and the output format.
         #[command(flatten)]
@@ -38,10 +44,25 @@ pub enum FleetCommand {
         #[arg(long)]
         check: bool,
     },
-    /// List nodes with their states, or export them.
+    /// List or export nodes with their states.
+    #[command(after_help = "Examples:
+  # List the nodes of one rack that are powered off.
+  baton nodes rack=r12 power=off
+
+  # Choose the columns.
+  baton nodes 'web-*' --columns name,address,bmc,serial
+
+  # Export the deployed machines as an Ansible inventory.
+  baton nodes state=active --format ansible > hosts.yml")]
     #[command(alias = "list", alias = "ls")]
     Nodes(NodesArgs),
     /// Show the state, the running operation and the recent events of a node.
+    #[command(after_help = "Examples:
+  # Watch a node until Ctrl-C.
+  baton node r1-07 --watch
+
+  # Show the node that has this BMC address.
+  baton node 192.0.2.77")]
     Node {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -59,7 +80,7 @@ pub enum FleetCommand {
         #[arg(long, conflicts_with_all = ["json", "output"])]
         watch: bool,
     },
-    /// Show who has changed a node, and how its operations have ended. Times are in UTC.
+    /// Show who has changed a node, and the results of the node's operations. Times are in UTC.
     History {
         /// The conductor and the output format.
         #[command(flatten)]
@@ -68,7 +89,7 @@ pub enum FleetCommand {
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
     },
-    /// Attach to the serial console of a machine, or search its history.
+    /// Attach to the serial console of a machine, or search the console history.
     Console {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -82,8 +103,15 @@ pub enum FleetCommand {
     },
     /// Show the fleet status and the running operations, refreshed every second.
     Top(AdminArgs),
-    /// Diagnose this host, or the given nodes. Without a node, check the certificates, disk, ports
-    /// and services that a conductor needs. With nodes, check their BMCs and boot files.
+    /// Diagnose this host, or the given nodes. Without a node, check the certificates, disk,
+    /// network ports and services that a conductor needs. With nodes, check the BMC and the boot
+    /// files of each node.
+    #[command(after_help = "Examples:
+  # Check this host.
+  sudo baton doctor
+
+  # Check the BMC and the boot files of a node.
+  baton doctor r1-07")]
     Doctor {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -105,8 +133,8 @@ pub enum FleetCommand {
         )]
         record: Option<PathBuf>,
     },
-    /// Write diagnostic data to a new file. It contains names, addresses and console output, but
-    /// none of baton's passwords.
+    /// Write diagnostic data to a new file. The file contains names, addresses and console output,
+    /// but none of baton's passwords.
     SupportBundle {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -117,11 +145,12 @@ pub enum FleetCommand {
         /// The file to create.
         file: PathBuf,
     },
-    /// List and break locks of nodes.
+    /// List the locks of nodes, or break a lock and make its operation fail.
     #[command(subcommand)]
     Lock(LockCommand),
-    /// Allow power changes although a task of the BMC hangs. If the task does write firmware, a
-    /// power change can damage the machine.
+    /// Allow power changes during a hung BMC task, which can damage the machine. Make sure first
+    /// that the task is not writing firmware: a power change during a firmware update causes the
+    /// damage.
     IgnoreUpdate {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -133,8 +162,14 @@ pub enum FleetCommand {
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
     },
-    /// Add the machines of a spreadsheet or an inventory file. Run it again to continue after a
-    /// failure or an interruption. Exits with 1 if any row fails.
+    /// Add machines from a spreadsheet or an inventory file. After a failure or an interruption,
+    /// run the command again to continue. Exits with 1 if any row fails.
+    #[command(after_help = "Examples:
+  # Check the file, and change nothing.
+  baton enroll machines.csv --dry-run
+
+  # Add the machines. Rows without a BMC user or a rack get these values.
+  baton enroll machines.csv --username admin --rack r12")]
     Enroll {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -146,8 +181,14 @@ pub enum FleetCommand {
         #[command(flatten)]
         args: EnrollArgs,
     },
-    /// Erase the selected machines, and install an image with your SSH keys. Run it again to
-    /// continue after a failure or an interruption.
+    /// Erase the selected machines, and install an image with your SSH keys. After a failure or an
+    /// interruption, run the command again to continue.
+    #[command(after_help = "Examples:
+  # Check the image, the keys and the nodes, and change nothing.
+  baton deploy rack=r12 --image https://images.example/os.qcow2 --ssh-key key.pub --dry-run
+
+  # Erase one machine, and install the image.
+  baton deploy r1-07 --image https://images.example/os.qcow2 --ssh-key key.pub")]
     Deploy {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -159,7 +200,17 @@ pub enum FleetCommand {
         #[command(flatten)]
         args: DeployArgs,
     },
-    /// Change the power state of the selected machines.
+    /// Cut the power of the selected machines, reboot them, or power them on. `off` and `reboot` do
+    /// not shut down the operating system first; `soft-off` and `soft-reboot` do.
+    #[command(after_help = "Examples:
+  # List the machines that a power-off would affect, and change nothing.
+  baton power off 'node[01-40]' --dry-run
+
+  # Shut down the operating system of one machine.
+  baton power soft-off r1-07
+
+  # Emergency stop: cut the power of a rack, and keep it off until `baton lift lockout`.
+  baton power off rack=r12 --emergency --lockout")]
     Power {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -174,11 +225,11 @@ pub enum FleetCommand {
     /// The commands that change nodes.
     #[command(flatten)]
     Lifecycle(LifecycleCommand),
-    /// Change the passwords of BMCs, or store passwords that were changed elsewhere.
+    /// Replace the passwords of BMCs, or store passwords that were changed elsewhere.
     #[command(subcommand)]
     Password(PasswordCommand),
-    /// Show and control power corrections, in which power sync switches machines back to their
-    /// expected power state.
+    /// Show and control the corrections of power sync. In a correction, power sync switches a
+    /// machine back to its expected power state.
     #[command(args_conflicts_with_subcommands = true)]
     Corrections {
         /// The conductor and the output format.
@@ -188,7 +239,7 @@ pub enum FleetCommand {
         #[command(subcommand)]
         command: Option<CorrectionsCommand>,
     },
-    /// List the racks, or assign nodes to one.
+    /// List the racks, or assign nodes to a rack.
     #[command(args_conflicts_with_subcommands = true)]
     Rack {
         /// The conductor and the output format.
@@ -198,7 +249,8 @@ pub enum FleetCommand {
         #[command(subcommand)]
         command: Option<RackCommand>,
     },
-    /// Compare BIOS settings and firmware versions with a baseline, or apply it.
+    /// Compare machines with a baseline; `--apply` reboots and changes those that differ. A
+    /// baseline is a runbook that defines BIOS settings and firmware versions.
     Baseline {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -210,7 +262,8 @@ pub enum FleetCommand {
         #[command(flatten)]
         form: FormatArgs,
     },
-    /// Show, pause, resume and cancel rollouts: baselines and detached deployments.
+    /// Show, pause, resume and cancel rollouts. A rollout applies a baseline or a detached
+    /// deployment to many machines. The cluster continues a rollout without a client.
     #[command(args_conflicts_with_subcommands = true)]
     Rollout {
         /// The conductor and the output format.
@@ -220,8 +273,9 @@ pub enum FleetCommand {
         #[command(subcommand)]
         command: Option<RolloutCommand>,
     },
-    /// Show which RAID volumes and firmware a cleaning or service would change, and change nothing.
-    /// Exits with 1 unless every selected machine has a valid plan.
+    /// Preview the RAID and firmware changes of a cleaning or servicing. The command shows which
+    /// RAID volumes and firmware would change, and changes nothing. Exits with 1 unless every
+    /// selected machine has a valid plan.
     DryRun {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -233,8 +287,16 @@ pub enum FleetCommand {
         #[command(flatten)]
         form: FormatArgs,
     },
-    /// Test one machine for everything that baton relies on. Its settings are restored afterwards,
-    /// also after an interruption. Exits with 1 if a check fails or the test stops early.
+    /// Test one machine; `--level boot` cuts its power, `--level erase` also erases its disks. The
+    /// test covers everything that baton relies on. By default, the test only reads the machine.
+    /// baton restores the machine's settings afterwards, also after an interruption. Exits with 1
+    /// if a check fails or the test stops early.
+    #[command(after_help = "Examples:
+  # Only read the machine.
+  baton qualify spare1
+
+  # Also switch the power, boot the deploy agent, and record the test for a bug report.
+  baton qualify spare1 --level boot --record spare1-report")]
     Qualify {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -246,8 +308,11 @@ pub enum FleetCommand {
         #[command(flatten)]
         form: FormatArgs,
     },
-    /// Log in to a site, which other commands then use. The credentials are stored in
+    /// Log in to a site, which later commands then use. baton stores the credentials in
     /// `~/.config/baton/login.json`, or in the file that `BATON_LOGIN_FILE` names.
+    #[command(after_help = "Example:
+  # Log in. baton asks for your token.
+  baton login https://c1:6385 --ca-file ca.pem")]
     Login {
         /// The site and the credentials.
         #[command(flatten)]
@@ -258,7 +323,7 @@ pub enum FleetCommand {
     },
     /// Delete the stored login.
     Logout,
-    /// Show the site that commands use, and your name and role there.
+    /// Show the site that commands use, and your name and role at that site.
     Whoami(ReportArgs),
     /// List, add and revoke users and their tokens.
     #[command(
@@ -274,7 +339,17 @@ pub enum FleetCommand {
         #[command(subcommand)]
         command: Option<UserCommand>,
     },
-    /// Import nodes from a running Ironic. Without `--move` or `--undo`, this is a dry run.
+    /// Move nodes from a running Ironic to baton; `--undo` deletes them from baton again. Without
+    /// `--move` or `--undo`, the command is a dry run and changes nothing.
+    #[command(after_help = "Examples:
+  # Check all nodes, and change nothing.
+  baton import http://ironic:6385 --driver-info passwords
+
+  # Move two nodes to baton.
+  baton import http://ironic:6385 --driver-info passwords --move r1-07 r1-08
+
+  # Return one node to Ironic.
+  baton import http://ironic:6385 --undo r1-07")]
     Import {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -285,23 +360,25 @@ pub enum FleetCommand {
         /// How to connect to Ironic.
         #[command(flatten)]
         ironic: IronicArgs,
-        /// Names or UUIDs of nodes. Default: all.
+        /// Names or UUIDs of nodes. Default: all nodes.
         nodes: Vec<String>,
-        /// File with the BMC passwords, which Ironic's API masks. Create it with `mysql -BNr -e
-        /// 'SELECT uuid, driver_info FROM nodes' ironic`.
+        /// File with the BMC passwords, which Ironic's API masks. Create the file with `mysql -BNr
+        /// -e 'SELECT uuid, driver_info FROM nodes' ironic`.
         #[arg(long, value_name = "FILE")]
         driver_info: Option<PathBuf>,
-        /// Move the nodes to baton.
+        /// Move the nodes from Ironic to baton.
         #[arg(long = "move")]
         is_real: bool,
-        /// Return imported nodes to Ironic.
+        /// Delete baton's records of imported nodes, and return the nodes to Ironic. Each node
+        /// keeps its power state, its maintenance and its flag `protected`. All other edits in
+        /// baton are lost.
         #[arg(long, conflicts_with = "is_real")]
         undo: bool,
-        /// Maximum number of nodes that are moved concurrently.
+        /// Maximum number of nodes that are moved at the same time.
         #[arg(long, value_name = "N", default_value_t = 10)]
         at_once: usize,
-        /// Skip the confirmation prompt that appears if baton would not manage the switch ports of
-        /// some machines.
+        /// Skip the confirmation prompt. The prompt appears if baton would not manage the switch
+        /// ports of some machines.
         #[arg(long, short)]
         yes: bool,
     },
@@ -312,9 +389,9 @@ pub enum FleetCommand {
 pub enum LockCommand {
     /// List locked nodes with the running operation and step, the oldest lock first.
     List(ReportArgs),
-    /// Break the lock of a node, which makes its running operation fail. If a firmware or RAID job
-    /// is running, it continues in the BMC. In that case the node goes into maintenance, and baton
-    /// does not change the power state until you end the maintenance.
+    /// Make the running operation of a node fail, and break the node's lock. A running firmware or
+    /// RAID job continues in the BMC. In that case the node goes into maintenance, and baton does
+    /// not change the power state until you end the maintenance.
     Break {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -325,7 +402,7 @@ pub enum LockCommand {
         /// Name, UUID, BMC address or MAC address of the node.
         #[arg(add = ArgValueCompleter::new(names))]
         node: String,
-        /// Reason, which is recorded in `last_error` of the node.
+        /// The reason for breaking the lock. baton records the reason in `last_error` of the node.
         #[arg(long)]
         reason: String,
     },
@@ -557,11 +634,12 @@ impl FleetCommand {
 /// The subcommands of `baton cluster` that send requests to a running conductor.
 #[derive(Debug, Subcommand)]
 pub enum MembersCommand {
-    /// Show the members with their versions, the leader, the feature level (the version of the
+    /// Show the conductors with their versions, the leader, the feature level (the version of the
     /// cluster's data format), the Raft log positions and the disk usage.
     Status(ReportArgs),
-    /// Remove this conductor from the cluster. It hands over its nodes, exits, and stays out until
-    /// `baton cluster join`. Refused if the others would have no majority.
+    /// Remove this conductor from the cluster. The conductor hands over its nodes, exits, and stays
+    /// out of the cluster until `baton cluster join`. The cluster refuses if the remaining
+    /// conductors would have no majority.
     Leave(ReportArgs),
     /// Remove a failed conductor from the cluster.
     Remove {
@@ -578,7 +656,7 @@ pub enum MembersCommand {
         force: bool,
     },
     /// Move all nodes of a conductor to the other conductors. The drained conductor gets no nodes
-    /// until `undrain`, even after a restart.
+    /// until `baton cluster undrain`, even after a restart.
     Drain {
         /// The conductor that receives the request.
         #[command(flatten)]
@@ -608,10 +686,15 @@ pub enum MembersCommand {
         /// As text or JSON.
         #[command(flatten)]
         form: FormatArgs,
-        /// Host name or ID of a voting member. Default: any suitable one.
+        /// Host name or ID of the new leader, which must be a voting conductor. Default: any
+        /// suitable conductor.
         conductor: Option<String>,
     },
-    /// Back up all records of the cluster to a file.
+    /// Back up all records of the cluster to a new file. The records include the BMC passwords. To
+    /// back up the configuration and the keys too, use `baton setup --backup`.
+    #[command(after_help = "Example:
+  # Write the records to a file that does not exist yet.
+  sudo baton cluster backup /var/tmp/baton.backup")]
     Backup {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -621,8 +704,8 @@ pub enum MembersCommand {
         form: FormatArgs,
         /// The file to create.
         file: PathBuf,
-        /// Use the data of this conductor without checking that it is up to date, for a cluster
-        /// that has lost quorum.
+        /// Back up this conductor's copy of the records, which may be out of date. Use this option
+        /// if the cluster has no majority.
         #[arg(long)]
         stale: bool,
     },

@@ -31,7 +31,7 @@ const RESET: &str = "\x1b7\x1b[r\x1b8\x1b[m\x1b[?1l\x1b[?7h\x1b[?25h\r\n";
 /// Arguments of `baton console`.
 #[derive(Clone, Debug, Args)]
 pub struct ConsoleArgs {
-    /// Enable the console first. It stays enabled.
+    /// Enable the console first. The console stays enabled afterwards.
     #[arg(long)]
     enable: bool,
     /// Do not send keyboard input.

@@ -14,11 +14,11 @@ use clap::{Args, Subcommand};
 /// `baton corrections`
 #[derive(Debug, Subcommand)]
 pub enum CorrectionsCommand {
-    /// Show whether power sync corrects machines, and which uncorrected machines wait for `resume`
-    /// or `accept`. This is the default.
+    /// Show whether power sync makes corrections, and list the held nodes. The correction of a held
+    /// node waits for `resume` or `accept`. This is the default.
     List(ReportArgs),
-    /// Stop all power corrections in the cluster, ahead of planned work. Power states are still
-    /// read and recorded.
+    /// Put a hold on all corrections in the cluster, for example before planned work. Power sync
+    /// still reads and records the power states.
     Hold {
         /// The conductor.
         #[command(flatten)]
@@ -26,7 +26,7 @@ pub enum CorrectionsCommand {
         /// As text or JSON.
         #[command(flatten)]
         form: FormatArgs,
-        /// Reason, which `baton status` and the dashboard show.
+        /// The reason for the hold. `baton status` and the dashboard show the reason.
         #[arg(long)]
         reason: String,
         /// End the hold after this time, such as `30m`, `4h` or `2d`. No machine is powered on when
@@ -34,12 +34,13 @@ pub enum CorrectionsCommand {
         #[arg(long = "for", value_name = "DURATION")]
         duration: Option<String>,
     },
-    /// Switch the uncorrected machines that wait for an operator's decision to their expected power
-    /// state. Power-ons are rate-limited per rack. Without a selector, also end the hold.
+    /// Power the machines of held nodes off or on, to match their expected power state. baton
+    /// limits the rate of power-ons in each rack. Without a selector, the command also ends the
+    /// hold on corrections.
     Resume(DecisionArgs),
-    /// Keep the present power state of the uncorrected machines that wait for an operator's
-    /// decision. After a restore, free machines that may be in use are included
-    /// only if you give a selector.
+    /// Accept the present power state of held nodes, and switch no machine. After a restore, a
+    /// machine that was free in the backup may be in use; the command includes such a machine only
+    /// if you give a selector.
     Accept(DecisionArgs),
 }
 
@@ -51,11 +52,11 @@ pub struct DecisionArgs {
     /// As text or JSON.
     #[command(flatten)]
     form: FormatArgs,
-    /// Node names, patterns and filters, such as `rack=r12` or `held=outage`. Default: all waiting
-    /// machines.
+    /// Node names, patterns and filters, such as `rack=r12` or `held=outage`. Default: all held
+    /// nodes.
     #[arg(value_name = "SELECTOR")]
     select: Vec<String>,
-    /// List the machines and change nothing.
+    /// List the selected machines, and change nothing.
     #[arg(long)]
     dry_run: bool,
     /// Skip the confirmation prompt, which appears on a terminal for more than one machine.

@@ -31,39 +31,42 @@ pub struct DeployArgs {
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// The image of a whole disk: raw or qcow2, optionally compressed. It can also be a file in
-    /// the directory for images of the conductor that takes the command.
+    /// URL of a whole-disk image: raw or qcow2, optionally compressed. You can also give the path
+    /// of a file in the image directory of the conductor that receives the command.
     #[arg(long, value_name = "URL")]
     image: String,
-    /// The checksum of the image, or the URL of a file that has it. Default: from a checksum file
-    /// beside the image, such as `SHA256SUMS`.
+    /// The checksum of the image, or the URL of a checksum file. Default: a checksum file beside
+    /// the image, such as `SHA256SUMS`.
     #[arg(long, value_name = "SUM_OR_URL")]
     checksum: Option<String>,
-    /// A file with public keys, for the default user of the image. Can be repeated.
+    /// File with public SSH keys for the default user of the image. Can be repeated.
     #[arg(long, value_name = "FILE", required = true)]
     ssh_key: Vec<PathBuf>,
-    /// What configures the image at its first boot. Default: `ignition` if the name of the file is
-    /// that of CoreOS or Flatcar, and `cloud-init` otherwise.
+    /// The program that configures the installed system at its first boot. Default: `ignition` if
+    /// the file name of the image indicates CoreOS or Flatcar, and `cloud-init` otherwise.
     #[arg(long, value_name = "PROGRAM", value_parser = ["cloud-init", "ignition"])]
     first_boot: Option<String>,
-    /// A file for cloud-init, such as a `#cloud-config` or a script, or a configuration for
-    /// Ignition, which is merged with baton's.
+    /// File with user data. For cloud-init, give a file such as a `#cloud-config` or a script. For
+    /// Ignition, give a configuration, which baton merges with its own Ignition configuration.
     #[arg(long, value_name = "FILE")]
     user_data: Option<PathBuf>,
-    /// Create the volumes of each node's `target_raid_config`, such as a mirror for the root. This
-    /// deletes the existing volumes.
+    /// Delete the existing RAID volumes, and create the volumes in each node's
+    /// `target_raid_config`, such as a mirror for the root disk.
     #[arg(long)]
     raid: bool,
-    /// Wait until each installed system reports its start and its address; a silent one fails.
-    /// Default in a terminal, and without a number: 20 minutes.
+    /// Wait up to this many minutes for each installed system to report its boot and its address. A
+    /// machine that does not report counts as failed. `--wait` without a number waits 20 minutes,
+    /// which is also the default in a terminal.
     #[arg(long, value_name = "MINUTES", num_args = 0..=1, require_equals = true)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     #[expect(clippy::option_option, reason = "how clap writes an optional value")]
     wait: Option<Option<u16>>,
-    /// Count a machine as done when it is `active`, also in a terminal.
+    /// Do not wait for the installed system, even in a terminal. A machine is done when its node is
+    /// `active`.
     #[arg(long, conflicts_with = "wait")]
     no_wait: bool,
-    /// Also erase and deploy the machines that have an instance.
+    /// Destroy existing instances: also erase and deploy the selected machines that have an
+    /// instance.
     #[arg(long)]
     overwrite: bool,
     /// Check the image, the keys and the nodes, and change nothing.
@@ -72,10 +75,11 @@ pub struct DeployArgs {
     /// Skip the confirmation prompt. There is no prompt if standard input is not a terminal.
     #[arg(long, short)]
     yes: bool,
-    /// Maximum number of machines in progress.
+    /// Maximum number of machines in progress at the same time.
     #[arg(long, value_name = "N", default_value_t = 50)]
     at_once: usize,
-    /// Number of failures to tolerate. After one more, no further machine is started.
+    /// Number of failed machines to tolerate. After one more failure, baton skips the remaining
+    /// machines.
     #[arg(
         long,
         value_name = "N",
@@ -83,11 +87,12 @@ pub struct DeployArgs {
         default_value_if("canary", "true", "0")
     )]
     failures: usize,
-    /// Hand the deployment to the cluster as a rollout, and return when the image is verified.
-    /// `baton rollout` follows, pauses and cancels it.
+    /// Run the deployment as a rollout, which the cluster continues without this command. The
+    /// command returns when the image is verified. Use `baton rollout` to follow, pause or cancel
+    /// the rollout.
     #[arg(long)]
     detach: bool,
-    /// Begin with one machine of each model, and tolerate no failure unless `--failures` is given.
+    /// Deploy one machine of each model first. The default of `--failures` becomes 0.
     #[arg(long, requires = "detach")]
     canary: bool,
 }

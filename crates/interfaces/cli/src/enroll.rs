@@ -26,31 +26,35 @@ pub struct EnrollArgs {
     /// Show what would be done, and change nothing. No password is sent to a BMC.
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask, and trust the certificates of all new BMCs. A certificate that has changed still
-    /// needs `--trust`.
+    /// Skip the confirmation prompt, and trust the certificates of all new BMCs. A changed
+    /// certificate still needs `--trust`.
     #[arg(long, short)]
     yes: bool,
-    /// Trust the certificate with this SHA-256, also in place of an earlier one. Can be repeated.
+    /// Trust the BMC certificate that has this SHA-256 fingerprint, even if baton has stored
+    /// another certificate for the BMC. Can be repeated.
     #[arg(long, value_name = "SHA256", value_parser = fingerprint)]
     trust: Vec<String>,
-    /// The BMC user for rows that have none. Without `--password-file`, baton asks for the password
+    /// The BMC user for rows without a user. Without `--password-file`, baton asks for the password
     /// on the terminal.
     #[arg(long, value_name = "NAME")]
     username: Option<String>,
-    /// A file with the BMC password for rows that have none.
+    /// File with the BMC password for rows without a password.
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// The rack for rows that have none.
+    /// The rack for rows without a rack.
     #[arg(long, value_name = "NAME")]
     rack: Option<String>,
-    /// Try credentials again that a BMC has refused, after you have corrected the BMC.
+    /// Retry credentials that a BMC has refused before. Use this option after you have corrected
+    /// the account on the BMC.
     #[arg(long)]
     retry_logins: bool,
-    /// Give a new password to each BMC that demands one, and first write it to this CSV file. The
-    /// passwords that the file already has are used, so this also continues an interrupted run.
+    /// Replace the password of each BMC that demands a new password. baton first writes each new
+    /// password to this CSV file. baton reuses the passwords that are already in the file, so the
+    /// same file continues an interrupted run.
     #[arg(long, value_name = "FILE")]
     new_passwords: Option<PathBuf>,
-    /// Length of those passwords. Default: 16, or the nearest length that the BMC reports.
+    /// Length of the passwords that `--new-passwords` generates. Default: 16, or the nearest length
+    /// that the BMC allows.
     #[arg(long, value_name = "N", requires = "new_passwords", value_parser = clap::value_parser!(u8).range(8..=32))]
     password_length: Option<u8>,
 }

@@ -25,10 +25,10 @@ pub struct NodesArgs {
     /// `rack=r12` or `state=active`. Default: all nodes.
     #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// The facts to print, separated by commas.
+    /// The columns to print, separated by commas.
     #[arg(long, value_delimiter = ',', ignore_case = true)]
     columns: Vec<Column>,
-    /// How to print them.
+    /// The output format.
     #[arg(long, conflicts_with_all = ["json", "output"])]
     format: Option<Format>,
     #[command(flatten)]
@@ -53,11 +53,12 @@ impl NodesArgs {
 enum Format {
     /// Aligned columns.
     Table,
-    /// A list of objects.
+    /// A JSON list with one object for each node.
     Json,
-    /// For a spreadsheet. Without `--columns`, `baton enroll` reads it. It has no credentials.
+    /// CSV for a spreadsheet, without credentials. `baton enroll` can read the output if you omit
+    /// `--columns`.
     Csv,
-    /// An inventory in YAML, with a group for each rack and state.
+    /// An Ansible inventory in YAML, with a group for each rack and each provision state.
     Ansible,
 }
 

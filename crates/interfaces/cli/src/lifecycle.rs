@@ -21,16 +21,19 @@ pub struct Selection {
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// Show the selected machines, check the first request for each, and change nothing.
+    /// List the selected machines, and change nothing. For each machine, the conductor checks the
+    /// first request that the command would send.
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask. Without a terminal, a command that would ask fails without this.
+    /// Skip the confirmation prompt. If standard input is not a terminal, a command that needs
+    /// confirmation fails without `--yes`.
     #[arg(long, short)]
     yes: bool,
-    /// Maximum number of machines in progress.
+    /// Maximum number of machines in progress at the same time.
     #[arg(long, value_name = "N", default_value_t = 50)]
     at_once: usize,
-    /// Number of failures to tolerate. After one more, no further machine is started.
+    /// Number of failed machines to tolerate. After one more failure, baton skips the remaining
+    /// machines.
     #[arg(long, value_name = "N", default_value_t = 5)]
     failures: usize,
     #[command(flatten)]
@@ -42,88 +45,121 @@ pub struct Selection {
 /// Commands that change nodes.
 #[derive(Debug, Subcommand)]
 pub enum LifecycleCommand {
-    /// Set or end maintenance. In maintenance, baton deploys no machine, and switches one only for
-    /// a request that names it.
+    /// Set or end maintenance for the selected nodes. baton does not deploy a node in maintenance,
+    /// and changes the machine's power state only for a request that names the node.
+    #[command(after_help = "Examples:
+  # Set maintenance before a repair.
+  baton maintenance on r1-07 --reason 'new fan'
+
+  # End the maintenance.
+  baton maintenance off r1-07")]
     Maintenance {
-        /// Whether to set or to end it.
+        /// `on` sets maintenance, and `off` ends maintenance.
         #[arg(value_parser = ["on", "off"])]
         state: String,
         /// The machines.
         #[command(flatten)]
         machines: Selection,
-        /// With `on`: why.
+        /// With `on`: the reason for the maintenance.
         #[arg(long)]
         reason: Option<String>,
     },
-    /// End one protection of the selected machines, such as a lockout. No machine is started.
+    /// End one protection of the selected machines, such as a lockout. The command powers no
+    /// machine on.
+    #[command(after_help = "Examples:
+  # List the machines that are locked out, and change nothing.
+  baton lift lockout protection=lockout --dry-run
+
+  # End the lockout of a rack after an emergency stop.
+  baton lift lockout rack=r12")]
     Lift {
-        /// The protection. Lifting `erasure` leaves the data of the last user on the disks.
+        /// The protection to end. If you lift `erasure`, the data of the last user stays on the
+        /// disks.
         #[arg(value_parser = ProtectionKind::LIFTABLE.map(ProtectionKind::as_str))]
         protection: String,
         /// The machines.
         #[command(flatten)]
         machines: Selection,
     },
-    /// Destroy the instances of the selected machines, and clean their disks. The machines then
-    /// become available.
+    /// Destroy the instances of the selected machines, and clean their disks. The nodes then become
+    /// `available`.
+    #[command(after_help = "Examples:
+  # Show what a release of the rack would erase, and change nothing.
+  baton release rack=r12 --dry-run
+
+  # Destroy the instance of one machine, and overwrite all disks of the machine.
+  baton release r1-07 --erase")]
     #[command(alias = "undeploy")]
     Release {
         /// The machines.
         #[command(flatten)]
         machines: Selection,
-        /// Overwrite all disks, whatever automated cleaning does. This can take hours.
+        /// Overwrite all disks, however automated cleaning is configured. Overwriting can take
+        /// hours.
         #[arg(long)]
         erase: bool,
     },
-    /// Boot deployed machines into a ramdisk in which you can log in. Their disks stay unchanged.
+    /// Stop the running systems of deployed machines, and boot a rescue ramdisk. You can log in to
+    /// the ramdisk as the user `rescue`. The disks stay unchanged.
     Rescue {
         /// The machines.
         #[command(flatten)]
         machines: Selection,
-        /// A file with the password for the user `rescue`. Default: baton asks for it.
+        /// File with the password for the user `rescue`. Default: baton asks for the password.
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
-        /// Boot the installed system again.
+        /// End the rescue, and boot the installed system again.
         #[arg(long, conflicts_with = "password_file")]
         end: bool,
     },
-    /// Rename a node, move its BMC, or change other fields.
+    /// Change the name, the BMC address or other fields of the selected nodes.
+    #[command(after_help = "Examples:
+  # Rename a node.
+  baton edit r1-07 --name web-07
+
+  # Store the new address of a BMC. baton asks for the password of the BMC.
+  baton edit r1-07 --bmc 192.0.2.77
+
+  # Set one field and remove another field, for all nodes of a rack.
+  baton edit rack=r12 --set resource_class=gpu --unset extra/asset")]
     #[command(group = clap::ArgGroup::new("change").args(["name", "bmc", "set", "unset"]).required(true).multiple(true))]
     Edit {
         /// The machines.
         #[command(flatten)]
         machines: Selection,
-        /// The new name of one node.
+        /// The new name of the node. Select only one node.
         #[arg(long)]
         name: Option<String>,
-        /// The new address of one node's BMC. baton sends a password only to the address for which
-        /// it was given, so it asks for the password.
+        /// The new address of the node's BMC. Select only one node. baton asks for the BMC
+        /// password, because baton never sends a stored password to a new address.
         #[arg(long, value_name = "ADDRESS")]
         bmc: Option<String>,
-        /// A file with that password.
+        /// With `--bmc`: file with the BMC password.
         #[arg(long, value_name = "FILE", requires = "bmc")]
         password_file: Option<PathBuf>,
-        /// Set a field of Ironic's node, such as `resource_class=gpu` or `extra/asset=A7`. Can be
-        /// repeated. `FIELD:=VALUE` takes JSON, such as `automated_clean:=false`.
+        /// Set a field of the node, by its name in Ironic's API, such as `resource_class=gpu` or
+        /// `extra/asset=A7`. Can be repeated. For a JSON value, write `FIELD:=VALUE`, such as
+        /// `automated_clean:=false`.
         #[arg(long, value_name = "FIELD=VALUE", value_parser = assignment)]
         set: Vec<Value>,
-        /// Remove a field. Can be repeated.
+        /// Remove a field of the node. Can be repeated.
         #[arg(long, value_name = "FIELD")]
         unset: Vec<String>,
     },
-    /// Give machines no further instance. Those that run keep running.
+    /// Exclude the selected machines from future deployments. Existing instances keep running.
     Retire {
         /// The machines.
         #[command(flatten)]
         machines: Selection,
-        /// Why.
+        /// The reason for the retirement.
         #[arg(long)]
         reason: Option<String>,
-        /// End the retirement. `baton release` then makes a machine available.
+        /// End the retirement. Then run `baton release` to make the nodes `available`.
         #[arg(long, conflicts_with = "reason")]
         undo: bool,
     },
-    /// Delete nodes that have no instance. Their machines are neither switched nor erased.
+    /// Delete the selected nodes and their ports. baton refuses to delete a node that has an
+    /// instance. The command does not change the power state or the disks of the machines.
     #[command(alias = "delete")]
     Remove(Selection),
 }

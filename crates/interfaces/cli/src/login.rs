@@ -20,16 +20,17 @@ const WHOAMI: &str = "/admin/v1/whoami";
 /// `baton login`
 #[derive(Debug, clap::Args)]
 pub struct LoginArgs {
-    /// The API of any conductor, such as `10.0.0.1` or `https://c1:6385`.
+    /// Address or URL of any conductor's API, such as `10.0.0.1` or `https://c1:6385`.
     #[arg(required_unless_present = "os_cloud")]
     url: Option<String>,
-    /// User of an `htpasswd` file. A token of `baton user add` needs no name.
+    /// Name of a user in an `htpasswd` file. A token from `baton user add` needs no user name.
     #[arg(long, short, alias = "username", value_name = "NAME", requires = "url")]
     user: Option<String>,
-    /// File whose first line is the token or the password. Default: ask.
+    /// File whose first line is the token or the password. Default: baton asks on the terminal.
     #[arg(long, alias = "token-file", value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// The site's CA certificate, `/etc/baton/ca.pem` of a conductor. Default: the system's CAs.
+    /// The site's CA certificate, which is `/etc/baton/ca.pem` on a conductor. Default: the
+    /// system's trust store.
     #[arg(long, alias = "os-cacert", value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Without a URL, take the site and the user from this entry of `clouds.yaml`.

@@ -40,20 +40,22 @@ const CLASSES: [&str; 4] = [
 /// `baton password`
 #[derive(Debug, clap::Subcommand)]
 pub enum PasswordCommand {
-    /// Give the BMCs of the selected machines new passwords.
+    /// Replace the BMC passwords of the selected machines. The old passwords stop working.
     Rotate {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
         /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as
-        /// `rack=r12`. It must include all nodes that share a BMC account.
+        /// `rack=r12`. If several nodes share a BMC account, the selector must include all these
+        /// nodes.
         #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
         select: Vec<String>,
-        /// Generate a password for each BMC account, and first write them to this new CSV file.
+        /// Generate a password for each BMC account. baton writes the passwords to this new CSV
+        /// file before it changes any BMC.
         #[arg(long, value_name = "FILE", required_unless_present_any = ["from", "dry_run"])]
         save: Option<PathBuf>,
-        /// Take the passwords from this file. With the file of `--save`, this continues an
-        /// interrupted rotation.
+        /// Take the new passwords from this file. To continue an interrupted rotation, give the
+        /// file that `--save` has written.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["save", "length"])]
         from: Option<PathBuf>,
         /// Length of the generated passwords. At most 16 over IPMI. Default: 16, or the nearest
@@ -64,20 +66,21 @@ pub enum PasswordCommand {
         /// prompt if standard input is not a terminal.
         #[arg(long, short)]
         yes: bool,
-        /// Number of failures to tolerate. After one more, no further machine is started.
+        /// Number of failed machines to tolerate. After one more failure, baton skips the remaining
+        /// machines.
         #[arg(long, value_name = "N", default_value_t = 5)]
         failures: usize,
         /// The preview and the concurrency.
         #[command(flatten)]
         run: RunArgs,
     },
-    /// Store passwords that were changed on the BMCs by other means, and test each.
+    /// Store BMC passwords that were changed outside baton, and test each password.
     Set {
         /// The conductor to connect to.
         #[command(flatten)]
         admin: AdminArgs,
-        /// A file in a format of `baton enroll`. Each row has a password, and the name of a node or
-        /// the address of its BMC.
+        /// File in a format that `baton enroll` reads. Each row has a password, and the name of a
+        /// node or the address of the node's BMC.
         file: PathBuf,
         /// The preview and the concurrency.
         #[command(flatten)]
@@ -92,7 +95,7 @@ pub struct RunArgs {
     /// List the BMC accounts with their machines, and change nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Maximum number of machines in progress at a time.
+    /// Maximum number of machines in progress at the same time.
     #[arg(long, value_name = "N", default_value_t = 50)]
     at_once: usize,
     #[command(flatten)]

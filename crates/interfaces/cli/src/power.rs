@@ -23,9 +23,9 @@ use std::io::IsTerminal as _;
 pub enum PowerAction {
     /// Power on.
     On,
-    /// Power off immediately.
+    /// Cut the power immediately, without a shutdown of the operating system.
     Off,
-    /// Hard reboot.
+    /// Reboot immediately, without a shutdown of the operating system.
     Reboot,
     /// Shut down the operating system gracefully.
     SoftOff,
@@ -52,34 +52,36 @@ pub struct PowerArgs {
     /// The power action.
     pub(super) action: PowerAction,
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`
-    /// or `power=off`. Nodes in maintenance are skipped unless you give their exact names.
+    /// or `power=off`. baton skips a node in maintenance unless you give the node's exact name.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// List the selected machines and change nothing.
+    /// List the selected machines, and change nothing.
     #[arg(long)]
     dry_run: bool,
-    /// With `off`: include machines in maintenance, end running operations, and do not stop
-    /// after failures.
+    /// With `off`: make an emergency stop. An emergency stop includes machines in maintenance, ends
+    /// running operations, and continues after any number of failures.
     #[arg(long, conflicts_with_all = ["at_once", "failures"])]
     pub(super) emergency: bool,
-    /// With `--emergency`: if the conductor cannot reach a majority, switch the machines off from
-    /// its local records.
+    /// With `--emergency`: power off the machines even if the conductor cannot reach a majority.
+    /// The conductor then uses its own copy of the records.
     #[arg(long, requires = "emergency")]
     without_majority: bool,
-    /// With `--emergency`: keep the machines off against every request, until `baton lift lockout`.
+    /// With `--emergency`: keep the machines off, and refuse every request to power them on, until
+    /// `baton lift lockout`.
     #[arg(long, requires = "emergency", conflicts_with = "without_majority")]
     lockout: bool,
-    /// Leave a machine alone that is in maintenance or leaks, even if you give its exact name.
+    /// Skip a machine that is in maintenance or has a coolant leak, even if you give the node's
+    /// exact name.
     #[arg(long, conflicts_with = "emergency")]
     skip_protected: bool,
     /// Skip the confirmation prompt, which appears for more than one machine. There is no prompt if
     /// standard input is not a terminal, as in a pipe or with `ssh HOST baton power`.
     #[arg(long, short)]
     yes: bool,
-    /// Maximum number of concurrent power actions.
+    /// Maximum number of power actions that run at the same time.
     #[arg(long, value_name = "N", default_value_t = 50)]
     pub(super) at_once: usize,
-    /// Number of failures to tolerate. After one more, no further action is started.
+    /// Number of failures to tolerate. After one more failure, baton skips the remaining machines.
     #[arg(long, value_name = "N", default_value_t = 5)]
     pub(super) failures: usize,
 }

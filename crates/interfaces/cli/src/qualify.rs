@@ -21,21 +21,22 @@ pub struct QualifyArgs {
     /// Name, UUID, BMC address or MAC address of the node.
     #[arg(add = ArgValueCompleter::new(names), value_parser = NonEmptyStringValueParser::new())]
     node: String,
-    /// `read` does not change the machine. `boot` also switches it and boots the deploy agent.
-    /// `erase` also erases all its disks.
+    /// `erase` erases all disks of the machine, and includes `boot`. `boot` powers the machine on
+    /// and off and boots the deploy agent, and includes `read`. `read` does not change the machine.
     #[arg(long, default_value = "read", value_parser = ["read", "boot", "erase"])]
     level: String,
-    /// Do not ask before switching or erasing.
+    /// Skip the confirmation prompt of the levels `boot` and `erase`.
     #[arg(long, short)]
     yes: bool,
-    /// Leave out these checks, such as `network-boot` at a site without DHCP.
+    /// Skip these checks, separated by commas. For example, skip `network-boot` at a site without
+    /// DHCP.
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     skip: Vec<String>,
     /// How long to wait for the console and for each boot. Default: 900.
     #[arg(long, value_name = "SECONDS")]
     timeout: Option<u32>,
-    /// Write what `baton doctor --record` writes to this new directory, and a transcript of all
-    /// requests and responses. `baton bmc-sim --tree` replays it.
+    /// Record the test in this new directory: the same files as `baton doctor --record`, and a
+    /// transcript of all requests and responses. `baton bmc-sim --tree` replays the recording.
     #[arg(long, value_name = "FOLDER")]
     record: Option<PathBuf>,
 }

@@ -9,7 +9,7 @@ use clap::Subcommand;
 /// `baton rack`
 #[derive(Debug, Subcommand)]
 pub enum RackCommand {
-    /// List the racks with the number of their machines. This is the default.
+    /// List the racks, with the number of machines in each rack. This is the default.
     List(ReportArgs),
     /// Assign the selected nodes to a rack.
     Set {
@@ -22,8 +22,8 @@ pub enum RackCommand {
         #[arg(required = true, value_name = "SELECTOR")]
         select: Vec<String>,
     },
-    /// Remove the rack assignment of the selected nodes. Each node is then grouped by the IP
-    /// address block of its BMC instead.
+    /// Remove the rack assignment of the selected nodes. baton then groups these nodes by the IP
+    /// address blocks of their BMCs.
     Unset {
         /// The conductor and the output format.
         #[command(flatten)]

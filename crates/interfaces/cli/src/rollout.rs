@@ -23,25 +23,28 @@ const NEWS_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
 pub enum RolloutCommand {
     /// List the rollouts, the newest first. This is the default.
     List(ReportArgs),
-    /// Show a rollout with its machines that are in progress or have failed.
+    /// Show a rollout, and list the machines that are in progress or have failed.
     Show {
         /// The conductor and the output format.
         #[command(flatten)]
         report: ReportArgs,
         /// Number of the rollout.
         id: u32,
-        /// List all its machines.
+        /// List all machines of the rollout.
         #[arg(long)]
         all: bool,
     },
-    /// Print the failures of a rollout until it ends. Exit with 1 unless all machines succeed.
+    /// Print each failure of a rollout until the rollout ends. Exits with 1 unless all machines
+    /// succeed.
     Follow(RolloutArgs),
-    /// Start no further machine until `resume`. Machines in progress are finished.
+    /// Pause a rollout until `baton rollout resume`. The rollout finishes the machines in progress,
+    /// and leaves the other machines unchanged.
     Pause(RolloutArgs),
-    /// Continue a rollout that is paused, or that failures have stopped. Failed machines are not
-    /// tried again.
+    /// Continue a rollout that is paused, or that has stopped after failures. The rollout does not
+    /// retry failed machines.
     Resume(RolloutArgs),
-    /// Never start a further machine. Machines in progress are finished.
+    /// Cancel a rollout permanently. The rollout finishes the machines in progress, and leaves the
+    /// other machines unchanged.
     Cancel(RolloutArgs),
 }
 

@@ -14,32 +14,34 @@ const USERS: &str = "/admin/v1/users";
 /// `baton user`
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
-    /// List the users, except those of Keystone and of `htpasswd` files. This is the default.
+    /// List the users that `baton user add` has created. Users of Keystone and of `htpasswd` files
+    /// are not listed. This is the default.
     List(ReportArgs),
-    /// Add a person or a program, and print their token, which is also their password.
+    /// Add a user for a person or a program, and print the user's token. The token is also the
+    /// user's password.
     #[command(alias = "create")]
     Add {
         /// The conductor and the output format.
         #[command(flatten)]
         report: ReportArgs,
-        /// The name in the node history and the audit log.
+        /// Name of the user, which appears in the node history and the audit log.
         name: String,
-        /// What the user may do.
+        /// The role, which decides what the user may do.
         #[arg(long, value_parser = Role::ALL.map(Role::as_str))]
         role: String,
-        /// Give an existing user this role and a new token. The former token works no more.
+        /// Replace the token and the role of an existing user. The old token stops working.
         #[arg(long)]
         replace: bool,
     },
-    /// Remove a user. Their token works no more.
+    /// Delete a user. The user's token stops working.
     #[command(alias = "remove", alias = "delete")]
     Revoke {
         /// The conductor and the output format.
         #[command(flatten)]
         report: ReportArgs,
-        /// The user.
+        /// Name of the user.
         name: String,
-        /// Do not ask. Required without a terminal.
+        /// Skip the confirmation prompt. Required if standard input is not a terminal.
         #[arg(long, short)]
         yes: bool,
     },

@@ -42,7 +42,7 @@ pub struct DevArgs {
     /// Number of simulated machines.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     nodes: u32,
-    /// Number of machines with Redfish instead of IPMI. Default: half of them.
+    /// Number of machines with Redfish instead of IPMI. Default: half of the machines.
     #[arg(long, value_name = "NUMBER")]
     redfish: Option<u32>,
     /// Time that a machine needs to change its power state.
@@ -57,21 +57,23 @@ pub struct DevArgs {
     /// Interval of power sync.
     #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=86_400))]
     sync_interval: u32,
-    /// Vendors whose BMCs are simulated, by the names in `crates/clients/bmc/vendors`.
+    /// Vendors of the simulated BMCs, separated by commas. The names are those in
+    /// `crates/clients/bmc/vendors`.
     #[arg(long, value_name = "NAME", value_parser = command::personality, default_value = "generic", value_delimiter = ',')]
     personality: Vec<&'static Personality>,
     /// Port of the first conductor's API on 127.0.0.1; 0 selects a free port. Default: 6385, or a
-    /// free port if that is in use.
+    /// free port if 6385 is in use.
     #[arg(long, value_name = "PORT")]
     api_port: Option<u16>,
-    /// Data directory. Default: a temporary directory that is removed at the end.
+    /// Data directory. Default: a temporary directory, which is deleted when the command ends.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Run a demo scenario with deployments, BMC failures, a conductor crash, and the power outage
     /// of a rack with its recovery.
     #[arg(long)]
     demo: bool,
-    /// The `baton` executable that the conductors run, such as another version. Default: this one.
+    /// The `baton` executable that the conductors run, such as another version of baton. Default:
+    /// this executable.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
     /// Number of conductors.

@@ -64,84 +64,97 @@ const CHANGES: [&str; 12] = [
 /// The arguments of `baton setup`.
 #[derive(Debug, clap::Args)]
 pub struct SetupArgs {
-    /// The address of this host in the network of the machines. Default: its only one.
+    /// The address of this host in the network of the machines. Default: the host's address, if the
+    /// host has only one address.
     #[arg(long, value_name = "IP")]
     address: Option<Ipv4Addr>,
     /// The name of this conductor. Default: the host name.
     #[arg(long)]
     name: Option<String>,
-    /// `proxy` if the network has a DHCP server, a range such as `10.0.0.100-10.0.0.249` if it has
-    /// none, or `off` to run no dnsmasq. Default: `proxy`, or `off` with a loopback address.
+    /// How dnsmasq serves DHCP. Give `proxy` if the network has a DHCP server. Give a range, such
+    /// as `10.0.0.100-10.0.0.249`, if the network has no DHCP server. Give `off` to run no dnsmasq.
+    /// Default: `proxy`, or `off` if this host uses a loopback address.
     #[arg(long, value_name = "MODE")]
     dhcp: Option<String>,
-    /// With a DHCP range: the router of the machines. Default: that of this host, if it is in their
-    /// network.
+    /// With a DHCP range: the default gateway of the machines. Default: the gateway of this host,
+    /// if that gateway is in the network of the machines.
     #[arg(long, value_name = "IP")]
     gateway: Option<Ipv4Addr>,
-    /// With a DHCP range: a name server for the machines. Can be repeated.
+    /// With a DHCP range: a DNS server for the machines. Can be repeated.
     #[arg(long, value_name = "IP")]
     dns: Vec<Ipv4Addr>,
-    /// A further network of machines, by its router that relays DHCP: `10.1.0.1/24`, or with a DHCP
-    /// range `10.1.0.1/24=10.1.0.100-10.1.0.249`. Can be repeated. `none` removes all.
+    /// Serve another network of machines through a DHCP relay. Give the address of the router that
+    /// relays DHCP, such as `10.1.0.1/24`, or the address with a DHCP range, such as
+    /// `10.1.0.1/24=10.1.0.100-10.1.0.249`. Can be repeated. `none` removes all relayed networks.
     #[arg(long, value_name = "ROUTER")]
     relay: Vec<String>,
-    /// Which machines dnsmasq offers a boot file: those that baton knows, or all in the network.
-    /// Default for a new cluster: `known`.
+    /// Which machines get a boot file from dnsmasq: only the machines that baton knows (`known`),
+    /// or all machines in the network (`all`). Default for a new cluster: `known`.
     #[arg(long, value_name = "MACHINES", value_parser = ["known", "all"])]
     network_boot: Option<String>,
-    /// The address of this host in the network of the BMCs, if they do not reach `--address`. They
-    /// fetch virtual media and firmware there.
+    /// The address of this host in the network of the BMCs, if the BMCs cannot reach `--address`.
+    /// The BMCs fetch virtual media and firmware from this address.
     #[arg(long, value_name = "IP")]
     bmc_address: Option<Ipv4Addr>,
-    /// The kernel of the deploy agent. Its checksum is read from the same name with `.sha256` at
-    /// the end, which a URL must have. Default: the OpenStack project's stable build for x86-64.
+    /// The kernel of the deploy agent. baton reads the checksum from the same path or URL with
+    /// `.sha256` appended. For a URL, this checksum file must exist. Default: the OpenStack
+    /// project's stable build for x86-64.
     #[arg(long, value_name = "FILE_OR_URL", requires = "ramdisk")]
     kernel: Option<String>,
-    /// The ramdisk that goes with `--kernel`.
+    /// The ramdisk of the deploy agent, which must match `--kernel`.
     #[arg(long, value_name = "FILE_OR_URL", requires = "kernel")]
     ramdisk: Option<String>,
-    /// Boot all machines from virtual media, not from the network. They must then have Redfish.
+    /// Boot all machines from virtual media, not from the network. All BMCs must then support
+    /// Redfish.
     #[arg(long)]
     virtual_media: bool,
-    /// Write the file `NAME.invitation`, with which another conductor joins. Can be repeated.
+    /// Invite another conductor: write the file `NAME.invitation`, which the new conductor needs
+    /// for `--join`. Can be repeated.
     #[arg(long, value_name = "NAME=IP", conflicts_with = "join", conflicts_with_all = INVITATION_OPTIONS)]
     invite: Vec<String>,
-    /// Join the cluster that has written this invitation.
+    /// Join an existing cluster, with the invitation file from `--invite`.
     #[arg(long, value_name = "FILE", conflicts_with_all = INVITATION_OPTIONS)]
     join: Option<PathBuf>,
-    /// Get the deploy agent again, from the last `--kernel` and `--ramdisk` or the default place.
+    /// Fetch the deploy agent again, from the last `--kernel` and `--ramdisk` that you gave, or
+    /// else from the default URL.
     #[arg(long, conflicts_with = "join")]
     update_agent: bool,
-    /// Give this conductor a new certificate. It needs no restart.
+    /// Give this conductor a new certificate. The conductor needs no restart.
     #[arg(long, conflicts_with = "join")]
     renew: bool,
-    /// Make a backup each day, and keep this many. 0 ends that. Default for a new cluster: 7.
+    /// Make a backup each day, and keep this many backups. 0 turns the daily backup off. Default
+    /// for a new cluster: 7.
     #[arg(long, value_name = "COUNT")]
     keep_backups: Option<u16>,
-    /// Only write an encrypted backup of the site into `/var/backups/baton`: records, settings,
-    /// keys and deploy agent.
+    /// Write an encrypted backup of the site to `/var/backups/baton`, and change nothing else. The
+    /// backup contains the records, the settings, the keys and the deploy agent.
     #[arg(long, conflicts_with_all = CHANGES, conflicts_with_all = INVITATION_OPTIONS)]
     backup: bool,
-    /// With `--backup`: take the records of this conductor, although its cluster has no majority.
+    /// With `--backup`: back up this conductor's copy of the records, even if the cluster has no
+    /// majority. The copy may be out of date.
     #[arg(long, requires = "backup", conflicts_with_all = CHANGES)]
     stale: bool,
-    /// Make this host the only conductor of the site in this backup. By default it gets the name
-    /// and the address of the conductor that has made the backup, if it has that address.
+    /// Restore the site from this backup, with this host as the only conductor. All changes since
+    /// the backup are lost. If this host has the address of the conductor that made the backup, the
+    /// name and the address of that conductor are the defaults.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["invite", "join", "port", "kernel", "ramdisk", "update_agent"])]
     restore: Option<PathBuf>,
-    /// With `--restore`: a copy of the site's `backup.key`. Default: that of this host.
+    /// With `--restore`: a copy of the site's `backup.key`. Default: the `backup.key` of this host.
     #[arg(long, value_name = "FILE", requires = "restore")]
     key: Option<PathBuf>,
-    /// Disable the services of a stopped conductor, and delete its records, keys and images.
+    /// Delete the records, audit log, keys and images of this conductor, and disable its services.
+    /// Stop the conductor first. The backups stay, but a restore needs your own copy of
+    /// `backup.key`.
     #[arg(long, conflicts_with_all = ["dir", "backup"], conflicts_with_all = CHANGES, conflicts_with_all = INVITATION_OPTIONS)]
     uninstall: bool,
     /// Confirm `--uninstall`.
     #[arg(long, requires = "uninstall")]
     yes: bool,
-    /// Put all files into this directory, and start no service. This needs no root.
+    /// Put all files into this directory, and start no service. Setup then needs no root
+    /// privileges.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Listen on this port and the next three, in place of 6385, 6386, 6387 and 8089.
+    /// Listen on this TCP port and the next three ports, in place of 6385, 6386, 6387 and 8089.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65532))]
     port: Option<u16>,
 }

@@ -26,12 +26,12 @@ pub struct DryRunArgs {
     /// Node names or patterns, such as `rack1-*`, and filters, such as `state=manageable`.
     #[arg(value_name = "SELECTOR", required = true, add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// The steps, as for `baremetal node clean`: JSON text, a JSON or YAML file, or `-` for
+    /// The clean steps, as for `baremetal node clean`: JSON text, a JSON or YAML file, or `-` for
     /// standard input. Default: `raid.create_configuration` with `delete_existing`, for each node's
     /// `target_raid_config`.
     #[arg(long, value_name = "STEPS", conflicts_with_all = ["service_steps", "runbook"])]
     clean_steps: Option<String>,
-    /// The steps, as for `baremetal node service`.
+    /// The service steps, as for `baremetal node service`.
     #[arg(long, value_name = "STEPS", conflicts_with = "runbook")]
     service_steps: Option<String>,
     /// Name or UUID of a runbook with the steps.

@@ -34,7 +34,7 @@ pub(super) struct Options {
     /// Name or UUID of the node.
     #[arg(long, short = 'n', alias = "port", value_name = "NODE")]
     plug: Option<String>,
-    /// Pacemaker's name of the machine, which is used without `--plug`.
+    /// Pacemaker's name for the machine. This name is used if `--plug` is not given.
     #[arg(long, hide = true)]
     nodename: Option<String>,
     /// Admin endpoints, separated by commas. Default: `[admin] listen` in the configuration.

@@ -14,34 +14,35 @@ use std::time::Duration;
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub struct ObserveArgs {
-    /// The URL of Ironic's API, or a list of machines as for `baton enroll`.
+    /// The URL of Ironic's API, or a file with machines in a format that `baton enroll` reads.
     source: String,
-    /// The user for all BMCs, in place of the users in the source. A read-only account suffices.
-    /// Without `--password-file`, baton asks for the password on the terminal.
+    /// The user for all BMCs, in place of the users from Ironic or the file. A read-only account is
+    /// enough. Without `--password-file`, baton asks for the password on the terminal.
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(super) username: Option<String>,
-    /// A file with the password of that user.
+    /// File with the password of the `--username` account.
     #[arg(long, value_name = "FILE", requires = "username")]
     password_file: Option<PathBuf>,
-    /// Use Ironic's own BMC accounts, from a file as for `baton import`.
+    /// Use Ironic's own BMC accounts from this file, which is the same as for
+    /// `baton import --driver-info`.
     #[arg(long, value_name = "FILE", conflicts_with = "username")]
     driver_info: Option<PathBuf>,
-    /// Do not ask, and trust the certificates of all BMCs.
+    /// Skip the confirmation prompt, and trust the certificates of all BMCs.
     #[arg(long, short)]
     pub(super) yes: bool,
-    /// Stop this long after all machines were first read, such as `30m` or `2d`. Default: at
-    /// Ctrl-C.
+    /// How long to continue after baton has read every machine once, such as `30m` or `2d`.
+    /// Default: until Ctrl-C.
     #[arg(long, value_name = "TIME", value_parser = baton_model::duration::parse)]
     pub(super) duration: Option<Duration>,
-    /// Interval at which each power state and Ironic's nodes are read. Sensors are read a fifth as
-    /// often.
+    /// Interval at which baton reads each power state and Ironic's nodes. The interval for sensors
+    /// is five times as long.
     #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=3600))]
     pub interval: u32,
-    /// Report a power state that differs from Ironic's record for this long. It should exceed
-    /// Ironic's `sync_power_state_interval`.
+    /// Report a machine whose power state has differed from Ironic's record for this long. Choose a
+    /// time longer than Ironic's `sync_power_state_interval`.
     #[arg(long, default_value_t = 180, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=86_400))]
     pub(super) grace: u32,
-    /// Also open an event stream to each Redfish BMC that offers one.
+    /// Also open an event stream to each Redfish BMC that supports event streams.
     #[arg(long)]
     pub events: bool,
     /// Port of the dashboard and the APIs on 127.0.0.1; 0 selects a free port.
