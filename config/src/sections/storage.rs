@@ -46,8 +46,9 @@ section! {
     fixed because "the client of the registries is created when the conductor starts";
 
     /// File with registry credentials, as `podman login` and `docker login` write it. They are used
-    /// for all nodes without an `image_pull_secret`. baton reads the file each time it needs
-    /// credentials.
+    /// for all nodes without an `image_pull_secret`, with one exception: with the deploy interface
+    /// `bootc`, a node that has an owner gets no credentials from this file, because the owner
+    /// could read them. baton reads the file each time it needs credentials.
     authentication_config: Option<PathBuf> = Nothing;
     /// Use HTTP if TLS with a registry fails. Credentials and images can then be read and modified
     /// in transit.
