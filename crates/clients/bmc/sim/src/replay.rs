@@ -1,9 +1,9 @@
 //! Replays a transcript of `baton qualify --record`.
 //!
 //! A conductor's reads differ in number and order from run to run, so only changes move the
-//! position in the transcript. A read gets what the real BMC showed at the same time after the same
-//! change. After a change that the transcript lacks, the ordinary simulation responds, except to
-//! the requests that have never succeeded. So a corrected client can go another way.
+//! position in the transcript. A read gets what the real BMC showed at the nearest time after the
+//! same change. After a change that the transcript lacks, the ordinary simulation responds, except
+//! to the requests that have never succeeded. So a corrected client can go another way.
 
 use baton_model::env::Mono;
 use baton_model::qualification::{Check, Verdict};
@@ -147,7 +147,11 @@ impl Replay {
                     let time = all[last]
                         .at_ms
                         .saturating_add(now.0.saturating_sub(since.0));
-                    current.iter().rfind(|at| all[**at].at_ms <= time)
+                    // A recording does not tell when the state changed between two reads.
+                    current
+                        .iter()
+                        .rev()
+                        .min_by_key(|at| all[**at].at_ms.abs_diff(time))
                 }
                 // Nothing tells when the qualification begins, so the responses take turns.
                 None => current.iter().min_by_key(|at| self.reads[**at]),
@@ -198,7 +202,8 @@ mod tests {
         for (now, method, expected) in [
             (5000, "GET", Some(200)),
             (6000, "POST", Some(204)),
-            (6499, "GET", Some(201)),
+            (6200, "GET", Some(201)),
+            (6499, "GET", Some(202)),
             (9000, "GET", Some(202)),
             (9000, "PATCH", Some(400)),
             (9000, "PUT", None),
