@@ -10,6 +10,8 @@ mod cluster;
 mod compat;
 #[cfg(test)]
 mod contract;
+#[cfg(test)]
+mod examples;
 mod help;
 mod host_facts;
 mod logging;

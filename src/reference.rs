@@ -109,11 +109,19 @@ fn section(name: &str, command: &Command) -> String {
     }));
     usage.extend((!args().all(|arg| in_usage(&arg))).then(|| "[OPTIONS]".to_owned()));
     format!(
-        "\n## {name}\n\n`{}`\n\n{}\n{}",
+        "\n## {name}\n\n`{}`\n\n{}\n{}{}",
         usage.join(" "),
         sentence(command.get_about()),
-        table(args().filter(|arg| !is_common(arg)))
+        table(args().filter(|arg| !is_common(arg))),
+        examples(command).map_or_else(String::new, |text| format!("\n```sh\n{text}```\n"))
     )
+}
+
+/// Returns the examples at the end of a help text, with their comments.
+fn examples(command: &Command) -> Option<String> {
+    let help = command.get_after_help()?.to_string();
+    let lines = help.strip_prefix("Examples:\n")?.lines();
+    Some(lines.flat_map(|line| [line.trim(), "\n"]).collect())
 }
 
 fn page() -> String {
