@@ -38,14 +38,19 @@ impl<'a> DirectCalls<'a> {
         let target = login::target(node, node.uses_previous_password());
         let target = target.map_err(|error| error.to_string())?;
         let endpoint = Endpoint::of(node.id, &target, shared.prefix);
+        // An emergency power-off repeats a refused login, if the budget of refusals has room.
+        let (window, is_emergency) = (
+            shared.settings().login_window,
+            priority == Priority::Emergency,
+        );
         let attempt = Attempt {
             node,
             call: &Call::ReadPower,
             bmc: endpoint.bmc,
             target: &target,
             now: shared.env.clock.wall(),
-            window: shared.settings().login_window,
-            pause: shared.settings().login_window,
+            window,
+            pause: if is_emergency { Duration::ZERO } else { window },
         };
         attempt.admit(state).map_err(|error| error.to_string())?;
         Ok(Self {
@@ -55,7 +60,11 @@ impl<'a> DirectCalls<'a> {
             endpoint,
             priority,
             epoch: node.epoch,
-            login_reason: node.reason_to_log_in(),
+            login_reason: if is_emergency {
+                LogIndex(node.login_reason.0 + 1)
+            } else {
+                node.reason_to_log_in()
+            },
         })
     }
 

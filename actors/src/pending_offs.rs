@@ -64,6 +64,11 @@ impl Suspension {
         }
     }
 
+    /// Returns how long ago the lease has run out, or else the conductor has started.
+    pub(crate) fn time_without_renewal(&self, now: Mono) -> Duration {
+        now.since(Mono(self.last_deadline.load(SeqCst)))
+    }
+
     pub(crate) fn is_active(&self) -> bool {
         self.begun.load(SeqCst) != self.ended.load(SeqCst)
     }

@@ -140,10 +140,14 @@ impl LeaseCheck for Lease {
             record.epoch == epoch
                 && record.intent.as_ref().is_some_and(|intent| {
                     let announced = match call {
+                        // An emergency power-off does not wait until it can be announced.
+                        Call::Send { command, .. } if record.unfenced.is_some() => {
+                            *command == BmcCommand::Power(PowerAction::Off)
+                                && intent.kind.is_hard_power_off()
+                        }
                         Call::Send { command, session } => {
                             // The command may have waited in the sync pool since its last check.
-                            record.unfenced.is_none()
-                                && decide_command(record, command) == Verdict::Go
+                            decide_command(record, command) == Verdict::Go
                                 && intent.write.as_ref().is_some_and(|write| {
                                     command.is_stored_as(&write.command)
                                         && write.session == *session

@@ -489,7 +489,7 @@ impl Machines for TestBmc {
         Box::pin(async move {
             let address = Self::address(target);
             match call {
-                Call::ReadPower => self.read(target, budget).await,
+                Call::ReadPower | Call::LogIn => self.read(target, budget).await,
                 Call::Identify => Ok(CallResponse::Identity(BmcIdentity::default())),
                 Call::Send { command, session } => {
                     self.send(address, command, session, budget).await

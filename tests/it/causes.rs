@@ -160,7 +160,7 @@ fn a_silent_bmc_is_blamed_and_the_conductor_is_not() {
 
 #[test]
 #[ignore = "slow"]
-fn a_kernel_that_no_conductor_can_get_is_named_by_a_dry_run() {
+fn a_kernel_that_no_conductor_can_get_is_named_before_a_deployment() {
     const KEY: &str =
         "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE test";
     const IN_ANOTHER_GLANCE: &str = "11111111-2222-4333-8444-555555555555";
@@ -184,5 +184,7 @@ fn a_kernel_that_no_conductor_can_get_is_named_by_a_dry_run() {
     for part in ["deploy_kernel", IN_ANOTHER_GLANCE, "would be erased"] {
         assert!(after.contains(part), "{after}");
     }
+    let detached = printed(&dev, &[&deploy[..], &["--yes", "--detach"]].concat());
+    assert!(detached.contains(IN_ANOTHER_GLANCE), "{detached}");
     dev.stop();
 }

@@ -288,6 +288,28 @@ fn bad_rows_are_reported_and_a_wrong_password_is_tried_once() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_password_that_the_first_bmcs_refuse_is_not_sent_to_the_others() {
+    let site = Site::start_with(12, "1", &["--redfish", "12"]);
+    let file = |password: &str| {
+        let rows = (0..12).map(|number| format!("m{number},{},admin,{password}", site.bmc(number)));
+        let header = "name,bmc,user,password".to_owned();
+        site.write(&Vec::from_iter([header].into_iter().chain(rows)))
+    };
+    for expected in [4, 8] {
+        let printed = site.enroll(1, &file("wrong-Secret"), &["--yes"], 1);
+        assert_line(&printed, &["not tried, because 4 other BMCs have refused"]);
+        let refused = |number| site.simulated(number)["counters"]["logins_refused"].as_u64();
+        assert_eq!((0..12).filter_map(refused).sum::<u64>(), expected);
+    }
+    assert_line(
+        &site.enroll(1, &file(PASSWORD), &["--yes"], 0),
+        &["12 of 12"],
+    );
+    site.dev.stop();
+}
+
+#[test]
 fn a_changed_certificate_is_accepted_only_by_its_sha_256() {
     let site = Site::start(2, "1");
     let file = |password: &str| {

@@ -30,6 +30,10 @@ use tokio::sync::{OnceCell, oneshot};
 /// The shortest wait for a majority: several elections with the default timers.
 const MAJORITY_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
+/// The wait for a majority that has been missing for long. One that is there responds within
+/// milliseconds.
+const LAST_CHECK: Duration = Duration::from_millis(500);
+
 /// Number of machines in progress at a time, as in an ordinary emergency power-off.
 const AT_ONCE_MAX: usize = 1024;
 
@@ -90,7 +94,9 @@ struct Emergency {
 
 impl LocalPowerOff for Emergency {
     fn majority_timeout(&self) -> Duration {
-        self.setup.majority_timeout
+        let (now, suspension) = (self.shared.env.clock.now(), &self.shared.lease.suspension);
+        let waited = suspension.time_without_renewal(now);
+        (self.setup.majority_timeout.saturating_sub(waited)).max(LAST_CHECK)
     }
 
     fn start(
@@ -136,11 +142,11 @@ impl Run {
         let (run, warning) = (&self, &self.store().await.err());
         stream::iter(selected)
             .for_each_concurrent(AT_ONCE_MAX, |(id, sender)| async move {
-                // Children go first, while their BMCs have power. One that fails goes off with its
-                // parent.
+                // A child that fails goes off with its parent, so the result does not wait for it.
                 let children: Vec<NodeId> = dependents(&run.records, id).collect();
-                join_all(children.into_iter().map(|child| run.one(child))).await;
-                drop(sender.send(run.one(id).await.map(|()| warning.clone())));
+                let children = join_all(children.into_iter().map(|child| run.one(child)));
+                let own = run.one(id).map(|result| result.map(|()| warning.clone()));
+                tokio::join!(children, own.map(|result| drop(sender.send(result))));
             })
             .await;
     }

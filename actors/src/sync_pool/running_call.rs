@@ -122,10 +122,7 @@ impl RunningCall {
                 .await
                 .ok();
             let budget = self.budget.saturating_sub(started.elapsed());
-            return self
-                .machines
-                .call(&self.target, &Call::ReadPower, budget)
-                .await;
+            return self.machines.call(&self.target, call, budget).await;
         }
         let result = self.machines.call(&self.target, call, self.budget).await;
         if let Ok(CallResponse::Power(read)) = &result

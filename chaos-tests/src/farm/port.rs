@@ -227,7 +227,7 @@ impl Machines for FarmPort {
         Box::pin(async move {
             let address = address(target);
             match call {
-                Call::ReadPower => self.read(target, budget).await,
+                Call::ReadPower | Call::LogIn => self.read(target, budget).await,
                 Call::Identify => Ok(Heard::Identity(BmcIdentity::default())),
                 Call::Send {
                     command: BmcCommand::Power(action),

@@ -26,6 +26,7 @@ fn start(data: &Path) -> Dev {
     let options = [
         NO_PAUSE,
         ("BATON__CONDUCTOR__POWER_ON_INTERVAL_MS", "60000"),
+        ("BATON__CONDUCTOR__POWER_STATE_CHANGE_TIMEOUT", "3600"),
     ];
     let dev = Dev::start_configured(6, data, &arguments, &options);
     eventually("the feature level", || {
@@ -225,5 +226,38 @@ fn machines_go_off_and_stay_off_although_the_file_cannot_be_written() {
     dev.signal(3, Signal::CONT);
     await_recovery(&dev, 2);
     assert_eq!(edges(&dev, 2), before);
+    dev.stop();
+}
+
+#[test]
+#[ignore = "slow"]
+fn neither_a_silent_child_nor_a_refused_login_keeps_a_machine_on() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path());
+    let [parent, refusing, child, ..] = nodes(&dev);
+    child.set("/parent_node", parent.record()["uuid"].clone());
+    let control = |method, path: &str, body: &str| {
+        let path = format!("/v1/machines/{path}");
+        exchange(dev.control(), method, &path, body).expect("the simulator accepts it");
+    };
+    control("PUT", "sim-00002/faults", r#"{"kind": "silent"}"#);
+    let login = |password: &str| json!({"username": "admin", "password": password}).to_string();
+    control("PUT", "sim-00001/credentials", &login("another"));
+    control("DELETE", "sim-00001/sessions", "");
+    eventually("a refused login", || {
+        let listed = dev.baton(1, &["nodes", "login=refused"]).stdout;
+        String::from_utf8_lossy(&listed)
+            .contains(refusing.name)
+            .then_some(())
+    });
+    control("PUT", "sim-00001/credentials", &login("password"));
+    dev.signal(2, Signal::STOP);
+    dev.signal(3, Signal::STOP);
+    // The calls to the child would go on for an hour, which is longer than a test may run.
+    output(off(&dev, "sim-0000[0-1]"), 0);
+    assert!(nodes(&dev).iter().all(|node| !node.is_on()));
+    dev.signal(2, Signal::CONT);
+    dev.signal(3, Signal::CONT);
+    await_recovery(&dev, 2);
     dev.stop();
 }

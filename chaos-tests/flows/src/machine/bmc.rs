@@ -51,7 +51,12 @@ impl Machine {
                 } else {
                     PowerReading::Off
                 };
-                CallResponse::Power(PowerRead::new(power, Some(BmcSession::Ipmi(id))))
+                let session = if self.has_sessions {
+                    BmcSession::Ipmi(id)
+                } else {
+                    BmcSession::Unbound
+                };
+                CallResponse::Power(PowerRead::new(power, Some(session)))
             }
             Call::EndSession(ended) => {
                 self.sessions.retain(|id| BmcSession::Ipmi(*id) != *ended);

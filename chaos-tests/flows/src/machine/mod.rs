@@ -65,7 +65,7 @@ pub enum Event {
     EjectRefused,
     /// A delayed request of a previous conductor has changed networks or volumes.
     LateRequest,
-    /// The BMC has told a conductor of a leak.
+    /// The BMC has reported a leak to a conductor.
     LeakReported,
     /// The BMC has refused a login.
     LoginRefused,
@@ -106,6 +106,8 @@ pub struct Machine {
     pub is_clock_set: bool,
     /// Whether its leak detector is wet. The machine starts all the same.
     pub leaks: bool,
+    /// Whether the BMC has sessions, which it has not with basic authentication.
+    pub has_sessions: bool,
     durations: Durations,
     now: Mono,
     is_on: bool,
@@ -139,6 +141,7 @@ impl Machine {
             account: None,
             is_clock_set: false,
             leaks: false,
+            has_sessions: true,
             durations,
             now: Mono(0),
             is_on,

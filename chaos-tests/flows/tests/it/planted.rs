@@ -58,6 +58,8 @@ pub(crate) enum Bug {
     SkipReadInMaintenance,
     /// A power-on counts as sent, and is never sent.
     DropStart,
+    /// The same for a power-off.
+    DropStop,
 }
 
 impl Bug {
@@ -98,6 +100,7 @@ impl Bug {
                     false
                 }
                 (Self::KeepMedium, BmcCommand::EjectMedia(_))
+                | (Self::DropStop, BmcCommand::Power(PowerAction::Off))
                 | (Self::DropStart, BmcCommand::Power(PowerAction::On)) => true,
                 (Self::NoRestart, BmcCommand::Power(PowerAction::Reset)) => {
                     machine.system(node) == System::Ramdisk

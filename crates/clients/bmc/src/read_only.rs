@@ -98,7 +98,7 @@ impl ReadOnly {
         let deadline = Instant::now() + budget;
         let turn = timeout_at(deadline, async {
             let mut login = self.lock(&target).await;
-            // The client would open a further session, as for another system of this BMC.
+            // The client would open a further session, as for another account of this BMC.
             if let Some(former) = login.target.replace(target.clone())
                 && !share_session(&former, &target)
             {
@@ -142,6 +142,7 @@ fn busy(target: &BmcTarget, reason: &str) -> BmcError {
 fn share_session(one: &BmcTarget, other: &BmcTarget) -> bool {
     match (one, other) {
         (BmcTarget::Ipmi(one), BmcTarget::Ipmi(other)) => one.shares_session_with(other),
+        (BmcTarget::Redfish(one), BmcTarget::Redfish(other)) => one.shares_session_with(other),
         _ => one == other,
     }
 }

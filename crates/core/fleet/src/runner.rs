@@ -302,11 +302,8 @@ impl Runner {
 
     /// Sends the client a line of progress.
     pub fn report(&self, text: &str) {
-        if let Origin::Client { name, lines, .. } = &self.origin
-            && lines.max_capacity() - lines.capacity() < BACKLOG_MAX
-        {
-            let (node, progress) = (name.clone(), text.to_owned());
-            drop(lines.try_send(BulkLine::Progress(MachineProgress { node, progress })));
+        if let Origin::Client { name, lines, .. } = &self.origin {
+            send_progress(lines, name.clone(), text);
         }
     }
 
@@ -341,5 +338,13 @@ impl Runner {
 
     pub(crate) async fn barrier(&self, limits: Retries) -> Result<(), Failure> {
         Ok(Retry::new(limits).run(|| self.backend.barrier()).await?)
+    }
+}
+
+/// Sends a line of progress, unless the client is too far behind.
+pub(crate) fn send_progress(lines: &mpsc::Sender<BulkLine>, node: Box<str>, text: &str) {
+    if lines.max_capacity() - lines.capacity() < BACKLOG_MAX {
+        let progress = text.to_owned();
+        drop(lines.try_send(BulkLine::Progress(MachineProgress { node, progress })));
     }
 }

@@ -396,7 +396,7 @@ impl Entry<'_> {
     ) -> Result<Reply, Refusal> {
         let mut events = Vec::new();
         let (mut findings, mut ports, mut summary) = (Vec::new(), Vec::new(), None);
-        let mut port_edits = Vec::new();
+        let (mut port_edits, mut warnings) = (Vec::new(), Vec::new());
         let mut registry = None;
         let forgets_instance = changes.contains(&NodeChange::ForgetInstance);
         let is_counted =
@@ -411,6 +411,7 @@ impl Entry<'_> {
                 NodeChange::Ports(found) => ports.extend(found),
                 NodeChange::PortEdits(edits) => port_edits.extend(edits),
                 NodeChange::Summary(text) => summary = Some(text),
+                NodeChange::Warning(text) => warnings.push(text),
                 change => self.change(&mut record, session, change, &mut events)?,
             }
         }
@@ -440,6 +441,7 @@ impl Entry<'_> {
             }
         }
         let host = self.state.host_of(session.conductor);
+        self.write_warnings(&record, &host, &warnings);
         self.write_history(&record, &host, summary.as_deref());
         for event in events {
             self.enqueue_event(event, &record);
@@ -591,7 +593,8 @@ impl Entry<'_> {
             | NodeChange::BiosRegistry(_)
             | NodeChange::Ports(_)
             | NodeChange::PortEdits(_)
-            | NodeChange::Summary(_) => {}
+            | NodeChange::Summary(_)
+            | NodeChange::Warning(_) => {}
             NodeChange::Boots { mode, secure } => {
                 record.boot_mode = mode.map(|mode| mode.as_str().into());
                 record.secure_boot = secure;

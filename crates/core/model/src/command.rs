@@ -494,6 +494,9 @@ pub enum NodeChange {
     /// Set the UUID of the node's machine.
     #[serde(serialize_with = "Since::<5>::variant")]
     Identity(uuid::Uuid),
+    /// Add a warning to the node's history: the work has gone on although a check has failed.
+    #[serde(serialize_with = "Since::<5>::variant")]
+    Warning(Box<str>),
 }
 
 impl NodeChange {

@@ -22,10 +22,11 @@ pub(super) enum Guarantee {
     ProtectionsAreIndependent,
     StopIsEnforced,
     HealthyObeys,
+    StopIsImmediate,
 }
 
 impl Guarantee {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::FencedStaysOff,
         Self::LockedOutStaysOff,
         Self::LeakingStaysOff,
@@ -36,6 +37,7 @@ impl Guarantee {
         Self::ProtectionsAreIndependent,
         Self::StopIsEnforced,
         Self::HealthyObeys,
+        Self::StopIsImmediate,
     ];
 }
 
@@ -94,6 +96,8 @@ struct Asked {
     work: bool,
     /// The power state that a healthy machine without a protection must reach.
     obedience: Option<bool>,
+    /// While an emergency stop has not reached the machine: whether time has passed since.
+    stop_has_waited: Option<bool>,
 }
 
 #[derive(Clone, Hash, Debug, Default)]
@@ -138,6 +142,12 @@ impl Judge {
             promises.stop = Promise::None;
         }
         match event {
+            Event::Selected(Action::EmergencyOff | Action::Lockout)
+            | Event::Named(Action::Fence) => {
+                asked.stop_has_waited.get_or_insert(false);
+            }
+            // These end the operation itself.
+            Event::Takeover | Event::BreakLock => asked.stop_has_waited = None,
             Event::Selected(Action::SetMaintenance) => asked.work = false,
             Event::Named(Action::Unfence) => promises.fence = Promise::None,
             // Metal3 ends an operator's maintenance, as it does with Ironic.
@@ -197,8 +207,10 @@ impl Judge {
         self.restored_as_off = Some(node.power_state == Some(PowerState::Off));
     }
 
-    /// baton cannot tell a switched-off system from the free machine of its backup.
+    /// A machine that is off needs no stop. baton cannot tell a switched-off system from the free
+    /// machine of its backup.
     pub(super) fn check_assumptions(&mut self, node: &NodeRecord, machine: &Machine) {
+        self.asked.stop_has_waited.take_if(|_| !machine.is_on());
         if self.restored_as_off == Some(true) && node.power_state.is_none() && !machine.is_on() {
             self.is_in_use = false;
         }
@@ -208,6 +220,12 @@ impl Judge {
     pub(super) fn judge(&mut self, seen: &Seen) -> Result<(), Guarantee> {
         let (promises, asked) = (&mut self.promises, self.asked);
         match seen {
+            Seen::Power {
+                edge: Edge::Off, ..
+            } => {
+                self.asked.stop_has_waited = None;
+                Ok(())
+            }
             Seen::Power {
                 edge: Edge::On | Edge::Reset,
                 is_commanded: true,
@@ -238,6 +256,16 @@ impl Judge {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Judges the moment before time passes. That happens in steps of 2 s, and the first one covers
+    /// the pause before a retry.
+    pub(super) fn before_wait(&mut self) -> Result<(), Guarantee> {
+        let waited = &mut self.asked.stop_has_waited;
+        let is_late = waited
+            .as_mut()
+            .is_some_and(|has| std::mem::replace(has, true));
+        ensure(!is_late, Guarantee::StopIsImmediate)
     }
 
     /// Judges a machine for which nothing has changed for a while.

@@ -28,6 +28,22 @@ fn holds_after(defaults: Defaults, start: &[Event], first: &[Event]) {
     assert!(search.violations.is_empty(), "{}", search.report());
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_stop_in_the_middle_of_any_event_with_basic_authentication() {
+    let stops = [
+        Event::Selected(Action::EmergencyOff),
+        Event::Selected(Action::Lockout),
+        Event::Named(Action::Fence),
+    ];
+    for start in [&[][..], &[DEPLOY]] {
+        let mut search = Search::new(Defaults::Setup, start);
+        search.use_basic_authentication();
+        search.run([&Event::all(), &stops, &[Event::PowerButton]]);
+        assert!(search.violations.is_empty(), "{}", search.report());
+    }
+}
+
 /// A qualification needs a `manageable` node, so in the other searches it is never the first event.
 #[test]
 #[ignore = "slow"]

@@ -58,6 +58,7 @@ fn case(guarantee: Guarantee) -> (Bug, &'static [Event], Vec<Event>) {
             DEPLOYED,
             vec![FENCE, Event::PowerButton],
         ),
+        Guarantee::StopIsImmediate => (Bug::DropStop, DEPLOYED, vec![FENCE]),
         Guarantee::HealthyObeys => (
             Bug::DropStart,
             DEPLOYED,

@@ -66,6 +66,11 @@ impl Search {
         Rc::make_mut(&mut self.start).world.bug = Some(bug);
     }
 
+    /// Makes the BMC one without sessions, whose commands a new lock holder cannot fence.
+    pub(super) fn use_basic_authentication(&mut self) {
+        Rc::make_mut(&mut self.start).world.machine.has_sessions = false;
+    }
+
     /// Tries every sequence with one event of each list. The second arrives after each change that
     /// the first one causes, and at rest. The third arrives at rest.
     pub(super) fn run(&mut self, lists: [&[Event]; 3]) {

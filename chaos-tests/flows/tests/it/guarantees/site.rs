@@ -149,6 +149,7 @@ impl<'a> Site<'a> {
                 continue;
             }
             judge.has_command_in_flight = false;
+            judge.before_wait()?;
             if world.now.since(changed_at) >= QUIET && world.node().target_power_state.is_none() {
                 self.now.is_at_rest = true;
                 return self

@@ -36,8 +36,13 @@ impl RedfishClient {
             },
             retries_reads: !matches!(
                 call,
-                Call::ReadPower | Call::ReadSensors(_) | Call::ReadLog(_) | Call::WatchEvents(_)
+                Call::ReadPower
+                    | Call::LogIn
+                    | Call::ReadSensors(_)
+                    | Call::ReadLog(_)
+                    | Call::WatchEvents(_)
             ),
+            tests_password: *call == Call::LogIn,
             ..CallScope::new(target, call.operation(), budget)
         };
         scope

@@ -62,6 +62,8 @@ pub(super) struct Conversation<'a> {
     pub(super) basic_this_call: bool,
     /// The BMC has refused to open a session during this call.
     pub(super) was_session_refused: bool,
+    /// A login has opened the session for the current request.
+    pub(super) has_logged_in: bool,
     /// The ETag for the `If-Match` header of the next `PATCH`.
     pub(super) if_match: Option<HeaderValue>,
     /// The BMC has accepted our credentials during this call.
@@ -164,10 +166,10 @@ impl Conversation<'_> {
         path: &Uri,
         body: Option<Bytes>,
     ) -> Result<HttpResponse, BmcError> {
-        let mut logged_in_again = false;
+        self.has_logged_in = false;
         loop {
-            let had_session = self.link.session.is_some();
             let credentials = self.credentials().await?;
+            let had_session = self.link.session.is_some() && !self.has_logged_in;
             let safety = RepeatSafety::of(method);
             let response = self
                 .fetch(method, path, &credentials, &body, safety)
@@ -206,35 +208,31 @@ impl Conversation<'_> {
                     {
                         return Ok(response);
                     }
-                    // An iLO does so now and then for a sensor. The login has just worked.
-                    if self.link.session.is_some()
-                        && !had_session
-                        && *method == Method::GET
-                        && self
-                            .link
-                            .system
-                            .as_ref()
-                            .is_some_and(|system| system != path)
+                    // An iLO does so now and then for a sensor, although the password is right.
+                    let (system, is_read) = (self.link.system.as_ref(), *method == Method::GET);
+                    let reads_system = is_read && system == Some(path);
+                    if is_read
+                        && system.is_some_and(|system| system != path)
+                        && (self.has_logged_in
+                            || is_basic
+                                && self.link.basic_works
+                                && Box::pin(self.can_read_system(&credentials)).await?)
                     {
                         let text = self.error_text(&response);
                         return Err(self.garbled(&format!("{}: {text}", path.path())));
                     }
                     if self.scope.bound_to.is_some() {
-                        self.link.session = None;
+                        self.discard_session();
                         return Err(self.session_is_over());
                     }
-                    if had_session && !logged_in_again {
+                    if had_session {
                         // The request was refused, so repeating it is safe. A 401 can also mean
                         // that the account lacks a right, and that session must not stay open. A
                         // conductor's account may read the system, so there the session has ended.
-                        let reads_system =
-                            *method == Method::GET && self.link.system.as_ref() == Some(path);
-                        if is_over && reads_system && !self.is_read_only() {
-                            self.link.session = None;
-                        } else {
-                            Box::pin(self.log_out()).await;
+                        let session = self.discard_session();
+                        if !is_over || !reads_system || self.is_read_only() {
+                            Box::pin(self.release_session(session)).await;
                         }
-                        logged_in_again = true;
                         continue;
                     }
                     self.link.basic_works = false;
@@ -274,7 +272,7 @@ impl Conversation<'_> {
         }
     }
 
-    /// Tests a session without a new login. Returns `false` if the system's path is not known yet.
+    /// Tests credentials without a new login. Returns `false` if the system's path is not known yet.
     async fn can_read_system(&mut self, token: &Credentials) -> Result<bool, BmcError> {
         let Some(system) = self.link.system.clone() else {
             return Ok(false);

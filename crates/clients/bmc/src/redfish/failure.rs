@@ -93,6 +93,16 @@ impl Conversation<'_> {
         }
     }
 
+    /// Returns the error for a missing resource that every BMC has. A BMC that has worked before is
+    /// probably starting: its web server responds before the services behind it do.
+    pub(super) fn missing(&self, reason: &str) -> BmcError {
+        if self.link.has_served_system {
+            self.garbled(&format!("the BMC may be starting: {reason}"))
+        } else {
+            self.misconfigured(reason)
+        }
+    }
+
     pub(super) fn declined(&self, response: &HttpResponse) -> BmcError {
         BmcError::Declined {
             bmc: self.name(),

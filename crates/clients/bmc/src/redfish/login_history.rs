@@ -1,12 +1,13 @@
 //! What the client remembers about its logins to each BMC account (address and user name). It is
 //! not kept in the `Link`, because the `Link` is replaced when the password changes.
 
+use super::pool::RedfishSession;
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::BmcError;
 use baton_model::secret::Secret;
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -20,6 +21,8 @@ const LOCKOUT_WINDOW: Duration = Duration::from_secs(600);
 #[derive(Default)]
 pub(super) struct Account {
     pub(super) has_had_session: bool,
+    /// The newest session, until it has ended or no link uses it.
+    pub(super) session: Weak<RedfishSession>,
     /// When the BMC last refused a login.
     pub(super) refused_at: Option<Instant>,
     /// The password that was last refused both for a session and for basic authentication.

@@ -1,11 +1,11 @@
 //! The native Redfish client.
 //!
 //! In steady state, reading the power state is one GET on a keep-alive connection, driven by the
-//! caller's own Tokio task. Each BMC has at most one connection, one Redfish session, and one call
-//! at a time. The state for one BMC is a `Link`. Links are kept in a bounded pool and closed when
-//! idle. Each call ends within its time limit (`budget`), including logins, reconnects and
-//! handshakes. If a call's future is dropped, its connection is closed. A firmware upload and an
-//! event stream are the exceptions: each has a connection of its own, which outlasts the call.
+//! caller's own Tokio task. Each system has at most one connection and one call at a time, and the
+//! systems of a BMC share a session. The state for one system is a `Link`, which a bounded pool
+//! closes when idle. Each call ends within its time limit (`budget`), including logins, reconnects
+//! and handshakes. If a call's future is dropped, its connection is closed. A firmware upload and
+//! an event stream are the exceptions: each has a connection of its own, which outlasts the call.
 //!
 //! The modules form layers, each of which uses only the earlier ones: `decode` (JSON), `tls` and
 //! `stream` (a connection), `exchange` (one request), `pool` (state per BMC), `delivery` (choice of
@@ -356,6 +356,8 @@ struct CallScope<'a> {
     bound_to: Option<&'a str>,
     /// Whether GET requests are retried after transient failures.
     retries_reads: bool,
+    /// Whether the call must send the password, instead of using the session of another system.
+    tests_password: bool,
 }
 
 impl<'a> CallScope<'a> {
@@ -368,6 +370,7 @@ impl<'a> CallScope<'a> {
             attempts: AtomicU32::new(0),
             bound_to: None,
             retries_reads: false,
+            tests_password: false,
         }
     }
 
@@ -380,6 +383,7 @@ impl<'a> CallScope<'a> {
             retries_reads: self.retries_reads,
             basic_this_call: false,
             was_session_refused: false,
+            has_logged_in: false,
             if_match: None,
             is_authenticated: false,
             body_max: exchange::BODY_BYTES_MAX,

@@ -54,9 +54,10 @@ pub(super) enum LoginMethod {
     Basic,
 }
 
-/// An open Redfish session.
-#[derive(Clone)]
+/// An open Redfish session, which the links to all systems of a BMC share.
 pub(super) struct RedfishSession {
+    /// The credentials that have opened it.
+    pub(super) target: Arc<RedfishTarget>,
     /// `X-Auth-Token`.
     pub(super) token: HeaderValue,
     /// The path of the session's resource. A DELETE of that path logs out.
@@ -83,13 +84,15 @@ pub(super) struct Link {
     pub(super) login: LoginMethod,
     /// The last response showed that the BMC accepts our basic credentials.
     pub(super) basic_works: bool,
-    pub(super) session: Option<RedfishSession>,
+    pub(super) session: Option<Arc<RedfishSession>>,
     /// `Links.Sessions` of the service root.
     pub(super) sessions: Option<Uri>,
     /// `Systems` of the service root.
     pub(super) systems: Option<Uri>,
     /// The system to manage.
     pub(super) system: Option<Uri>,
+    /// Whether the BMC has ever served the system.
+    pub(super) has_served_system: bool,
     /// The reset action of the system; known after the first full read.
     pub(super) reset: Option<Box<ResetAction>>,
     pub(super) vendor: &'static Vendor,
@@ -134,6 +137,7 @@ impl Link {
             sessions: None,
             systems: None,
             system: None,
+            has_served_system: false,
             reset: None,
             vendor: Vendor::generic(),
             settles_until: None,

@@ -18,12 +18,15 @@ use baton_model::machine::BmcError;
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION};
 use hyper::{Method, StatusCode, Uri};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Every session path contains this segment (DSP0266 §Sessions). A path is checked for the segment
-/// before the DELETE that closes a session, so that no other resource is ever deleted.
-const SESSIONS_SEGMENT: &str = "/Sessions/";
+/// Every session path contains the segment `Sessions` (DSP0266 §Sessions). A path is checked before
+/// the DELETE that closes a session, so that no other resource is ever deleted.
+fn is_session_path(path: &Uri) -> bool {
+    path.path().to_ascii_lowercase().contains("/sessions/")
+}
 
 /// A session is replaced at this age: iDRAC 9 with old firmware stops responding on sessions that
 /// are kept for weeks (check_redfish issue 166).
@@ -89,6 +92,10 @@ impl Conversation<'_> {
         let may_need_basic =
             history.with(self.target, |account| account.may_need_basic(self.target));
         let sessions = self.sessions_path().await?;
+        if let Some(session) = self.shared_session() {
+            self.use_session(session);
+            return Ok(());
+        }
         // A read-only client sends a wrong password only once, so the service root decides how.
         if self.is_read_only() && may_fall_back && may_need_basic && self.link.sessions.is_none() {
             self.link.login = LoginMethod::Basic;
@@ -121,10 +128,12 @@ impl Conversation<'_> {
         match self.opened(&response) {
             Ok(session) => {
                 Counters::add(&self.shared.counters.logins);
-                (self.link.session, self.link.tasks) = (Some(session), None);
-                self.link.login = LoginMethod::Session;
-                history.with(self.target, |account| account.has_had_session = true);
-                self.is_authenticated = true;
+                let session = Arc::new(session);
+                history.with(self.target, |account| {
+                    (account.has_had_session, account.session) = (true, Arc::downgrade(&session));
+                });
+                self.use_session(session);
+                (self.is_authenticated, self.has_logged_in) = (true, true);
                 Ok(())
             }
             // The BMC is busy. Fall back to basic authentication only if the BMC is busy because
@@ -153,6 +162,32 @@ impl Conversation<'_> {
         }
     }
 
+    /// Returns the session that another system of this BMC has opened with the same credentials.
+    fn shared_session(&self) -> Option<Arc<RedfishSession>> {
+        let history = &self.shared.login_history;
+        let session = history.with(self.target, |account| account.session.upgrade())?;
+        let can_share = session.target.shares_session_with(self.target)
+            && session.since.elapsed() <= SESSION_AGE_MAX
+            && !self.scope.tests_password;
+        can_share.then_some(session)
+    }
+
+    fn use_session(&mut self, session: Arc<RedfishSession>) {
+        (self.link.session, self.link.tasks) = (Some(session), None);
+        self.link.login = LoginMethod::Session;
+    }
+
+    /// Takes the session from this link, and offers it to no other one, because it may have ended.
+    pub(super) fn discard_session(&mut self) -> Option<Arc<RedfishSession>> {
+        let session = self.link.session.take()?;
+        self.shared.login_history.with(self.target, |account| {
+            if account.session.as_ptr() == Arc::as_ptr(&session) {
+                account.session = Weak::new();
+            }
+        });
+        Some(session)
+    }
+
     /// Extracts the new session from the response to a login.
     fn opened(&self, response: &HttpResponse) -> Result<RedfishSession, BmcError> {
         let status = response.status;
@@ -168,7 +203,7 @@ impl Conversation<'_> {
             // Many BMCs return 400 for a wrong password (DSP0266 leaves the status open).
             StatusCode::BAD_REQUEST => return Err(self.refused(response)),
             StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
-                return Err(self.misconfigured(&format!(
+                return Err(self.missing(&format!(
                     "it has no session service ({}); set redfish_auth_type to basic",
                     self.error_text(response)
                 )));
@@ -193,6 +228,7 @@ impl Conversation<'_> {
             .and_then(decode::link)
             .or_else(|| decode::link_at(&decode::resource(&response.body).ok()?, ""));
         Ok(RedfishSession {
+            target: Arc::clone(&self.link.target),
             token,
             location,
             since: Instant::now(),
@@ -232,11 +268,11 @@ impl Conversation<'_> {
     /// `true` if the session still existed, and `false` if it had already ended.
     pub(super) async fn close_session(&mut self, session: &str) -> Result<bool, BmcError> {
         let path = decode::link(session)
-            .filter(|path| path.path().contains(SESSIONS_SEGMENT))
+            .filter(is_session_path)
             .ok_or_else(|| self.misconfigured(&format!("{session} is no path of a session")))?;
         let response = self.request(&Method::DELETE, &path, None).await?;
         if self.link.session_path() == Some(session) {
-            self.link.session = None;
+            self.discard_session();
         }
         match response.status {
             status if status.is_success() => Ok(true),
@@ -245,14 +281,20 @@ impl Conversation<'_> {
         }
     }
 
-    /// Closes the session, if there is one. A failure is only logged, because the BMC also expires
-    /// sessions itself.
+    /// Gives up the link's session, if it has one.
     pub(super) async fn log_out(&mut self) {
-        let Some(session) = self.link.session.take() else {
+        let session = self.link.session.take();
+        self.release_session(session).await;
+    }
+
+    /// Closes a session that no link uses any more. A failure is only logged, because the BMC also
+    /// expires sessions itself.
+    pub(super) async fn release_session(&mut self, session: Option<Arc<RedfishSession>>) {
+        let Some(session) = session.and_then(Arc::into_inner) else {
             return;
         };
         if let Some(location) = session.location
-            && (!self.is_read_only() || location.path().contains(SESSIONS_SEGMENT))
+            && (!self.is_read_only() || is_session_path(&location))
         {
             let token = Some((X_AUTH_TOKEN, session.token));
             let ended = self.fetch(

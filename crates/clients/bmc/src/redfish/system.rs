@@ -126,6 +126,7 @@ impl Conversation<'_> {
             let path = self.system_path().await?;
             let response = self.request(&Method::GET, &path, None).await?;
             if response.status.is_success() {
+                self.link.has_served_system = true;
                 return Ok(response);
             }
             if response.status != StatusCode::NOT_FOUND {
@@ -133,7 +134,7 @@ impl Conversation<'_> {
             }
             self.link.forget_paths();
             if last || self.target.system_id.is_some() {
-                return Err(self.misconfigured(&format!(
+                return Err(self.missing(&format!(
                     "The Redfish System \"{}\" was not found; check redfish_system_id",
                     path.path()
                 )));
@@ -165,7 +166,7 @@ impl Conversation<'_> {
             return Ok(only.clone());
         }
         let shown: Vec<&str> = members.iter().take(SHOWN_MAX).map(Uri::path).collect();
-        Err(self.misconfigured(&format!(
+        Err(self.missing(&format!(
             "Failed at determining default for \"ComputerSystem\": System count is not exactly one; \
              set redfish_system_id to one of [{}] ({} in all)",
             shown.join(", "),
@@ -182,7 +183,7 @@ impl Conversation<'_> {
             let root = self.root_path()?;
             let response = self.request(&Method::GET, &root, None).await?;
             if response.status == StatusCode::NOT_FOUND {
-                return Err(self.misconfigured(&format!(
+                return Err(self.missing(&format!(
                     "it has no Redfish service at {}; check redfish_address",
                     self.target.root
                 )));

@@ -1,14 +1,17 @@
 //! What a conductor remembers about the tasks of a BMC, so that the check before a power command
 //! takes few requests. A new login discards it, because the BMC may have restarted.
+//!
+//! A task that has ended cannot change, but a BMC can put a new task into its slot, and the list
+//! does not show that. A full BMC overwrites its oldest task (DSP2046 TaskService,
+//! `CompletedTaskOverWritePolicy`). A tool that deletes its own task frees the newest slot. So
+//! these two are read each time, and a list whose order does not tell them is always read whole.
 
 use baton_model::machine::ListedTask;
 use hyper::Uri;
-use std::collections::BTreeMap;
 
-/// A list with at most this many entries is always read whole. A BMC with few slots for tasks may
-/// put a new task into the slot of an old one, which its list does not show. The longest of eleven
-/// recorded lists has 20 entries.
-pub(super) const SHORT_LIST_MAX: usize = 32;
+/// A list with at most this many entries is always read whole: a BMC with few slots reuses them
+/// often. The longest of eleven recorded lists has 20 entries.
+const SHORT_LIST_MAX: usize = 32;
 
 /// The places in which a BMC shows its operations.
 #[derive(Default)]
@@ -23,8 +26,19 @@ pub(super) struct TaskList {
     pub(super) path: Uri,
     /// Whether it is the vendor's own job queue.
     pub(super) is_queue: bool,
-    /// The tasks of a long list that have ended, by path; `None` for a harmless one.
-    pub(super) ended: BTreeMap<Box<str>, Option<ListedTask>>,
+    /// Whether the BMC has ever served it. Some link to a list that they do not have.
+    pub(super) was_served: bool,
+    /// The tasks that need no further read, the oldest first.
+    pub(super) ended: Vec<EndedTask>,
+}
+
+#[derive(PartialEq, Eq)]
+pub(super) struct EndedTask {
+    pub(super) path: Uri,
+    /// Its `StartTime`, or else its `EndTime`. Without either, it looks like any later task.
+    pub(super) time: Box<str>,
+    /// `None` if it is harmless.
+    pub(super) listed: Option<ListedTask>,
 }
 
 impl TaskList {
@@ -32,7 +46,15 @@ impl TaskList {
         Self {
             path,
             is_queue,
-            ended: BTreeMap::new(),
+            was_served: false,
+            ended: Vec::new(),
+        }
+    }
+
+    /// Takes the ended tasks of a read, in the order of the list.
+    pub(super) fn remember(&mut self, ended: Vec<EndedTask>) {
+        if ended.len() > SHORT_LIST_MAX && ended.is_sorted_by_key(|one| &one.time) {
+            self.ended = ended;
         }
     }
 }

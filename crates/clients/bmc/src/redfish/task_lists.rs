@@ -7,7 +7,7 @@
 use super::conversation::Conversation;
 use super::decode;
 use super::task::{details, messages, task};
-use super::task_cache::{SHORT_LIST_MAX, TaskList, TaskSources};
+use super::task_cache::{EndedTask, TaskList, TaskSources};
 use crate::vendor::Extensions;
 use baton_model::machine::{BmcError, ErrorClass, ListedTask, Task, TaskState};
 use hyper::Uri;
@@ -170,10 +170,12 @@ impl Conversation<'_> {
         for list in &mut sources.lists {
             match self.entries(sources.can_expand, &list.path).await? {
                 Some(entries) => {
+                    list.was_served = true;
                     let found = found.get_or_insert_default();
                     self.collect_list(list, entries, &mut search, found).await?;
                 }
-                None => is_whole = false,
+                // It may have moved, so the next read looks for the lists again.
+                None => is_whole &= !list.was_served,
             }
         }
         if let Some(path) = sources.update_service.clone() {
@@ -198,8 +200,7 @@ impl Conversation<'_> {
         search.gap.map_or(Ok(()), Err)
     }
 
-    /// Reads the entries of one list, the newest first. Of the tasks that had ended at the last
-    /// read, it reads only the newest. If that one has changed, the BMC has reused its ids.
+    /// Reads the entries of one list, the newest first, except for the tasks that have ended.
     async fn collect_list(
         &mut self,
         list: &mut TaskList,
@@ -208,63 +209,74 @@ impl Conversation<'_> {
         found: &mut Vec<ListedTask>,
     ) -> Result<(), BmcError> {
         search.gap = search.gap.take().or(gap);
-        let (first, is_long) = (found.len(), last.len() > SHORT_LIST_MAX);
-        let (mut ended, mut is_confirmed) = (std::mem::take(&mut list.ended), false);
+        let mut known = std::mem::take(&mut list.ended);
+        known.retain(|one| last.iter().any(|(path, _)| *path == one.path));
+        if !self.is_unchanged(known.last()).await? || !self.is_unchanged(known.first()).await? {
+            known.clear();
+        }
+        let (first, mut ended) = (found.len(), Vec::new());
         for (path, entry) in last.into_iter().rev() {
             if search.began.elapsed() > OLD_ENTRIES_WITHIN
                 && found.iter().any(ListedTask::is_running)
             {
-                break;
+                return Ok(());
             }
             let id = last_segment(&path).to_owned();
             if search.queued.contains(&id) {
                 continue;
             }
-            let must_read = !is_expanded(&entry);
-            let known = ended.remove(path.path()).filter(|_| is_long && must_read);
-            let (task, has_ended) = match known {
-                Some(task) if is_confirmed => (task, true),
-                known => {
-                    let resource = match self.expanded(&path, entry).await {
-                        Ok(Some(resource)) => resource,
-                        // A task can be deleted while the list is read.
-                        Ok(None) => continue,
-                        // Another task may be running.
-                        Err(error @ BmcError::Garbled { .. }) => {
-                            search.gap.get_or_insert(error);
-                            continue;
-                        }
-                        Err(error) => return Err(error),
-                    };
-                    let (task, has_ended) = self.listed_task(&path, &resource);
-                    match known {
-                        Some(known) if has_ended && known == task => is_confirmed = true,
-                        Some(_) => ended.clear(),
-                        None => {}
+            let is_link = !is_expanded(&entry);
+            let (task, has_ended) = match known.pop_if(|one| is_link && one.path == path) {
+                Some(known) => (known.listed.clone(), Some(known)),
+                None => match self.expanded(&path, entry).await {
+                    Ok(Some(resource)) => self.listed_task(&path, &resource),
+                    // A task can be deleted while the list is read.
+                    Ok(None) => continue,
+                    // Another task may be running.
+                    Err(error @ BmcError::Garbled { .. }) => {
+                        search.gap.get_or_insert(error);
+                        continue;
                     }
-                    (task, has_ended)
-                }
+                    Err(error) => return Err(error),
+                },
             };
             search.queued.extend(list.is_queue.then_some(id));
-            if has_ended && is_long && must_read {
-                list.ended.insert(path.path().into(), task.clone());
-            }
+            ended.extend(has_ended.filter(|_| is_link));
             found.splice(first..first, task);
         }
+        ended.reverse();
+        list.remember(ended);
         Ok(())
     }
 
-    /// Returns the task unless it is harmless, and whether it has ended.
-    fn listed_task(&self, path: &Uri, resource: &Value) -> (Option<ListedTask>, bool) {
+    /// Whether the slot of an ended task still has that task.
+    async fn is_unchanged(&mut self, known: Option<&EndedTask>) -> Result<bool, BmcError> {
+        let Some(known) = known else {
+            return Ok(true);
+        };
+        let resource = match self.resource(&known.path).await {
+            Err(BmcError::Garbled { .. }) => return Ok(false),
+            result => result?.unwrap_or_default(),
+        };
+        Ok(self.listed_task(&known.path, &resource).1.as_ref() == Some(known))
+    }
+
+    /// Returns the task unless it is harmless, and what can be remembered if it has ended.
+    fn listed_task(&self, path: &Uri, resource: &Value) -> (Option<ListedTask>, Option<EndedTask>) {
         let Some(task) = task(resource) else {
-            return (None, false);
+            return (None, None);
         };
         let has_ended = !matches!(task.state, TaskState::Running | TaskState::Waiting);
         let counts = task.state != TaskState::Gone && !is_harmless(resource);
-        (
-            counts.then(|| listed(path, resource, self.for_this_bmc(task))),
-            has_ended,
-        )
+        let listed = counts.then(|| listed(path, resource, self.for_this_bmc(task)));
+        let time =
+            decode::text(resource, "StartTime").or_else(|| decode::text(resource, "EndTime"));
+        let ended = time.filter(|_| has_ended).map(|time| EndedTask {
+            path: path.clone(),
+            time,
+            listed: listed.clone(),
+        });
+        (listed, ended)
     }
 
     /// Reads the entries on all pages of a collection; `None` if it is absent.

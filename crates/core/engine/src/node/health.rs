@@ -168,15 +168,18 @@ impl NodeCore {
     /// Returns the known hardware fault that forbids power sync to power the machine on. The start
     /// itself asks the BMC for further ones.
     pub(super) fn start_fault(&self, context: Context<'_>) -> Option<Box<str>> {
-        /// Substrings of the messages with which BMCs log cooling and power faults.
-        const KEYWORDS: [&str; 7] = ["temp", "therm", "fan", "cool", "leak", "power", "volt"];
+        /// Substrings of the messages with which BMCs log faults of cooling, and of power.
+        const COOLING: [&str; 5] = ["temp", "therm", "fan", "cool", "leak"];
+        const POWER: [&str; 2] = ["power", "volt"];
         let recorded = self.record.log_alarm.as_deref();
         // What a user has merely looked at must not change a decision.
         let sensing = self.periodic_sensors();
         let read = sensing.and_then(|sensing| sensing.log.alarm(recorded, context.wall));
-        let alarm = read.as_ref().or(recorded).filter(|alarm| {
+        let has_run_with_fault = safety::health_while_running(&self.record) > Some(Health::Ok);
+        let alarm = sensing.and(read.as_ref().or(recorded)).filter(|alarm| {
             let text = alarm.text.to_lowercase();
-            alarm.is_open && KEYWORDS.iter().any(|word| text.contains(word))
+            let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
+            alarm.is_open && (has(&COOLING) || has(&POWER) && !has_run_with_fault)
         });
         sensing
             .and_then(|_| safety::hazard(&self.record, self.sensors()))

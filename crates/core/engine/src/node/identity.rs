@@ -1,8 +1,9 @@
-//! Learns the UUID of the node's machine. Power sync compares it before each command, because DHCP
-//! can give the address of a BMC to another one.
+//! Learns the UUID of the node's machine. Power sync compares it before it records a new power
+//! state, and before each command, because DHCP can give the address of a BMC to another one.
 
 use super::NodeCore;
 use crate::interface::{CallError, Context, Effect};
+use crate::work::safety;
 use baton_model::command::NodeChange;
 use baton_model::hardware::{PowerDriver, bmc_target};
 use baton_model::level::Feature;
@@ -37,6 +38,19 @@ impl NodeCore {
         }
     }
 
+    /// Reads the UUID after an unexpected power state. The BMC gets one call at a time, so the
+    /// result arrives before that of the confirming read.
+    pub(super) fn check_identity(&mut self, out: &mut Vec<Effect>) {
+        if self.record.identity.is_some() {
+            self.start_side_read(None, Call::ReadSystemUuid, out);
+        }
+    }
+
+    pub(super) fn has_found_other_machine(&self) -> bool {
+        matches!((&self.identity, self.record.identity),
+            (IdentityRead::Found(found), Some(own)) if own != **found)
+    }
+
     pub(super) fn on_identity(&mut self, result: &Result<CallResponse, CallError>) {
         match result {
             Ok(CallResponse::SystemUuid(Some(found))) => {
@@ -60,6 +74,9 @@ impl NodeCore {
                     NodeChange::Edit(NodeEdit::Lift(ProtectionKind::Identity)),
                     store,
                 ]
+            }
+            Some(own) if own != **found && !node.has_other_machine() => {
+                vec![safety::protect_other_machine(**found)]
             }
             Some(_) => {
                 self.identity = IdentityRead::Due;

@@ -10,7 +10,7 @@ use super::suspend::suspends;
 use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, check_request, compat};
 use crate::interface::{CallerId, Context, Effect, LogEvent};
 use crate::pool::Priority;
-use crate::work::{self, NodeView, Rules, Work, WorkEvent, WorkKind, early_end};
+use crate::work::{self, NodeView, Rules, Work, WorkEvent, WorkKind, early_end, safety};
 use baton_model::command::{NodeChange, UserAction};
 use baton_model::compat::texts;
 use baton_model::env::Mono;
@@ -378,12 +378,12 @@ impl NodeCore {
             && (request.is_reboot() || node.power_state != Some(request.target()))
             && self.contact.updates.is_blocking()
         {
-            let text = format!(
-                "The power of node {0} cannot be changed: its BMC runs a task, which may write \
-                 firmware. Wait for its end, or override it with `baton ignore-update {0}`.",
+            let reason = format!(
+                "its BMC runs a task, which may write firmware. Wait for its end, or override it \
+                 with `baton ignore-update {}`",
                 node.id
             );
-            return Err(Refused::new(409, text));
+            return Err(safety::refusal(node, &reason));
         }
         Ok(())
     }

@@ -11,7 +11,7 @@
 //! | tasks | periodically, while one prevents power changes | never |
 //! | hardware faults | after a power state read of a held node | never |
 //! | power state | periodically, while paused work locks a machine that must stay off | never |
-//! | UUID of the machine | after verification, or a power state read that matches the record | without capacity |
+//! | UUID of the machine | after verification, or a power state read | without capacity |
 //! | sensors, event log | in rounds; see `health.rs` | if the response is lost |
 
 use super::health::SensorState;

@@ -203,6 +203,7 @@ impl NodeCore {
         let seen = seen.and_then(PowerState::from_reading);
         if seen.is_some() && seen == self.record.power_state {
             self.confirmed = Some((context.now, context.wall));
+            self.contact.updates.set_booting(false);
         }
         self.due = self.next_due(context);
     }
@@ -227,15 +228,19 @@ impl NodeCore {
                 self.propose_if_unchanged(vec![correction], out);
             }
             Some(recorded) if recorded == actual => self.on_state_matches(context, out),
+            // The state is that of another machine. The protection is stored next.
+            _ if self.has_found_other_machine() => self.due = self.next_due(context),
             Some(recorded) if purpose == ReadPurpose::Confirm(actual) => {
                 self.on_state_differs(context, actual, recorded, out);
             }
             // The core stays idle, so that nothing else has to wait.
             Some(PowerState::On) if self.is_extra_read() && context.settings.force => {
+                self.check_identity(out);
                 let at = context.now + CONFIRM_OFF_AFTER;
                 self.read_again(at, ReadPurpose::Confirm(actual));
             }
             Some(_) => {
+                self.check_identity(out);
                 let at = context.now + CONFIRM_AFTER;
                 self.phase = Phase::Confirming { seen: actual, at };
             }
@@ -416,6 +421,7 @@ impl NodeCore {
     fn recovered(&mut self, context: Context<'_>, actual: PowerState, out: &mut Vec<Effect>) {
         self.confirmed = Some((context.now, context.wall));
         out.push(Effect::Log(LogEvent::Recovered { actual }));
+        self.check_identity(out);
         let mut changes = vec![
             context.power(Some(actual), PowerCause::Recovery),
             NodeChange::LeaveMaintenance(Fault::Power),

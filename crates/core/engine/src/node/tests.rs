@@ -478,10 +478,13 @@ impl World {
         let epoch = self.core.record().epoch;
         assert_eq!(intent.epoch, epoch, "a write of a former tenure");
         assert!(self.now < self.lease_until, "a write without a lease");
-        let write = intent.write.as_ref().expect("a write is announced");
-        assert_eq!((&write.command, &write.session), (&command, session));
         let unfenced = &self.record().unfenced;
-        assert_eq!(*unfenced, None, "a former holder is not fenced");
+        let is_early_stop = unfenced.is_some() && command == OFF && self.core.is_urgent();
+        if !is_early_stop {
+            let write = intent.write.as_ref().expect("a write is announced");
+            assert_eq!((&write.command, &write.session), (&command, session));
+            assert_eq!(*unfenced, None, "a former holder is not fenced");
+        }
         let result = self.command_results.pop_front().unwrap_or(Ok(()));
         if self.obeys
             && result.is_ok()

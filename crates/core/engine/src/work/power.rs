@@ -16,11 +16,10 @@ use baton_model::level::Feature;
 use baton_model::machine::{
     BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading, Sensor,
 };
-use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::edit::Refused;
 use baton_model::node::error_info::{ErrorInfo, ErrorKind};
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::power::{Caller, FAILED, PowerCause, PowerRequest, PowerState};
-use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
@@ -246,10 +245,11 @@ impl WorkKind for Power {
         {
             return Err(parent_in_maintenance(id));
         }
-        if matches!(
+        let is_cleaning = matches!(
             node.provision_state,
             ProvisionState::Cleaning | ProvisionState::CleanWait
-        ) {
+        );
+        if is_cleaning && self.caller != Some(Caller::Emergency) {
             return Err(Refused::in_state(node.id, request, node.provision_state));
         }
         let supported = supported_power_requests(&node.interfaces.power);
@@ -340,12 +340,8 @@ impl WorkKind for Power {
             CallResponse::SystemUuid(Some(found))
                 if view.node.identity.is_some_and(|own| own != *found) =>
             {
-                let reason = format!("the BMC now reports the machine {found}").into();
-                let protect = NodeEdit::Protect((ProtectionKind::Identity, Some(reason)));
-                return Ok(Next::Done(vec![
-                    NodeChange::TargetPower(None),
-                    NodeChange::Edit(protect),
-                ]));
+                let protect = safety::protect_other_machine(*found);
+                return Ok(Next::Done(vec![NodeChange::TargetPower(None), protect]));
             }
             CallResponse::SystemUuid(_) => {
                 return Ok(Next::Run(vec![Action::call(Call::ReadPower)]));

@@ -17,6 +17,7 @@ use baton_model::node::power::{Caller, PowerState};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::{NodeRecord, Onsets, PowerSource};
 use std::fmt::Display;
+use uuid::Uuid;
 
 /// Checks whether the holder of the node's lock is allowed to send this command now.
 pub(super) fn check_command(
@@ -84,7 +85,7 @@ pub(crate) fn hazard(node: &NodeRecord, sensors: &[Sensor]) -> Option<Box<str>> 
 
 /// Returns the recorded health if the machine has run with it. Then its cause is not what has
 /// switched the machine off.
-fn health_while_running(node: &NodeRecord) -> Option<Health> {
+pub(crate) fn health_while_running(node: &NodeRecord) -> Option<Health> {
     let began_before = |source: PowerSource| Onsets::of(node).health < Some(source.at);
     let has_run =
         node.power_state == Some(PowerState::On) || node.power_source.is_some_and(began_before);
@@ -104,6 +105,12 @@ pub(crate) fn protect_leaking(context: Context<'_>, leak: Box<str>) -> Option<No
     context
         .has(Feature::Protections)
         .then_some(NodeChange::Edit(edit))
+}
+
+/// Returns the change for a node whose BMC reports the UUID of another machine.
+pub(crate) fn protect_other_machine(found: Uuid) -> NodeChange {
+    let reason = format!("the BMC now reports the machine {found}").into();
+    NodeChange::Edit(NodeEdit::Protect((ProtectionKind::Identity, Some(reason))))
 }
 
 /// Whether `Call::ReadFaults` can find anything. `health` is that of the last power state read,
@@ -150,7 +157,7 @@ pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Re
     {
         return Err(refusal(node, reason));
     }
-    if caller.is_some_and(|caller| caller.is_operator() && caller != Caller::Program) {
+    if caller.is_some_and(Caller::is_operator) {
         return Ok(());
     }
     if node.unfinished.job {
@@ -169,7 +176,7 @@ pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Re
     Ok(())
 }
 
-fn refusal(node: &NodeRecord, reason: &str) -> Refused {
+pub(crate) fn refusal(node: &NodeRecord, reason: &str) -> Refused {
     let text = format!("The power of node {} cannot be changed: {reason}.", node.id);
     Refused::new(409, text)
 }

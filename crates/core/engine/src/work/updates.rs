@@ -3,7 +3,7 @@
 
 use crate::interface::Context;
 use baton_model::env::Mono;
-use baton_model::machine::ListedTask;
+use baton_model::machine::{ListedTask, TaskState};
 use std::time::Duration;
 
 /// How often the tasks are read while one runs and no work waits for it. Updates take minutes.
@@ -21,13 +21,19 @@ struct Update {
 pub(crate) struct Updates {
     running: Box<[Update]>,
     refresh_at: Mono,
+    /// Whether a job that waits for a boot counts as running.
+    is_booting: bool,
 }
 
 impl Updates {
     /// Takes the result of a read. If the lists were unreadable, the known tasks still count.
     pub(crate) fn observe(&mut self, context: Context<'_>, listed: Option<&[ListedTask]>) {
         if let Some(listed) = listed {
-            let running = listed.iter().filter(|one| one.is_running());
+            let awaits_boot =
+                |one: &ListedTask| one.task.state == TaskState::Waiting && one.task.wants_restart;
+            let running = listed.iter();
+            let running =
+                running.filter(|one| one.is_running() || self.is_booting && awaits_boot(one));
             let running = running.map(|one| {
                 let mut known = self.running.iter();
                 let known = known.find(|known| known.listed.fingerprint == one.fingerprint);
@@ -45,6 +51,15 @@ impl Updates {
                 .take_if(|since| context.now.since(*since) >= timeout);
         }
         self.refresh_at = context.now + REFRESH_INTERVAL;
+    }
+
+    /// Sets whether somebody else has started the machine. That boot executes the scheduled jobs,
+    /// although Dell shows them as waiting until the end of the self-test.
+    pub(crate) fn set_booting(&mut self, is_booting: bool) {
+        if std::mem::replace(&mut self.is_booting, is_booting) && !is_booting {
+            let all = std::mem::take(&mut self.running).into_iter();
+            self.running = all.filter(|one| one.listed.is_running()).collect();
+        }
     }
 
     /// Whether a task prevents power changes.

@@ -8,7 +8,7 @@ pub use summary::pattern;
 
 use crate::backend::Backend;
 use crate::kind::Failure;
-use crate::runner::{BACKLOG_MAX, Origin, Runner};
+use crate::runner::{BACKLOG_MAX, Origin, Runner, send_progress};
 use baton_admin_types::{BulkLine, MachineResult};
 use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
@@ -127,6 +127,11 @@ impl<T> Operation<T> {
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
         self.lines.is_closed()
+    }
+
+    /// Sends the client a line about one machine.
+    pub fn report(&self, node: &NodeRecord, text: &str) {
+        send_progress(&self.lines, node.label(), text);
     }
 
     /// Fails all machines for one cause.

@@ -52,9 +52,6 @@ const OF_IMAGE: [&str; 7] = [
 
 const NO_PORT: &str = "it has no port: add its MAC address or run `baton enroll` again, and check that no other node is the same machine";
 
-const NEEDS_PXE_SERVER: &str =
-    "warning: unless your own PXE server boots it, correct its deploy_kernel and deploy_ramdisk";
-
 const CHANGED: &str = "somebody else has changed the node meanwhile";
 
 /// The kind.
@@ -64,8 +61,6 @@ pub struct Deploy {
     info: Map<String, Value>,
     provided: Provided,
     is_dry_run: bool,
-    /// The nodes that boot only if a PXE server of the site has their files.
-    doubtful: Unbootable,
 }
 
 /// Checks a request.
@@ -196,9 +191,6 @@ impl Kind for Deploy {
         fit::check(facts, node, &stored_inventory(view.state, node.id))?;
         let network = Network::of(view.state, node)?;
         let warning = fit::warning(facts, node).or(first_boot::warning(&network, &self.wanted));
-        let warning = cause_of(&self.doubtful, node)
-            .map(|cause| format!("{NEEDS_PXE_SERVER}: {cause}"))
-            .or_else(|| warning.map(str::to_owned));
         let drive = first_boot::config_drive(node, network, &self.wanted)?;
         // After `Busy`, a node that has failed or is not verified would get no further attempt.
         if let (None, false, Some(warning)) = (
@@ -206,7 +198,7 @@ impl Kind for Deploy {
             next == Verifying || node.provision_state.is_failed(),
             warning,
         ) {
-            return Ok(Step::Report(warning, Stage::Deploy(Busy)));
+            return Ok(Step::Report(warning.to_owned(), Stage::Deploy(Busy)));
         }
         let mut arguments = Map::from_iter([("configdrive".to_owned(), drive)]);
         if self.wanted.raid {
@@ -240,14 +232,7 @@ impl Deploy {
             wanted,
             provided,
             is_dry_run,
-            doubtful: Unbootable::new(),
         }
-    }
-
-    /// Warns about the nodes whose boot files a conductor could not get.
-    #[must_use]
-    pub fn with_warnings(self, doubtful: Unbootable) -> Self {
-        Self { doubtful, ..self }
     }
 
     fn is_set_in(&self, node: &NodeRecord) -> bool {

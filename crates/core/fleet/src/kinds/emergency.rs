@@ -11,7 +11,6 @@ use crate::runner::Runner;
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::emergency::obstacle;
-use baton_model::node::intent::IntentKind;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
@@ -40,10 +39,9 @@ pub(super) async fn run(runner: &Runner, node: NodeId, kind: impl Kind) -> Resul
 /// firmware job can begin at any moment, so this holds only for one revision of the record.
 #[must_use]
 pub fn may_break(node: &NodeRecord) -> bool {
-    let is_off = |kind: &IntentKind| matches!(kind, IntentKind::Power { request, .. } if *request == PowerRequest::Off);
     node.intent
         .as_ref()
-        .is_some_and(|intent| !is_off(&intent.kind))
+        .is_some_and(|intent| !intent.kind.is_hard_power_off())
         && obstacle(node).is_none()
 }
 

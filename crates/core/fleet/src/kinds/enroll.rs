@@ -8,6 +8,7 @@ mod matching;
 mod plan;
 mod ports;
 mod row;
+mod trial;
 
 pub use login::{Detector, Trust};
 pub use matching::{Entry, entries};
@@ -34,6 +35,7 @@ use row::Wanted;
 use serde_json::json;
 use std::collections::BTreeSet;
 use tokio::sync::Semaphore;
+use trial::{Trials, Verification};
 
 /// Maximum number of machines that one run has booted for an inspection: the default of the other
 /// operations.
@@ -48,39 +50,32 @@ const TRY_IPMI: &str = "to use IPMI instead, give the row the protocol `ipmi`";
 impl Planner {
     /// Enrolls all rows.
     pub async fn run(self, operation: Operation<Entry>) {
-        let boots = Semaphore::new(BOOTS_MAX);
+        let (boots, trials) = (Semaphore::new(BOOTS_MAX), Trials::default());
         operation
-            .run_each(|entry, runner| self.enroll(entry, runner, &boots))
+            .run_each(|entry, runner| self.enroll(entry, runner, &boots, &trials))
             .await;
     }
 
-    async fn enroll(&self, entry: Entry, runner: Runner, boots: &Semaphore) -> Result<(), Failure> {
+    async fn enroll(
+        &self,
+        entry: Entry,
+        runner: Runner,
+        boots: &Semaphore,
+        trials: &Trials,
+    ) -> Result<(), Failure> {
         if let Some(node) = self.node(&entry).filter(|node| is_enrolling(node)) {
             runner.run(node.id, &Resume).await?;
         }
         let mut found = Found::default();
         let plan = self.plan(&entry, &mut found).await?;
-        let wanted = entry.wanted?;
+        let (before, wanted) = (self.node(&entry), entry.wanted?);
         if let Some(sha256) = &plan.login.unaccepted {
             let text = "no known CA has issued the certificate of the BMC";
             return Err(format!("{text}; accept it with `--trust {sha256}`").into());
         }
-        let node = match plan.node.clone() {
-            Node::Existing(node) => node,
-            // Names are unique, so a retry creates no node twice.
-            Node::New(body) => match runner
-                .request(NodeId::default(), Request::Create(body), Retries::RESTART)
-                .await?
-            {
-                Response::Created(node) => node,
-                _ => return Err("the API has not named the new node".into()),
-            },
-        };
-        if let Some(warning) = &found.warning {
-            runner.report(warning);
-        }
         let has_new_hardware = plan.has_new_hardware;
-        runner.run(node, &Verify(self, plan)).await?;
+        let verify = self.verify(&runner, plan, found.warning);
+        let node = trials.run(&wanted, before.as_deref(), verify).await?;
         let is_check_due = ports::is_check_due(&*runner.record(node)?);
         self.identify(&runner, node, has_new_hardware || is_check_due)
             .await?;
@@ -109,6 +104,32 @@ impl Planner {
             return runner.run(node, &Inspect::new(self)).await;
         }
         result
+    }
+
+    /// Creates or edits the node, and has it log in to its BMC.
+    async fn verify(
+        &self,
+        runner: &Runner,
+        plan: Plan,
+        warning: Option<String>,
+    ) -> Result<Verification, Failure> {
+        let node = match plan.node.clone() {
+            Node::Existing(node) => node,
+            // Names are unique, so a retry creates no node twice.
+            Node::New(body) => match runner
+                .request(NodeId::default(), Request::Create(body), Retries::RESTART)
+                .await?
+            {
+                Response::Created(node) => node,
+                _ => return Err("the API has not named the new node".into()),
+            },
+        };
+        if let Some(warning) = &warning {
+            runner.report(warning);
+        }
+        let result = runner.run(node, &Verify(self, plan)).await;
+        let node = runner.record(node)?;
+        Ok(Verification { node, result })
     }
 
     /// Stores or compares the UUID of the machine, if its BMC tells one.

@@ -144,6 +144,17 @@ impl Entry<'_> {
             let serial = serial.saturating_add(rows.len() as u64);
             rows.extend(history::log_alarm(old, new, host, self.at, serial));
         }
+        self.put_history(new.id, rows);
+    }
+
+    pub(super) fn write_warnings(&mut self, node: &NodeRecord, host: &str, texts: &[Box<str>]) {
+        for text in texts {
+            let row = history::warning(node, host, self.at, self.next_serial(), text);
+            self.put_history(node.id, vec![row]);
+        }
+    }
+
+    fn put_history(&mut self, node: NodeId, rows: Vec<Object>) {
         if rows.is_empty() {
             return;
         }
@@ -151,7 +162,7 @@ impl Entry<'_> {
             self.made = self.made.saturating_add(1);
             self.put_object(row);
         }
-        self.trim_history(new.id, false);
+        self.trim_history(node, false);
     }
 
     /// Runs `change` and, if it succeeds, adds `action` to the history, before the rows that

@@ -1,9 +1,9 @@
 //! How log entries change the protections of a node, from feature level 5 on.
 
 use super::Entry;
-use crate::compat::texts;
+use crate::compat::{self, texts};
 use crate::level::Feature;
-use crate::node::edit::{NodeEdit, clip};
+use crate::node::edit::NodeEdit;
 use crate::node::held::HoldReason;
 use crate::node::intent::IntentKind;
 use crate::node::power::{Caller, PowerState};
@@ -56,17 +56,16 @@ pub(super) fn enter_maintenance(record: &mut NodeRecord, fault: Fault, reason: &
         if !record.maintenance || fault != Fault::Power && !has_fault() {
             record.protect(Kind::Fault(fault), Some(reason));
         }
-    } else if !record.maintenance {
-        (record.maintenance, record.fault) = (true, Some(fault));
-        record.maintenance_reason = Some(clip(reason));
+    } else {
+        compat::protections::enter_maintenance(record, fault, reason);
     }
 }
 
 pub(super) fn leave_maintenance(record: &mut NodeRecord, fault: Fault) {
     if is_migrated(record) {
         record.lift(|kind| kind == Kind::Fault(fault));
-    } else if record.maintenance && record.fault == Some(fault) {
-        (record.maintenance, record.maintenance_reason, record.fault) = (false, None, None);
+    } else {
+        compat::protections::leave_maintenance(record, fault);
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::texts;
 use crate::ids::{IntentId, WallMs};
-use crate::node::edit::NodeEdit;
+use crate::node::edit::{NodeEdit, clip};
 use crate::node::held::HoldReason;
 use crate::node::protection::{Protection, ProtectionKind};
 use crate::node::record::{Fault, NodeRecord};
@@ -41,6 +41,19 @@ pub(crate) fn of_former_fields(node: &NodeRecord) -> Vec<Protection> {
         all.push(protection(ProtectionKind::Qualification, None));
     }
     all
+}
+
+pub(crate) fn enter_maintenance(node: &mut NodeRecord, fault: Fault, reason: &str) {
+    if !node.maintenance {
+        (node.maintenance, node.fault) = (true, Some(fault));
+        node.maintenance_reason = Some(clip(reason));
+    }
+}
+
+pub(crate) fn leave_maintenance(node: &mut NodeRecord, fault: Fault) {
+    if node.maintenance && node.fault == Some(fault) {
+        (node.maintenance, node.maintenance_reason, node.fault) = (false, None, None);
+    }
 }
 
 /// Returns the edit that comes closest to `edit` below feature level 5; `None` if there is none.

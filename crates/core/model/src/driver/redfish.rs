@@ -81,6 +81,15 @@ pub struct RedfishTarget {
     pub system_uuid: Option<uuid::Uuid>,
 }
 
+impl RedfishTarget {
+    /// Whether one BMC session can serve both targets, as it does for the systems of a chassis.
+    #[must_use]
+    pub fn shares_session_with(&self, other: &Self) -> bool {
+        (&self.origin, &self.root, &self.username, &self.password)
+            == (&other.origin, &other.root, &other.username, &other.password)
+    }
+}
+
 /// The `driver_info` key of the machine's UUID.
 pub const SYSTEM_UUID_KEY: &str = "redfish_system_uuid";
 

@@ -74,7 +74,11 @@ impl NodeRecord {
         let decides = |held: &Held| match work {
             IntentKind::Power {
                 request, caller, ..
-            } => caller.is_some_and(Caller::is_operator) && request.target() != held.expected,
+            } => {
+                // Nova only follows the recorded state, but Metal3 has one of its own.
+                let decides = |caller: Caller| caller.is_operator() || caller == Caller::Program;
+                caller.is_some_and(decides) && request.target() != held.expected
+            }
             IntentKind::Provision { .. } => true,
             IntentKind::Command(_) | IntentKind::Connect(_) | IntentKind::Password(_) => false,
         };

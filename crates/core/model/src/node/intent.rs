@@ -132,6 +132,18 @@ pub enum Rewiring {
 }
 
 impl IntentKind {
+    /// Whether the work cuts the power, in an emergency or not.
+    #[must_use]
+    pub const fn is_hard_power_off(&self) -> bool {
+        matches!(
+            self,
+            Self::Power {
+                request: PowerRequest::Off,
+                ..
+            }
+        )
+    }
+
     /// Ironic's purpose string of the lock.
     #[must_use]
     pub const fn purpose(&self) -> &'static str {

@@ -189,10 +189,10 @@ pub enum Caller {
 }
 
 impl Caller {
-    /// Whether a person or a tool other than Nova has made the request, in an emergency or not.
+    /// Whether an operator has made the request, in an emergency or not.
     #[must_use]
     pub const fn is_operator(self) -> bool {
-        !matches!(self, Self::Compute | Self::Relative)
+        matches!(self, Self::Operator | Self::Fleet | Self::Emergency)
     }
 }
 

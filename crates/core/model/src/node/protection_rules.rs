@@ -41,7 +41,10 @@ impl NodeRecord {
     #[must_use]
     pub fn must_stay_off(&self) -> bool {
         let kinds = [ProtectionKind::Lockout, ProtectionKind::Fence];
-        kinds.into_iter().any(|kind| self.is_protected_by(kind)) && !self.has_other_machine()
+        self.protections()
+            .iter()
+            .any(|one| kinds.contains(&one.kind))
+            && !self.has_other_machine()
     }
 
     /// Adds a protection, or replaces the one of this kind.

@@ -231,6 +231,16 @@ pub(crate) fn log_alarm(
     })
 }
 
+pub(crate) fn warning(
+    node: &NodeRecord,
+    host: &str,
+    at: WallMs,
+    serial: u64,
+    text: &str,
+) -> Object {
+    row(node, node, host, at, serial, "WARNING", text)
+}
+
 fn row(
     old: &NodeRecord,
     new: &NodeRecord,

@@ -18,7 +18,7 @@ pub type PowerOffResult = Result<Option<String>, String>;
 
 /// Switches machines off without the cluster. Implemented by `baton-actors`.
 pub trait LocalPowerOff: Send + Sync {
-    /// How long no majority must have responded before [`Self::start`] is called.
+    /// How much longer no majority must respond before [`Self::start`] is called.
     fn majority_timeout(&self) -> Duration;
 
     /// Starts to switch these nodes of `records` off, and returns the result of each, in order. The

@@ -426,9 +426,9 @@ pub fn compatibility() -> String {
          Microversions 1.{MIN} to 1.{MAX} are negotiated. This page is generated from the route table in \
              `crates/interfaces/api/src/v1/routes.rs`. After a change, run `UPDATE_DOCS=1 cargo nextest run -p baton-api compatibility`.\n\n\
          - **full**: as Ironic does it, for every version.\n\
-         - **partly**: as Ironic does it, but for what is said.\n\
+         - **partly**: as Ironic does it, with the difference that the row names.\n\
          - **own**: an addition of baton; Ironic does not have it.\n\n\
-         As in Ironic 39, no driver has vendor methods of its own, so calling one gives 400. Nodes have them.\n\n\
+         As in Ironic 39, no driver has vendor methods of its own, so a call of a driver's vendor method gives 400. Nodes have vendor methods.\n\n\
          With `?dry_run=true`, an addition of baton, a `POST` that creates a record other than an allocation only validates its body, and returns 204.\n\n",
     );
     // Writing to a string cannot fail.

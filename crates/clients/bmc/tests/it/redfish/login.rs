@@ -9,8 +9,10 @@ use baton_bmc::client::BmcClient;
 use baton_bmc::read_only::ReadOnly;
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
+use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction, PowerRead, PowerReading,
+    BmcCommand, BmcError, BmcSession, Call, CallResponse, ErrorClass, PowerAction, PowerRead,
+    PowerReading,
 };
 use baton_model::port::machine::Machines as _;
 use serde_json::json;
@@ -613,6 +615,106 @@ async fn a_401_for_a_resource_is_no_refused_login_and_does_not_fill_the_session_
         assert!(matches!(error, Some(BmcError::Garbled { .. })), "{error:?}");
     }
     assert_eq!(bmc.state().sessions.len(), 1);
+}
+
+#[tokio::test]
+async fn with_basic_authentication_a_401_is_a_refused_login_only_if_the_system_gives_it_too() {
+    let bmc = FakeBmc::new();
+    let (server, denied) = denying_a_resource(&bmc).await;
+    let basic = json!({"redfish_auth_type": "basic"});
+    let (client, target) = (client(), target(&server.origin, basic));
+    assert!(client.power_state(&target, BUDGET).await.is_ok());
+    let error = client.call_once(&target, denied.clone()).await.err();
+    assert!(matches!(error, Some(BmcError::Garbled { .. })), "{error:?}");
+    bmc.state().password = "another".into();
+    let error = client.call_once(&target, denied).await.err();
+    assert!(matches!(error, Some(BmcError::Refused { .. })), "{error:?}");
+}
+
+/// Returns a BMC with four systems, and their targets.
+async fn chassis(bmc: &FakeBmc) -> (Server, [Arc<RedfishTarget>; 4]) {
+    let handler = bmc.handler();
+    let server = Server::plain(move |seen| {
+        let mut seen = seen.clone();
+        if seen.path.starts_with("/redfish/v1/Systems/") {
+            seen.path = "/redfish/v1/Systems/1".into();
+        }
+        handler(&seen)
+    })
+    .await;
+    let system = |id| json!({"redfish_system_id": format!("/redfish/v1/Systems/{id}")});
+    let targets = [1, 2, 3, 4].map(|id| target(&server.origin, system(id)));
+    (server, targets)
+}
+
+#[tokio::test]
+async fn the_systems_of_a_bmc_share_a_session_until_the_last_one_is_forgotten() {
+    let (bmc, client) = (FakeBmc::new(), client());
+    let (_server, targets) = chassis(&bmc).await;
+    for logins in [1, 2] {
+        bmc.state().sessions.clear();
+        for target in &targets {
+            assert!(client.power_state(target, BUDGET).await.is_ok());
+        }
+        assert_eq!(bmc.state().sessions_made, logins);
+    }
+    for (left, target) in (0..4).rev().zip(&targets) {
+        client.forget(target).await;
+        assert_eq!(bmc.state().sessions.len(), left.min(1));
+    }
+}
+
+#[tokio::test]
+async fn the_session_of_another_system_proves_no_password() {
+    let (bmc, client) = (FakeBmc::new(), client());
+    let (_server, [first, second, third, _]) = chassis(&bmc).await;
+    assert!(client.power_state(&first, BUDGET).await.is_ok());
+    let mut wrong = RedfishTarget::clone(&second);
+    wrong.password = baton_model::secret::Secret::new("wrong".into());
+    let error = client.power_state(&Arc::new(wrong), BUDGET).await.err();
+    assert!(matches!(error, Some(BmcError::Refused { .. })), "{error:?}");
+    bmc.state().password = "another".into();
+    let error = client.call_once(&third, Call::LogIn).await.err();
+    assert!(matches!(error, Some(BmcError::Refused { .. })), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_read_only_client_logs_in_once_for_all_systems_of_a_bmc() {
+    let (bmc, client) = (FakeBmc::new(), read_only_client());
+    let (_server, targets) = chassis(&bmc).await;
+    for target in targets.iter().cycle().take(8) {
+        let target = BmcTarget::Redfish(Arc::clone(target));
+        assert!(client.call(&target, &Call::ReadPower, BUDGET).await.is_ok());
+    }
+    client.close(BUDGET).await;
+    let state = bmc.state();
+    assert_eq!((state.sessions_made, state.sessions.len()), (1, 0));
+}
+
+#[tokio::test]
+async fn a_missing_system_is_a_passing_fault_of_a_bmc_that_has_had_it() {
+    for info in [
+        json!({}),
+        json!({"redfish_system_id": "/redfish/v1/Systems/1"}),
+    ] {
+        let bmc = FakeBmc::new();
+        let server = Server::plain(bmc.handler()).await;
+        let (client, target) = (client(), target(&server.origin, info));
+        let path = bmc.state().system_path;
+        for expected in [ErrorClass::NeedsOperator, ErrorClass::Transient] {
+            bmc.state().system_path = "/none";
+            bmc.state().members.clear();
+            let error = client.power_state(&target, BUDGET).await.err();
+            assert_eq!(
+                error.as_ref().map(BmcError::class),
+                Some(expected),
+                "{error:?}"
+            );
+            bmc.state().system_path = path;
+            bmc.state().members.push(path);
+            assert!(client.power_state(&target, BUDGET).await.is_ok());
+        }
+    }
 }
 
 #[tokio::test]

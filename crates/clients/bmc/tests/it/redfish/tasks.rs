@@ -186,47 +186,62 @@ async fn a_running_task_is_found_at_the_end_of_a_long_list() {
 }
 
 #[tokio::test]
-async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_ids() {
+async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
     use std::sync::{Arc, Mutex};
     let bmc = FakeBmc::new();
     let (handler, system) = (bmc.handler(), bmc.state().system_path);
-    // The start time of all tasks, and the number of the one that runs.
-    let tasks = Arc::new(Mutex::new((100, "2020", None)));
+    let tasks = Arc::new(Mutex::new(Vec::<Value>::new()));
     let shown = tasks.clone();
     let server = Server::plain(move |seen| {
-        let (count, start, running) = *shown.lock().expect("no panic");
-        let number = seen.path.strip_prefix("/Tasks/").and_then(|id| id.parse::<u32>().ok());
-        json_response(&match &*seen.path {
-            "/redfish/v1/" | "/redfish/v1" => json!({"Systems": link("/systems"), "Tasks": link("/TaskService")}),
-            "/systems" => members(&[system]),
-            "/TaskService" => json!({"Tasks": link("/Tasks")}),
-            "/Tasks" => json!({"Members": Vec::from_iter((0..count).map(|id| link(&format!("/Tasks/{id}"))))}),
-            _ if number.is_some() => {
-                let state = if number == running { "Running" } else { "Completed" };
-                json!({"TaskState": state, "StartTime": start})
-            }
-            path if path == system => json!({"PowerState": "On"}),
+        let tasks = shown.lock().expect("no panic");
+        let number = seen.path.strip_prefix("/Tasks/").and_then(|id| id.parse::<usize>().ok());
+        json_response(&match (&*seen.path, number) {
+            ("/redfish/v1/" | "/redfish/v1", _) => json!({"Systems": link("/systems"), "Tasks": link("/TaskService"), "JobService": link("/JobService")}),
+            ("/systems", _) => members(&[system]),
+            ("/TaskService", _) => json!({"Tasks": link("/Tasks")}),
+            // The BMC does not serve this list.
+            ("/JobService", _) => json!({"Jobs": link("/Jobs")}),
+            ("/Tasks", _) => json!({"Members": Vec::from_iter((0..tasks.len()).map(|id| link(&format!("/Tasks/{id}"))))}),
+            (_, Some(number)) => tasks[number].clone(),
+            (path, _) if path == system => json!({"PowerState": "On"}),
             _ => return handler(seen),
         })
     })
     .await;
     let (client, target) = (client(), target(&server.origin, json!({})));
-    let read = async |now| {
-        *tasks.lock().expect("no panic") = now;
+    // Returns the numbers of running tasks, and of requests for single tasks.
+    let read = async |now: &[Value]| {
+        *tasks.lock().expect("no panic") = now.to_vec();
         let Ok(CallResponse::Tasks(Some(all))) = client.call_once(&target, Call::ReadTasks).await
         else {
             panic!("no tasks");
         };
+        assert_eq!(all.len(), now.len());
         let running = all.iter().filter(|one| one.is_running()).count();
-        (all.len(), running, server.take_requests().len())
+        (
+            running,
+            server.take_requests().len() - ["/Tasks", "/Jobs"].len(),
+        )
     };
-    read((100, "2020", None)).await;
-    assert_eq!(read((100, "2020", None)).await, (100, 0, 2));
-    assert_eq!(read((101, "2020", Some(100))).await, (101, 1, 3));
-    assert_eq!(read((101, "2021", Some(5))).await, (101, 1, 102));
-    // A short list is read whole.
-    read((20, "2021", None)).await;
-    assert_eq!(read((20, "2021", Some(5))).await, (20, 1, 21));
+    let task =
+        |state: &str, year: usize| json!({"TaskState": state, "StartTime": year.to_string()});
+    let old = Vec::from_iter((2000..2100).map(|year| task("Completed", year)));
+    for (slot, expected) in [(100, (1, 3)), (99, (1, 101)), (0, (1, 102))] {
+        read(&old).await;
+        assert_eq!(read(&old).await, (0, 2));
+        let mut now = old.clone();
+        now.splice(slot..100.min(slot + 1), [task("Running", 2100)]);
+        assert_eq!(read(&now).await, expected, "{slot}");
+    }
+    // In these lists, any slot can be the next one.
+    let mut wrapped = old.clone();
+    wrapped.rotate_right(50);
+    let timeless = vec![json!({"TaskState": "Completed"}); 100];
+    for mut list in [wrapped, timeless, old[..20].to_vec()] {
+        read(&list).await;
+        list[10] = task("Running", 2100);
+        assert_eq!(read(&list).await, (1, list.len()));
+    }
 }
 
 #[tokio::test]

@@ -59,6 +59,28 @@ fn a_look_at_the_sensors_changes_no_decision() {
 }
 
 #[test]
+fn a_logged_fault_counts_only_with_periodic_reads_and_unless_the_machine_has_run_with_it() {
+    for (text, is_periodic, health, is_started) in [
+        ("Fan 1 has failed", false, Health::Ok, true),
+        ("Fan 1 has failed", true, Health::Warning, false),
+        ("Power supply 2 has failed", true, Health::Ok, false),
+        ("Power supply 2 has failed", true, Health::Warning, true),
+    ] {
+        let mut world = running_with_redfish();
+        world.settings.sensor_interval = is_periodic.then_some(SECOND * 60);
+        world.hardware.health = Some(health);
+        world.advance(SECOND * 200);
+        world.hardware.logs(text, Some(WallMs(world.now.0)));
+        super::health::view_sensors(&mut world);
+        world.advance(SECOND * 400);
+        assert!(world.record().log_alarm.is_some(), "{text}");
+        world.is_switched_off();
+        world.advance(SECOND * 600);
+        assert_eq!(world.commands == [ON], is_started, "{text} {is_periodic}");
+    }
+}
+
+#[test]
 fn a_leak_outlasts_a_takeover_and_keeps_the_machine_off_until_it_is_dry_and_resumed() {
     for others in [0, 5] {
         let mut world = running_with_redfish();

@@ -9,7 +9,10 @@ const OTHER: Option<Uuid> = Some(Uuid::from_u128(2));
 
 /// Returns a node that is off, and whose address now leads to a running machine with this UUID.
 fn moved(uuid: Option<Uuid>, is_fenced: bool) -> World {
-    let mut world = running();
+    moved_in(running(), uuid, is_fenced)
+}
+
+fn moved_in(mut world: World, uuid: Option<Uuid>, is_fenced: bool) -> World {
     world.commit(Command::RaiseLevel(5));
     world.hardware.uuid = OWN;
     world.power(1, PowerRequest::Off);
@@ -62,5 +65,16 @@ fn a_new_mainboard_obeys_requests_and_is_accepted_by_an_operator_or_with_a_new_a
             (world.record().protections().len(), world.record().identity),
             (0, OTHER)
         );
+    }
+}
+
+#[test]
+fn the_power_state_of_another_machine_is_not_recorded() {
+    for (uuid, recorded) in [(OWN, PowerState::On), (OTHER, PowerState::Off)] {
+        let mut world = running();
+        world.settings.force = false;
+        let world = moved_in(world, uuid, false);
+        assert_eq!(world.record().power_state, Some(recorded));
+        assert_eq!(world.record().is_protected_by(Identity), uuid == OTHER);
     }
 }

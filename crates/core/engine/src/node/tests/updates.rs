@@ -74,8 +74,11 @@ fn a_staged_job_and_a_missing_or_broken_list_block_nothing() {
     assert!(obeys(&mut paused, PowerRequest::Off));
     for error in [None, Some(declined()), dead().err()] {
         let (mut world, has_failed) = (running_with_redfish(), error.is_some());
+        world.commit(Command::RaiseLevel(5));
         world.read_error = error;
         assert!(obeys(&mut world, PowerRequest::Off));
+        let history = format!("{:?}", world.history());
+        assert_eq!(history.contains("Could not check"), has_failed, "{history}");
         let timeline = format!("{:?}", world.core.timeline.entries());
         assert_eq!(
             timeline.contains("could not check for updates"),
@@ -193,4 +196,27 @@ fn nova_is_refused_while_a_known_task_would_make_its_request_fail() {
     world.lists(&[(7, Done)]);
     world.advance(SECOND * 40);
     assert_eq!(world.nova_requests(PowerRequest::Reboot), 202);
+}
+
+#[test]
+fn power_sync_does_not_cut_the_boot_that_executes_a_scheduled_job() {
+    for goes_off in [false, true] {
+        let mut world = with_task(Waiting);
+        world.listed_tasks.as_mut().unwrap()[0].task.wants_restart = true;
+        assert!(obeys(&mut world, PowerRequest::Off));
+        world.commands.clear();
+        world.bmc = Ok(PowerReading::On);
+        world.advance(SECOND * 600);
+        assert_eq!(world.commands, []);
+        if goes_off {
+            // The job is still scheduled, and needs another boot.
+            world.bmc = Ok(PowerReading::Off);
+            world.advance(SECOND * 160);
+            assert_eq!(world.nova_requests(PowerRequest::On), 202);
+        } else {
+            world.lists(&[(7, Done)]);
+        }
+        world.advance(SECOND * 160);
+        assert_eq!(world.commands, [if goes_off { ON } else { OFF }]);
+    }
 }

@@ -65,3 +65,39 @@ fn only_an_emergency_uses_the_login_in_reserve() {
         assert_eq!(world.record().login_reason > reason, is_emergency);
     }
 }
+
+#[test]
+fn without_sessions_an_emergency_switches_at_once_and_undoes_a_late_start() {
+    for arrives_late in [false, true] {
+        let mut world = running_with_redfish();
+        world.session = BmcSession::Unbound;
+        world.power(1, PowerRequest::Off);
+        world.advance(SECOND * 5);
+        world.obeys = false;
+        world.power(2, PowerRequest::On);
+        world.advance(SECOND);
+        world.break_lock();
+        (world.obeys, world.bmc) = (true, Ok(PowerReading::On));
+        world.commands.clear();
+        world.request(3, EMERGENCY);
+        world.advance(SECOND);
+        assert_eq!(world.commands, [OFF]);
+        world.advance(SECOND * 10);
+        assert!(world.record().is_locked(), "the power-on can still arrive");
+        if arrives_late {
+            world.bmc = Ok(PowerReading::On);
+        }
+        world.advance(ON.limit() + SECOND * 20);
+        assert_eq!(world.commands.len(), 1 + usize::from(arrives_late));
+        let node = world.record();
+        assert_eq!(
+            (
+                node.power_state,
+                node.is_locked(),
+                &node.unfenced,
+                world.error()
+            ),
+            (Some(PowerState::Off), false, &None, None)
+        );
+    }
+}

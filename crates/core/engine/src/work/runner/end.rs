@@ -7,13 +7,26 @@ use crate::work::Action;
 use crate::work::early_end::{Cause, end_early};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
+use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse};
 use baton_model::node::cleanup;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerState};
 
+/// The maximum number of warnings of one piece of work in the history. There are two kinds, and a
+/// deployment can repeat each with other words.
+const WARNINGS_MAX: usize = 4;
+
 impl Work {
+    /// Keeps a warning for the node's history.
+    pub(super) fn warn(&mut self, text: String) {
+        let text = text.into();
+        if self.warnings.len() < WARNINGS_MAX && !self.warnings.contains(&text) {
+            self.warnings.push(text);
+        }
+    }
+
     /// Proposes the Raft log entry that releases the lock, with `changes` included.
     pub(super) fn close(
         &mut self,
@@ -22,6 +35,9 @@ impl Work {
     ) -> Transition {
         changes.extend(ctx.contact.fenced_change(ctx.node));
         changes.push(NodeChange::CloseIntent(self.intent));
+        if ctx.context.has(Feature::Protections) {
+            changes.extend(self.warnings.drain(..).map(NodeChange::Warning));
+        }
         if let Some(intent) = &ctx.node.intent
             && matches!(intent.kind, IntentKind::Provision { .. })
         {

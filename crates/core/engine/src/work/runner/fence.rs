@@ -10,7 +10,7 @@ use super::{Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcError, BmcSession, Call, ErrorClass};
+use baton_model::machine::{BmcError, BmcSession, Call, ErrorClass, PowerReading};
 use std::time::Duration;
 
 /// Added to the command's own [limit](baton_model::machine::BmcCommand::limit), to cover clock
@@ -30,6 +30,20 @@ pub(super) enum Fencing {
     Retry { at: Mono, deadline: Mono },
     /// The BMC session cannot be ended, so the new holder waits for the deadline.
     Waiting { deadline: Mono },
+}
+
+/// An emergency power-off does not wait for the time limit of the previous holder's command. Its
+/// own command cannot be announced yet, but the record still demands the same wait of the next
+/// holder. If the previous command can start the machine, the work waits afterwards, and then
+/// checks the machine again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum EarlyStop {
+    No,
+    /// The machine is being switched off. Fencing would be complete at `deadline`.
+    Running {
+        deadline: Mono,
+    },
+    Done,
 }
 
 impl Fencing {
@@ -86,8 +100,34 @@ impl Work {
             }
             other => other,
         };
+        self.continue_fencing(next, ctx)
+    }
+
+    fn continue_fencing(&mut self, next: Fencing, ctx: &mut WorkContext<'_>) -> Transition {
+        if let Fencing::Waiting { deadline } = next
+            && ctx.is_urgent
+            && self.early_stop == EarlyStop::No
+        {
+            self.early_stop = EarlyStop::Running { deadline };
+            return self.start(ctx);
+        }
         self.state = WorkState::Fencing(next);
         Transition::Wait
+    }
+
+    /// Returns to the wait after an [`EarlyStop`] if that is needed, and says whether it is.
+    pub(super) fn resume_fencing(&mut self, ctx: &WorkContext<'_>) -> bool {
+        let previous = ctx.node.unfenced.as_ref();
+        let may_start =
+            previous.and_then(|write| write.command.leads_to()) == Some(PowerReading::On);
+        let (EarlyStop::Running { deadline }, true) = (self.early_stop, may_start) else {
+            return false;
+        };
+        // Clearing `kind` makes `start` set a new deadline after the wait.
+        (self.kind, self.deadline) = (None, Mono(u64::MAX));
+        self.early_stop = EarlyStop::Done;
+        self.state = WorkState::Fencing(Fencing::Waiting { deadline });
+        true
     }
 
     pub(super) fn on_end_session_result(
@@ -109,14 +149,14 @@ impl Work {
             let error = error.to_string().into();
             ctx.log(LogEvent::NotFenced { session, error });
         }
-        self.state = WorkState::Fencing(match class {
+        let next = match class {
             Some(ErrorClass::NeedsOperator | ErrorClass::Declined) => Fencing::Waiting { deadline },
             Some(ErrorClass::Transient) | None => Fencing::Retry {
                 at: ctx.now() + FENCE_RETRY_DELAY,
                 deadline,
             },
-        });
-        Transition::Wait
+        };
+        self.continue_fencing(next, ctx)
     }
 
     /// Starts the work, now that the previous holder can no longer affect the machine.

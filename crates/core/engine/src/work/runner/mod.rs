@@ -32,7 +32,7 @@ use baton_model::node::provision::{Takeover, Verb};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::port::node::{LAST_ACTIVITY, NodeError, NodeResponse};
 use call::{POLL_FIRST, Poll};
-use fence::Fencing;
+use fence::{EarlyStop, Fencing};
 use retry::RetryWindow;
 use send::PendingCommand;
 use std::collections::VecDeque;
@@ -191,6 +191,10 @@ pub(crate) struct Work {
     retry: Option<RetryWindow>,
     /// The last response to a call, or to a command that starts a job on the BMC.
     last_response: Option<CallResponse>,
+    /// The checks that have failed without stopping the work, for the node's history.
+    warnings: Vec<Box<str>>,
+    /// The progress of an emergency power-off that has not waited for fencing.
+    early_stop: EarlyStop,
     /// The HTTP status for the caller if the work fails.
     status: u16,
     /// The caller that waits for the end of the work, and then gets `outcome`.
@@ -265,6 +269,8 @@ impl Work {
             session_attempts: 0,
             retry: None,
             last_response: None,
+            warnings: Vec::new(),
+            early_stop: EarlyStop::No,
             status: 500,
             caller,
             outcome: Ok(NodeResponse::Done),
@@ -621,6 +627,7 @@ impl Work {
                 };
                 Transition::Save(changes)
             }
+            Next::Done(_) if self.resume_fencing(ctx) => Transition::Wait,
             Next::Done(changes) => self.close(changes, ctx),
             Next::FailInDoubt(error) => self.fail_with_cause(Cause::Timeout, &error, false, ctx),
             Next::Fail(error) => self.fail_with_cause(Cause::Failure, &error, false, ctx),

@@ -2,6 +2,7 @@
 //! together with the id of an open BMC session. The command is sent only in that session, so the
 //! next holder of the node's lock can block a late command by ending the session (*fencing*).
 
+use super::fence::EarlyStop;
 use super::{MAINTENANCE_CHECK_INTERVAL, RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
 use crate::work::early_end::Cause;
@@ -90,7 +91,7 @@ impl Work {
     /// - This conductor's lease (its time-limited right to manage nodes) is valid.
     /// - A BMC session is open.
     /// - For a power change, the BMC has just listed no running update.
-    /// - The command has been announced with that session.
+    /// - The command has been announced with that session, unless it is an [`EarlyStop`].
     ///
     /// Otherwise opens a session, announces the command, waits or fails, depending on what is
     /// missing.
@@ -144,7 +145,7 @@ impl Work {
         // an announcement counts only if the record also shows that fencing is complete.
         let is_announced = ctx.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
-        if !is_announced {
+        if !is_announced && !matches!(self.early_stop, EarlyStop::Running { .. }) {
             let mut changes = Vec::from_iter(ctx.contact.fenced_change(ctx.node));
             // Store the boot device so that it is set again before each start. But do not store it
             // while a ramdisk is being booted, or the ramdisk's boot device would also be set when
@@ -257,6 +258,7 @@ impl Work {
                     };
                     return self.send_at(ctx.now() + RETRY_AFTER, pending);
                 }
+                self.warn(format!("The machine may boot from another device: {error}"));
                 let error = error.to_string().into();
                 ctx.log(LogEvent::BootDeviceNotShown { error });
                 self.advance(ctx)

@@ -66,10 +66,15 @@ impl Work {
                 return self.send_at(now + RETRY_AFTER, pending);
             }
             Err(error) => {
+                self.warn(format!("Could not check for firmware updates: {error}"));
                 let error = error.to_string().into();
                 ctx.log(LogEvent::TasksUnreadable { error });
             }
         }
+        let undoes_start = ctx.node.intent.as_ref().is_some_and(|intent| {
+            intent.kind.is_hard_power_off() && ctx.node.lock_caller().is_none()
+        });
+        ctx.contact.updates.set_booting(undoes_start);
         ctx.contact.record_tasks(ctx.context, result);
         ctx.contact.keep_session(now);
         let Some(task) = ctx.contact.updates.blocking() else {

@@ -5,9 +5,9 @@ use crate::admin::error::AdminError;
 use crate::admin::rollouts::create;
 use baton_admin_types::BulkRequest;
 use baton_fleet::backend::Backend as _;
-use baton_fleet::bulk::AT_ONCE_MAX;
+use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
 use baton_fleet::kinds::deploy::{self, Deploy};
-use baton_model::ids::WallMs;
+use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
@@ -17,6 +17,9 @@ use baton_model::rollout::{Deployment, Selected, Settings};
 use std::sync::Arc;
 
 const PROVISION: &str = "baremetal:node:set_provision_state";
+
+const NEEDS_PXE_SERVER: &str =
+    "warning: unless your own PXE server boots it, correct its deploy_kernel and deploy_ramdisk";
 
 /// A rollout acts as an administrator, whom the last of these identifies.
 const OF_ROLLOUT: [&str; 3] = [
@@ -109,13 +112,18 @@ impl Checked {
     pub(super) async fn prepare(
         mut self,
         caller: &Caller,
-        is_cancelled: impl Fn() -> bool,
+        operation: &Operation<NodeId>,
     ) -> Result<Prepared, String> {
         let targets = Targets {
-            nodes: self.nodes,
+            nodes: self.nodes.clone(),
             author: caller.author().filter(|_| self.rollout.is_none()),
         };
         let image = self.images.check(*self.sample, targets).await?;
+        for (cause, ids) in &image.doubtful {
+            for node in self.nodes.iter().filter(|node| ids.contains(&node.id)) {
+                operation.report(node, &format!("{NEEDS_PXE_SERVER}: {cause}"));
+            }
+        }
         // With the digits, all machines get the same image even if its URL changes meanwhile.
         self.wanted.checksum = image.digits.or(self.wanted.checksum);
         self.wanted.facts = image.facts;
@@ -123,10 +131,10 @@ impl Checked {
         let wanted = Arc::new(self.wanted);
         let Some((mut settings, machines)) = self.rollout else {
             let kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);
-            return Ok(Prepared::ForClient(kind.with_warnings(image.doubtful)));
+            return Ok(Prepared::ForClient(kind));
         };
         // Nobody would learn of the rollout.
-        if is_cancelled() {
+        if operation.is_cancelled() {
             return Err("cancelled".to_owned());
         }
         settings.deployment = Some(wanted);

@@ -255,7 +255,7 @@ pub(super) async fn run(
     tokio::spawn(async move {
         let mut deploy = None;
         if let Some(checked) = checked {
-            match checked.prepare(&caller, || operation.is_cancelled()).await {
+            match checked.prepare(&caller, &operation).await {
                 Ok(Prepared::ForClient(kind)) => deploy = Some(kind),
                 Ok(Prepared::Rollout(id)) => return operation.detach(id),
                 Err(error) => return operation.fail(&error.into()),
