@@ -227,6 +227,8 @@ def held_by_the_brake(cloud: Cloud) -> None:
     is_held_until("off", lambda server: nova.reboot_server(server, "HARD"), "on")
     nova.stop_server(server)
     cloud.reaches(server, "SHUTOFF")
+    # Nova's cache still has the machine as running. Until the next refresh, its comparison stops the machine again.
+    time.sleep(2.5 * COMPARES_EVERY)
     is_held_until("on", nova.stop_server, "off")
     cloud.delete(server)
 
