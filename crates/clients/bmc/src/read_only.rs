@@ -54,8 +54,8 @@ const fn is_read(call: &Call) -> bool {
 /// The state of the login at one BMC. A call keeps it locked.
 #[derive(Default)]
 struct Login {
-    /// The target for which a session may be open.
-    target: Option<BmcTarget>,
+    /// The systems of the BMC for which a session may be open. They all share it.
+    targets: Vec<BmcTarget>,
     refusal: Option<BmcError>,
 }
 
@@ -99,10 +99,17 @@ impl ReadOnly {
         let turn = timeout_at(deadline, async {
             let mut login = self.lock(&target).await;
             // The client would open a further session, as for another account of this BMC.
-            if let Some(former) = login.target.replace(target.clone())
-                && !share_session(&former, &target)
+            if !login
+                .targets
+                .iter()
+                .all(|former| share_session(former, &target))
             {
-                self.client.forget(&former).await;
+                for former in std::mem::take(&mut login.targets) {
+                    self.client.forget(&former).await;
+                }
+            }
+            if !login.targets.contains(&target) {
+                login.targets.push(target.clone());
             }
             login
         });

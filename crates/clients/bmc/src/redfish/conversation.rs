@@ -272,7 +272,8 @@ impl Conversation<'_> {
         }
     }
 
-    /// Tests credentials without a new login. Returns `false` if the system's path is not known yet.
+    /// Tests credentials without a new login. Returns `false` if the system's path is not known
+    /// yet.
     async fn can_read_system(&mut self, token: &Credentials) -> Result<bool, BmcError> {
         let Some(system) = self.link.system.clone() else {
             return Ok(false);

@@ -142,6 +142,14 @@ async fn the_gate_has_one_session_and_ends_it_even_during_the_login() {
     }
     let gate = ReadOnly::new(client());
     tokio::join!(session(&gate, &first), session(&gate, &second));
+    assert_eq!(farm.totals().logins, 1, "two systems share the session");
+
+    let accounts = ["admin", "other"].map(|user| Account::administrator(user, "password"));
+    farm.with(0, |bmc, _| bmc.set_accounts(accounts.into()));
+    if let BmcTarget::Redfish(target) = &mut second {
+        Arc::make_mut(target).username = Some("other".into());
+    }
+    session(&gate, &second).await;
 
     let slow = json!({"kind": "slow", "min_ms": 200, "max_ms": 200});
     farm.inject(0, serde_json::from_value::<Fault>(slow).unwrap())
