@@ -34,7 +34,7 @@ def off_at(cluster: Cluster, name: str) -> float:
 
 def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
     os.environ["BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY"] = str(options.nodes)
-    os.environ["BATON__CONDUCTOR__POWER_ON_INTERVAL_MS"] = "0"
+    os.environ["BATON__CONDUCTOR__POWER_ON_INTERVAL_MS"] = "10"
     cluster = Cluster(program, options.nodes, options.nodes, 60)
     # No deployment ends during the suite.
     cluster.command.append("--step-delay=600000")
