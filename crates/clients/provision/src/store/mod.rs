@@ -9,6 +9,9 @@
 //!
 //! Files with the same content are hard links to one copy, which counts only once toward the size
 //! limit.
+//!
+//! The directory can be on a mount that hangs. So lookups, which run on the threads of Raft and
+//! HTTP, make no system call, and wait for none.
 
 mod draft;
 mod label;
@@ -67,7 +70,10 @@ impl StoreOptions {
 pub struct Store {
     options: StoreOptions,
     clock: Arc<dyn Clock>,
+    /// Never held during a system call.
     files: Mutex<Files>,
+    /// Held while the directory is changed. It has the time of the last clean-up.
+    directory: Mutex<u64>,
     _lock: File,
 }
 
@@ -76,6 +82,8 @@ struct Files {
     by_key: BTreeMap<Box<str>, Arc<Stored>>,
     /// Total size of all files, plus the space reserved for drafts.
     used: u64,
+    /// The files that have left `by_key`, and are still in the directory.
+    evicted: Vec<Arc<Stored>>,
 }
 
 /// A file of the store. It is not evicted while it is referenced outside the store.
@@ -146,8 +154,10 @@ impl Store {
                 file,
             });
         }
+        files.evicted.drain(..).for_each(|old| remove(&old.path));
         Ok(Arc::new(Self {
             options,
+            directory: Mutex::new(clock.wall().0),
             clock,
             files: Mutex::new(files),
             _lock: lock,
@@ -157,15 +167,7 @@ impl Store {
     /// Returns the file with this key and marks it as recently used.
     pub(crate) fn get(&self, key: &str) -> Option<Arc<Stored>> {
         let stored = self.lock().by_key.get(key).cloned()?;
-        let now = self.clock.wall();
-        stored.used_at.store(now.0, Ordering::Relaxed);
-        // Save the time of use as the file's modification time, so that it survives a restart. If
-        // this fails, the only consequence is that the file seems to have been unused for longer.
-        drop(
-            stored
-                .file
-                .set_modified(UNIX_EPOCH + Duration::from_millis(now.0)),
-        );
+        stored.used_at.store(self.clock.wall().0, Ordering::Relaxed);
         Some(stored)
     }
 
@@ -179,11 +181,41 @@ impl Store {
     /// disk has its reserve.
     fn clean_up(&self) {
         let age_max = u64::try_from(self.options.age_max.as_millis()).unwrap_or(u64::MAX);
-        let oldest = self.clock.wall().0.saturating_sub(age_max);
-        let mut files = self.lock();
-        while files.evict(|stored| stored.used_at.load(Ordering::Relaxed) < oldest) {}
+        let mut cleaned_at = self.lock_directory();
+        let now = self.clock.wall().0;
+        self.save_times_of_use(std::mem::replace(&mut *cleaned_at, now));
+        let oldest = now.saturating_sub(age_max);
+        while self.evict(|stored| stored.used_at.load(Ordering::Relaxed) < oldest) {}
         let is_short = || free(&self.options.path).is_ok_and(|free| free < self.options.reserve);
-        while is_short() && files.evict(|_| true) {}
+        while is_short() && self.evict(|_| true) {}
+    }
+
+    /// Saves the time of each use from `since` on as the file's modification time, so that it
+    /// survives a restart. After a failure, the file only seems to have been unused for longer.
+    fn save_times_of_use(&self, since: u64) {
+        let all = Vec::from_iter(self.lock().by_key.values().cloned());
+        for stored in all {
+            let used_at = stored.used_at.load(Ordering::Relaxed);
+            if used_at >= since {
+                drop(
+                    stored
+                        .file
+                        .set_modified(UNIX_EPOCH + Duration::from_millis(used_at)),
+                );
+            }
+        }
+    }
+
+    /// Like [`Files::evict`], and removes the file. The caller holds the lock of the directory.
+    fn evict(&self, may_go: impl Fn(&Stored) -> bool) -> bool {
+        let has_evicted = self.lock().evict(may_go);
+        self.remove_evicted();
+        has_evicted
+    }
+
+    fn remove_evicted(&self) {
+        let evicted = std::mem::take(&mut self.lock().evicted);
+        evicted.iter().for_each(|old| remove(&old.path));
     }
 
     /// Cleans up until the store is dropped, so that the cache yields when the records grow.
@@ -203,10 +235,10 @@ impl Store {
 
     /// Reserves `bytes` for a draft, evicting the least recently used files if necessary.
     fn grant(&self, bytes: u64) -> io::Result<()> {
-        let mut files = self.lock();
+        let _directory = self.lock_directory();
         loop {
             let free = free(&self.options.path)?;
-            let refusal = if files.used.saturating_add(bytes) > self.options.bytes_max {
+            let refusal = if self.used().saturating_add(bytes) > self.options.bytes_max {
                 format!(
                     "may have {} MiB (`image_cache_size`)",
                     self.options.bytes_max >> 20
@@ -218,10 +250,10 @@ impl Store {
                     free >> 20
                 )
             } else {
-                files.used += bytes;
+                self.lock().used += bytes;
                 return Ok(());
             };
-            if !files.evict(|_| true) {
+            if !self.evict(|_| true) {
                 let path = self.options.path.display();
                 let text =
                     format!("the image store {path} {refusal}, and all files in it are in use");
@@ -236,20 +268,23 @@ impl Store {
         files.used = files.used.saturating_sub(bytes);
     }
 
-    /// Publishes a draft by renaming it, or by linking to a file with the same content. The `files`
-    /// mutex is held throughout, because an older file can have the same name, and a concurrent
-    /// eviction of the older file would remove the new one.
+    /// Publishes a draft by renaming it, or by linking to a file with the same content. The lock of
+    /// the directory is held throughout, because an older file can have the same name, and a
+    /// concurrent eviction of the older file would remove the new one.
     fn insert(&self, draft: &Path, mut stored: Stored) -> io::Result<Arc<Stored>> {
-        let mut files = self.lock();
-        let known = files.by_key.get(&stored.label.key);
+        let _directory = self.lock_directory();
+        let all = Vec::from_iter(self.lock().by_key.values().cloned());
+        let known = all.iter().find(|known| known.label.key == stored.label.key);
         if let Some(known) = known.filter(|known| known.label == stored.label) {
             let now = stored.used_at.load(Ordering::Relaxed);
             known.used_at.store(now, Ordering::Relaxed);
             remove(draft);
             return Ok(Arc::clone(known));
         }
-        let mut all = files.by_key.values();
-        match all.find(|other| other.label.has_content_of(&stored.label)) {
+        match all
+            .iter()
+            .find(|other| other.label.has_content_of(&stored.label))
+        {
             // Link to the file with the same content. If the file system has no hard links, the
             // next arm keeps the draft as a second copy.
             Some(other) if fs::hard_link(&other.path, &stored.path).is_ok() => {
@@ -258,7 +293,15 @@ impl Store {
             }
             Some(_) | None => fs::rename(draft, &stored.path)?,
         }
-        Ok(files.insert(stored))
+        let stored = self.lock().insert(stored);
+        self.remove_evicted();
+        Ok(stored)
+    }
+
+    fn lock_directory(&self) -> MutexGuard<'_, u64> {
+        self.directory
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, Files> {
@@ -272,15 +315,15 @@ impl Files {
         let stored = Arc::new(stored);
         let key = stored.label.key.clone();
         if let Some(old) = self.by_key.insert(key, Arc::clone(&stored)) {
-            self.delete(&old);
+            self.delete(old);
         }
         stored
     }
 
-    /// Deletes a file that has already been removed from `by_key`.
-    fn delete(&mut self, stored: &Stored) {
-        self.used = self.used.saturating_sub(self.own_bytes(stored));
-        remove(&stored.path);
+    /// Schedules the deletion of a file that has already been removed from `by_key`.
+    fn delete(&mut self, stored: Arc<Stored>) {
+        self.used = self.used.saturating_sub(self.own_bytes(&stored));
+        self.evicted.push(stored);
     }
 
     /// Returns the disk space that `stored` takes by itself. `stored` must not be in `by_key`. The
@@ -305,7 +348,7 @@ impl Files {
             return false;
         };
         if let Some(stored) = self.by_key.remove(&key) {
-            self.delete(&stored);
+            self.delete(stored);
         }
         true
     }
