@@ -43,6 +43,13 @@ impl ClusterClock {
     }
 
     pub(super) fn read(&self) -> ClockReading {
+        let [earlier, _] = self.medians();
+        earlier
+    }
+
+    /// Returns the lower and the upper median. They differ if no member can break a tie. The
+    /// lower one is the cluster time, because it lets nothing that is stored expire early.
+    fn medians(&self) -> [ClockReading; 2] {
         let (host, now) = (self.host.wall(), self.host.now());
         let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
         let advanced = |time: WallMs, at: Mono| time.0.saturating_add(now.0.saturating_sub(at.0));
@@ -56,14 +63,14 @@ impl ClusterClock {
             times.extend(best.map(|(one, at)| advanced(one.cluster, *at)));
         }
         times.sort_unstable();
-        // Otherwise the earlier time wins, because it lets nothing that is stored expire early.
-        let median = times[(times.len() - 1) / 2];
-        let is_right = median.abs_diff(host.0) <= CLOCK_TOLERANCE_MS;
-        ClockReading {
-            host,
-            cluster: if is_right { host } else { WallMs(median) },
-            clocks,
-        }
+        [times[(times.len() - 1) / 2], times[times.len() / 2]].map(|median| {
+            let is_right = median.abs_diff(host.0) <= CLOCK_TOLERANCE_MS;
+            ClockReading {
+                host,
+                cluster: if is_right { host } else { WallMs(median) },
+                clocks,
+            }
+        })
     }
 }
 
@@ -74,6 +81,11 @@ impl Clock for ClusterClock {
 
     fn wall(&self) -> WallMs {
         self.read().cluster
+    }
+
+    fn latest_wall(&self) -> WallMs {
+        let [_, later] = self.medians();
+        later.cluster
     }
 }
 
@@ -99,6 +111,10 @@ mod tests {
     /// Returns the cluster time of a host that has read `peers` a minute ago. Each of them knew
     /// `clocks` clocks, and the right time.
     fn time(own: u64, peers: &[u64], clocks: u64) -> u64 {
+        clock(own, peers, clocks).wall().0
+    }
+
+    fn clock(own: u64, peers: &[u64], clocks: u64) -> ClusterClock {
         let clock = ClusterClock::new(Arc::new(Host(own)));
         for (id, peer) in (1..).zip(peers) {
             let reading = ClockReading {
@@ -108,7 +124,14 @@ mod tests {
             };
             clock.record(id, reading, Mono(0));
         }
-        clock.wall().0
+        clock
+    }
+
+    #[test]
+    fn a_protection_counts_from_the_later_of_two_clocks() {
+        assert_eq!(clock(RIGHT - HOUR, &[RIGHT], 2).latest_wall().0, RIGHT);
+        assert_eq!(clock(RIGHT, &[RIGHT - HOUR], 2).latest_wall().0, RIGHT);
+        assert_eq!(clock(RIGHT + HOUR, &[RIGHT; 2], 3).latest_wall().0, RIGHT);
     }
 
     #[test]

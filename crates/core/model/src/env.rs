@@ -48,6 +48,12 @@ pub trait Clock: Send + Sync {
     /// The wall clock, for times that are stored or compared with stored ones. In a running
     /// conductor it is the median of all members' clocks.
     fn wall(&self) -> WallMs;
+    /// The latest time that [`Self::wall`] can turn out to be, if the members' clocks have no
+    /// majority. A protection that ends by itself counts from this time, so that it is never too
+    /// short.
+    fn latest_wall(&self) -> WallMs {
+        self.wall()
+    }
 }
 
 /// A source of random numbers, seeded by its creator.

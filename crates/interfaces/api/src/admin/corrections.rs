@@ -91,8 +91,8 @@ pub(super) async fn hold(
         return Err(AdminError::bad(text));
     }
     admin.needs(Feature::Corrections, "Holding corrections")?;
-    let now = admin.ports.env.clock.wall();
-    let until = |seconds: u32| WallMs(now.0.saturating_add(u64::from(seconds) * 1000));
+    let start = admin.ports.env.clock.latest_wall();
+    let until = |seconds: u32| WallMs(start.0.saturating_add(u64::from(seconds) * 1000));
     let command = CorrectionsCommand::Hold {
         reason: request.reason.into(),
         until: request.duration_s.map(until),
