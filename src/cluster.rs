@@ -141,10 +141,7 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<()> {
         }
         ClusterCommand::Members(command) => command.run().await?,
     };
-    // A backup to standard output must end with its last byte.
-    if !text.is_empty() {
-        output::print(&text);
-    }
+    output::print(&text);
     Ok(())
 }
 

@@ -11,7 +11,6 @@ mod compute;
 mod configuration;
 mod console;
 mod console_redfish;
-mod damage;
 mod deploy;
 mod dev;
 mod disabled;

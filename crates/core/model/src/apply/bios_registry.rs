@@ -21,7 +21,6 @@ impl Entry<'_> {
                 return;
             }
             let object = Object::new(Kind::BiosRegistry, id, self.at);
-            let body = body.into();
             self.put_new(Object { body, ..object });
         }
         self.release_registry(node);

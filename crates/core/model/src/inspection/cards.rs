@@ -230,8 +230,7 @@ mod tests {
         member.body = Json::parse(
             r#"{"address": "52:54:00:00:00:02", "portgroup_uuid": "g", "pxe_enabled": true}"#,
         )
-        .unwrap()
-        .into();
+        .unwrap();
         let cards = Cards::of(&options, &inventory, &[], &mut Map::new()).unwrap();
         assert!(cards.ports(&[Arc::new(member)]).edits().unwrap().is_empty());
     }

@@ -25,7 +25,6 @@ use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, RequestId, Revision, WallMs,
 };
 use crate::json::Json;
-use crate::large::Large;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
 use crate::level::{Feature, Since};
@@ -217,7 +216,7 @@ pub struct NodeRecord {
     /// `properties`
     pub properties: Json,
     /// `instance_info`
-    pub instance_info: Large,
+    pub instance_info: Json,
     /// `raid_config`
     pub raid_config: Json,
     /// `target_raid_config`

@@ -11,7 +11,8 @@ pub const ROLE: &str = "role";
 pub(super) fn is_admin(object: &Object) -> bool {
     object.kind == Kind::User
         && object
-            .fields()
+            .body
+            .to_map()
             .get(ROLE)
             .is_some_and(|role| role == "admin")
 }

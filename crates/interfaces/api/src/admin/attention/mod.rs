@@ -5,7 +5,6 @@
 //! rack and their errors differ only in names and numbers.
 
 mod conductors;
-mod storage;
 
 use super::reported::Reported;
 use super::staleness::reports;
