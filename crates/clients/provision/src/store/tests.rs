@@ -192,3 +192,20 @@ fn no_file_url_opens_a_file_of_the_store() {
         assert!(!opens(name), "{name}");
     }
 }
+
+#[test]
+fn a_lookup_does_not_wait_for_a_change_of_the_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let clock = Arc::new(ManualClock::default());
+    let store = Store::open(options(dir.path()), clock.clone()).unwrap();
+    let path = put(&store, "a", MIB).unwrap().path.clone();
+    let modified = || path.metadata().unwrap().modified().unwrap();
+    let written = modified();
+    clock.0.store(500, Ordering::Relaxed);
+    let hung_change = store.lock_directory();
+    assert!(store.get("a").is_some() && store.used() == MIB);
+    assert_eq!(modified(), written);
+    drop(hung_change);
+    store.clean_up();
+    assert_eq!(modified(), UNIX_EPOCH + Duration::from_millis(500));
+}
