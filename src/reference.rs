@@ -120,7 +120,8 @@ fn section(name: &str, command: &Command) -> String {
 /// Returns the examples at the end of a help text, with their comments.
 fn examples(command: &Command) -> Option<String> {
     let help = command.get_after_help()?.to_string();
-    let lines = help.strip_prefix("Examples:\n")?.lines();
+    let (_, examples) = help.strip_prefix("Example")?.split_once('\n')?;
+    let lines = examples.lines();
     Some(lines.flat_map(|line| [line.trim(), "\n"]).collect())
 }
 
