@@ -142,6 +142,10 @@ tests:
       - {series: 'baton_clock_offset_seconds', values: "0x9 -7200x30"}
       - {series: 'baton_store_unreserved_bytes', values: "1e9x9 9e9x30"}
       - {series: 'baton_disk_available_bytes', values: "4e9x40"}
+      - {series: 'baton_store_records_bytes', values: "7e8x9 9e8x30"}
+      - {series: 'baton_store_quota_bytes', values: "1e9x40"}
+      - {series: 'baton_store_repairs_total', values: "0x9 1x30"}
+      - {series: 'baton_store_damaged_fields', values: "0x9 1x30"}
       - {series: 'baton_memory_bytes', values: "1e9x9 3.8e9x30"}
       - {series: 'baton_memory_limit_bytes', values: "4e9x40"}
       - {series: 'baton_open_files', values: "100x9 800x30"}
@@ -179,6 +183,18 @@ tests:
       - eval_time: 25m
         alertname: BatonStoreTooLarge
         exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "This conductor could not start again, because its disk has no room for the copy that a start makes.", runbook: docs/reference/capacity.md}}]
+      - {eval_time: 9m, alertname: BatonQuotaFills}
+      - eval_time: 25m
+        alertname: BatonQuotaFills
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "The records take over 80 % of this conductor's quota. At 100 %, requests that add data are refused.", runbook: docs/how-to/disk-faults.md}}]
+      - {eval_time: 9m, alertname: BatonDiskDamage}
+      - eval_time: 25m
+        alertname: BatonDiskDamage
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "This conductor has repaired damaged data. Check its disk.", runbook: docs/how-to/disk-faults.md}}]
+      - {eval_time: 9m, alertname: BatonFieldDamaged}
+      - eval_time: 25m
+        alertname: BatonFieldDamaged
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "Data is damaged, and no other conductor has supplied a good copy. `baton status` names the node.", runbook: docs/how-to/disk-faults.md}}]
       - {eval_time: 9m, alertname: BatonMemoryFills}
       - eval_time: 25m
         alertname: BatonMemoryFills

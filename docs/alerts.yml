@@ -199,6 +199,26 @@ groups:
         annotations:
           summary: This conductor could not start again, because its disk has no room for the copy that a start makes.
           runbook: docs/reference/capacity.md
+      - alert: BatonQuotaFills
+        expr: baton_store_records_bytes / baton_store_quota_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The records take over 80 % of this conductor's quota. At 100 %, requests that add data are refused.
+          runbook: docs/how-to/disk-faults.md
+      - alert: BatonDiskDamage
+        expr: increase(baton_store_repairs_total[1d]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: This conductor has repaired damaged data. Check its disk.
+          runbook: docs/how-to/disk-faults.md
+      - alert: BatonFieldDamaged
+        expr: baton_store_damaged_fields > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Data is damaged, and no other conductor has supplied a good copy. `baton status` names the node.
+          runbook: docs/how-to/disk-faults.md
       - alert: BatonMemoryFills
         expr: baton_memory_bytes / baton_memory_limit_bytes > 0.85
         for: 5m

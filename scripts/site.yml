@@ -76,6 +76,7 @@ nav:
           - docs/how-to/replace-a-dead-conductor.md
           - docs/how-to/remove-a-conductor.md
           - docs/how-to/half-broken-conductors.md
+          - docs/how-to/disk-faults.md
           - docs/how-to/lose-quorum-and-recover.md
           - docs/how-to/overruled.md
           - docs/how-to/break-a-lock.md

@@ -141,7 +141,10 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<()> {
         }
         ClusterCommand::Members(command) => command.run().await?,
     };
-    output::print(&text);
+    // A backup to standard output must end with its last byte.
+    if !text.is_empty() {
+        output::print(&text);
+    }
     Ok(())
 }
 

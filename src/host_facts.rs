@@ -7,6 +7,8 @@ use baton_model::port::cluster::HostFacts;
 use baton_setup::{OF_ONE_CONDUCTOR, sha256_of};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,6 +19,9 @@ use tokio::sync::watch;
 const INTERVAL: Duration = Duration::from_secs(5);
 
 const DAY_S: u64 = 86_400;
+
+/// So many random bytes practically always have a control character.
+const START_BYTES: u64 = 4096;
 
 /// Options that are not compared, besides [`OF_ONE_CONDUCTOR`]: they name or size one host, or the
 /// content of their files is compared.
@@ -126,11 +131,26 @@ fn agent(config: &Config, checksums: &mut Checksums) -> Option<u32> {
     Some(digest(&all))
 }
 
+/// Operators also compress and encrypt backups, so any complete binary file counts, and one that
+/// the conductor must not read. A log or a list of checksums is text.
+fn may_be_backup(path: &Path) -> bool {
+    let has_content = path
+        .metadata()
+        .is_ok_and(|file| file.is_file() && file.len() > 0);
+    if !has_content || path.extension().is_some_and(|ending| ending == "part") {
+        return false;
+    }
+    let mut start = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(START_BYTES).read_to_end(&mut start));
+    // `-----BEGIN` starts the ASCII armor of OpenPGP and age.
+    read.is_err() || start.starts_with(b"-----BEGIN") || start.iter().any(|byte| *byte < b'\t')
+}
+
 /// Before the first backup, this is the age of the directory.
 fn backup_days(dir: &Path, now_s: u64) -> Option<u64> {
     let paths = dir.read_dir().ok()?.flatten().map(|entry| entry.path());
-    let complete = paths.filter(|path| path.extension().is_none_or(|ending| ending != "part"));
-    let times = complete.filter_map(|path| path.metadata().ok()?.modified().ok());
+    let backups = paths.filter(|path| may_be_backup(path));
+    let times = backups.filter_map(|path| path.metadata().ok()?.modified().ok());
     let dir = dir.metadata().ok()?;
     let newest = times.max().or(dir.created().or(dir.modified()).ok())?;
     Some(now_s.saturating_sub(newest.duration_since(UNIX_EPOCH).ok()?.as_secs()) / DAY_S)
@@ -140,6 +160,27 @@ fn backup_days(dir: &Path, now_s: u64) -> Option<u64> {
 mod tests {
     use super::*;
     use baton_config::Environment;
+
+    #[test]
+    fn only_a_backup_counts_as_the_newest_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let write =
+            |name: &str, bytes: &[u8]| std::fs::write(dir.path().join(name), bytes).unwrap();
+        let now_s = crate::clocks::env().clock.wall().0 / 1000 + 60;
+        write("old", b"bt\x01\x0a");
+        let then = UNIX_EPOCH + Duration::from_secs(now_s - 5 * DAY_S);
+        File::open(dir.path().join("old"))
+            .unwrap()
+            .set_modified(then)
+            .unwrap();
+        write("empty.backup", b"");
+        write("SHA256SUMS", b"0123  old\n");
+        write("new.backup.part", b"bt\x01\x0a");
+        std::fs::create_dir(dir.path().join("lost+found")).unwrap();
+        assert_eq!(backup_days(dir.path(), now_s), Some(5));
+        write("new.gz", b"\x1f\x8b\x08\x00");
+        assert_eq!(backup_days(dir.path(), now_s), Some(0));
+    }
 
     #[test]
     fn only_shared_options_are_compared() {

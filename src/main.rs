@@ -10,6 +10,7 @@ mod cluster;
 mod compat;
 #[cfg(test)]
 mod contract;
+mod directory_watch;
 #[cfg(test)]
 mod examples;
 mod help;

@@ -4,7 +4,7 @@
 use crate::prepare::{Misconfigured, Prepared};
 use crate::runtimes::{Runtimes, node_threads};
 use crate::state_report::Sources;
-use crate::{clocks, host_facts};
+use crate::{clocks, directory_watch, host_facts};
 use anyhow::Context as _;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
@@ -157,6 +157,7 @@ impl Process {
         });
         conductor.set_sensor_sink(notifications.clone());
         let (reloaded, current) = watch::channel(Arc::new(config.clone()));
+        io.spawn(directory_watch::run(cluster.clone(), current.clone()));
         io.spawn(host_facts::report(cluster.clone(), current));
         io.spawn(export_traces(config.clone(), conductor.ended()));
         let ports = ApiPorts {

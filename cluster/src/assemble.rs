@@ -24,7 +24,7 @@ use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Member, RaftId, Runtime};
 use crate::sessions::{SessionBook, starts_of};
 use crate::storage::{Opened, Retirement};
-use crate::watch;
+use crate::{repair, watch};
 use baton_model::duration::millis;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, StartCount};
@@ -172,7 +172,15 @@ pub(crate) async fn assemble(
     let lease = Arc::new(LeaderLease::new(timing.election_max, env.clock.clone()));
     let peers = Peers::new(dialer.clone(), first_transfer, lease.clone());
     let book = SessionBook::new(sessions, lease, env.clone(), view.clone(), applied.clone());
-    let health = Health::new(clock, store.clone(), applied.clone(), timing.election_max);
+    let usage = state_machine.usage();
+    let health = Health::new(
+        clock,
+        store.clone(),
+        usage.clone(),
+        quota_bytes,
+        applied.clone(),
+        timing.election_max,
+    );
     let answers = Arc::new(PeerService::new(
         (local, host_name.clone(), store.clone()),
         identity.founders.clone(),
@@ -194,7 +202,10 @@ pub(crate) async fn assemble(
         stop: stop.clone(),
         refused: Mutex::default(),
     };
-    let usage = state_machine.usage();
+    // Before Raft starts, because it applies the stored log, which can need a damaged value.
+    let members = state_machine.image().meta.last_membership;
+    let repairing = repair::run(answers.clone(), store.clone(), members);
+    tasks.spawn(stop.clone().run_until_cancelled_owned(repairing));
     let log = log_store.clone();
     let core = Raft::new(local.id, config, peers.clone(), log_store, state_machine);
     // All randomness in openraft derives from this seed.
@@ -202,6 +213,7 @@ pub(crate) async fn assemble(
     let raft = match started {
         Ok(raft) => raft,
         Err(error) => {
+            stop.cancel();
             store.close().await;
             return Err(ClusterError::Core {
                 attempt: "start",
@@ -239,6 +251,7 @@ pub(crate) async fn assemble(
         store.clone(),
         log.clone(),
         usage.clone(),
+        answers.health.clone(),
         unreserved,
     );
     tasks.spawn(stop.clone().run_until_cancelled_owned(maintaining));

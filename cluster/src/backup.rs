@@ -13,14 +13,14 @@
 
 use crate::codec::blob::Blob;
 use crate::codec::raft::LogIdRec;
-use crate::codec::state::{decode_stored, encode_stored};
+use crate::codec::state::{encode_stored, is_split};
 use crate::codec::{HEADER_LEN, Schema, decode, encode, payload_len};
 use crate::error::{BackupError, ClusterError};
 use crate::handle::Cluster;
 use crate::keys::Keys;
 use crate::kv::writer::Opening;
 use crate::options::{FOUNDING_ID_MAX, Options};
-use crate::raft::records::offload;
+use crate::raft::records::{decode_received, offload};
 use crate::raft::snapshot::Snapshot;
 use crate::raft::types::{LogId, Member, RaftId};
 use crate::storage::{Base, LockedStorage, NewIdentity, blocking};
@@ -120,7 +120,11 @@ impl Backup {
         while bytes < PART_BYTES
             && let Some(record) = self.records.next()
         {
-            let record = self.keys.seal(BACKUP_AAD, encode_stored(&record)?)?;
+            let encoded = encode_stored(&record)?;
+            if is_split(&encoded) {
+                tracing::warn!(record = ?record.key(), "the backup lacks a damaged field");
+            }
+            let record = self.keys.seal(BACKUP_AAD, encoded)?;
             self.crc.update(&record);
             bytes += record.len();
             part.push(Blob::from(record));
@@ -237,8 +241,12 @@ fn read(
     rules: &dyn WorkRules,
 ) -> Result<Content, ClusterError> {
     let damaged = |text: &str| Err(BackupError::Damaged(text.to_owned()).into());
+    let values = opening.values.clone();
     let open = |bytes: &[u8]| -> Result<Stored, BackupError> {
-        Ok(decode_stored(&vault.keys().open(BACKUP_AAD, bytes)?)?)
+        Ok(decode_received(
+            &vault.keys().open(BACKUP_AAD, bytes)?,
+            &values,
+        )?)
     };
     let BackupRec::Head {
         cluster,

@@ -20,6 +20,7 @@ use crate::raft::types::{LogId, RaftId, TypeConfig};
 use crate::sessions::SessionBook;
 use crate::snapshot_receiver::SnapshotReceiver;
 use crate::storage::Retirement;
+use baton_model::level::Feature;
 use baton_model::port::peer::PeerHandler;
 use baton_model::port::provision::{FileHandler, FileResponse};
 use openraft::ServerState;
@@ -165,6 +166,8 @@ impl PeerService {
             | Request::Health
             | Request::Echo(_)
             | Request::Renew(_) => caller.purpose != Purpose::Join,
+            // Only members get this far with that purpose.
+            Request::Value(_) => caller.purpose == Purpose::Files,
         };
         if !allowed {
             return failed("the caller is not a member and can only join");
@@ -252,7 +255,20 @@ impl PeerService {
             Request::Renew(session) => self.sessions.renew(raft, session).await,
             Request::Join { .. } | Request::Reserve(_) => self.admit(raft, caller, request).await,
             Request::Look(_) => Response::Standing(self.cluster_info(raft)),
-            Request::Health => Response::Health(self.health.report()),
+            Request::Health => {
+                let mut report = self.health.report();
+                let is_readable = self.sessions.view().read().has(Feature::StorageHealth);
+                report.storage = report.storage.filter(|_| is_readable);
+                Response::Health(report)
+            }
+            Request::Value(digest) => {
+                let text = self
+                    .store
+                    .values()
+                    .find(&digest)
+                    .and_then(|one| one.check());
+                Response::Value(text.map(|text| text.into_bytes().into()))
+            }
             Request::Echo(bytes) => Response::Echo(bytes),
         }
     }

@@ -269,6 +269,14 @@ impl LockedStorage {
         if opening.values.device.available_bytes() < LOW_SPACE_BYTES {
             opening.discard_values();
         }
+        if let StorageBackend::Directory(data) = &self.backend
+            && opening.has_old_keys()
+        {
+            // sled's file keeps former versions of its values, which lack the new key.
+            SafetyCopy::of(&data.store())
+                .request_compaction()
+                .map_err(failed)?;
+        }
         let had_old_keys = opening.reencrypt().map_err(failed)?;
         if state.reencrypt(&mut opening).map_err(failed)? || had_old_keys {
             tracing::info!(

@@ -288,3 +288,41 @@ fn one_boot_serves_cleaning_and_deployment_with_media_from_the_network_of_the_bm
         "{config}"
     );
 }
+
+#[test]
+#[ignore = "needs root"]
+fn an_image_cache_that_hangs_is_named_and_stops_no_power_command() {
+    let mut site = Site::start(1, "");
+    site.conductors.clear();
+    let mut conductor = Command::new("unshare");
+    conductor.args(["--mount", BATON, "run", "--config", "c1/baton.toml"]);
+    let conductor = conductor.current_dir(&site.dir).spawn().unwrap();
+    let target = conductor.id().to_string();
+    site.conductors.push(Running(conductor));
+    let status = || outcome(&mut site.baton("status --config c1/baton.toml")).1;
+    eventually("the start", || site.api("nodes", ""));
+    // A FUSE mount whose server never reads a request. It ends with that server.
+    let script = "exec 3<>/dev/fuse && mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 none $0 && exec sleep 180";
+    let mut server = Command::new("nsenter");
+    server.args(["--mount", "--target", &target, "sh", "-c", script]);
+    let server = Running(server.arg(site.path("c1/data/images")).spawn().unwrap());
+    let is_named = || status().contains("directory does not respond");
+    eventually("the report", || is_named().then_some(()));
+
+    fs::write(site.path("c1/images/disk.raw"), disk(1).0).unwrap();
+    let preview = || {
+        Running(
+            site.deploy("--image c1/images/disk.raw --dry-run")
+                .spawn()
+                .unwrap(),
+        )
+    };
+    let _previews = [(); 4].map(|()| preview());
+    for state in ["on", "off", "on"] {
+        site.run(&format!("power {state} sim-* --yes --config c1/baton.toml"));
+        let machine = get(site.port + 4, "/v1/machines/0").unwrap();
+        assert_eq!(machine["power"], state);
+    }
+    drop(server);
+    eventually("the end of the report", || (!is_named()).then_some(()));
+}

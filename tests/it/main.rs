@@ -11,6 +11,7 @@ mod compute;
 mod configuration;
 mod console;
 mod console_redfish;
+mod damage;
 mod deploy;
 mod dev;
 mod disabled;

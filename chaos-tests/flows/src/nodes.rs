@@ -38,7 +38,7 @@ pub fn redfish(id: NodeId, address: &str, state: State) -> NodeRecord {
     node.provision_state = state;
     let has_instance = state != State::Manageable && state != State::Enroll;
     node.instance_uuid = has_instance.then_some(id.0);
-    node.instance_info = instance_info(&node);
+    node.instance_info = instance_info(&node).into();
     node.power_state = Some(if state.is_deployed() {
         PowerState::On
     } else {

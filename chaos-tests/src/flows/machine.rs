@@ -70,7 +70,7 @@ impl Observed {
     /// Whether the node had this image in its `instance_info`.
     #[must_use]
     pub fn has_image(&self, image: &str) -> bool {
-        self.node.instance_info.text().contains(image)
+        self.node.instance_info.summary().text().contains(image)
     }
 }
 
@@ -131,7 +131,7 @@ pub(super) fn node(number: u64, chance: &mut Rng) -> NodeRecord {
         _ => {}
     }
     node.target_raid_config = requests::object(&requests::volumes());
-    node.instance_info = nodes::instance_info(&node);
+    node.instance_info = nodes::instance_info(&node).into();
     node
 }
 

@@ -15,7 +15,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
         let claim = history.get(&node.id)?.iter().find(|version| {
             version.record.as_ref().is_some_and(|record| {
                 record.provision_state == ProvisionState::Available
-                    && record.instance_info.text().contains(TENANT_IMAGE)
+                    && record.instance_info.summary().text().contains(TENANT_IMAGE)
             })
         })?;
         let erasures = machine.events.iter().filter(|one| one.event == erase);

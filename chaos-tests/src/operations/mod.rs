@@ -72,7 +72,7 @@ fn add(world: &mut World, action: Action, state: ProvisionState) -> Result<NodeR
     node.interfaces.network = "noop".into();
     node.instance_uuid = None;
     if !state.is_deployed() {
-        node.instance_info = Json::EMPTY;
+        node.instance_info = Json::EMPTY.into();
     }
     action.prepare(&mut node);
     if world.plant() == Plant::NoPrecondition {

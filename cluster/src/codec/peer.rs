@@ -4,11 +4,12 @@
 use super::blob::Blob;
 use super::raft::{EntryRec, LogIdRec, StoredMembershipRec, VoteRec};
 use super::{CodecError, Schema, decode, encode};
+use crate::kv::values::Digest;
 use crate::raft::types::{AppendOutcome, LogId, Member, RaftId, TypeConfig, Vote};
 use baton_model::command::Session;
 use baton_model::ids::{StartCount, WallMs};
 use baton_model::level::LEVEL;
-use baton_model::port::cluster::{HostFacts, Impairment};
+use baton_model::port::cluster::{HostFacts, Impairment, StorageHealth};
 use baton_model::port::peer::Forwarded;
 use baton_model::port::provision::FileRequest;
 use openraft::raft::{
@@ -479,6 +480,8 @@ pub struct HealthReport {
     pub(crate) impairment: Option<Impairment>,
     pub(crate) request_error: Option<Box<str>>,
     pub(crate) host: Option<Box<HostFacts>>,
+    #[serde(with = "baton_model::level::Since::<5>")]
+    pub(crate) storage: Option<Box<StorageHealth>>,
 }
 
 /// A request from one conductor to another.
@@ -546,6 +549,9 @@ pub enum Request {
     /// Asks the receiver to send these bytes back.
     #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
     Echo(Blob),
+    /// Asks for the large field with this SHA-256.
+    #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
+    Value(Digest),
 }
 
 /// The reason why a request that only the leader handles did not succeed.
@@ -616,6 +622,9 @@ pub enum Response {
     /// To [`Request::Echo`].
     #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
     Echo(Blob),
+    /// To [`Request::Value`]: the text, if the receiver has a good copy.
+    #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
+    Value(Option<Blob>),
 }
 
 /// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants only at

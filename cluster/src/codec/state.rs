@@ -6,8 +6,7 @@ use crate::kv::values::Location;
 use crate::raft::types::{LogId, StoredMembership};
 use baton_model::command::{Proposal, Reply};
 use baton_model::ids::{ConductorId, Position};
-use baton_model::json::Json;
-use baton_model::large;
+use baton_model::large::{self, Large};
 use baton_model::level::{LEVEL, Since, in_frame};
 use baton_model::object::Kind;
 use baton_model::state::{Change, ClusterState, Replied, Stored};
@@ -62,26 +61,33 @@ pub fn decode_meta(bytes: &[u8]) -> Result<StateMeta, CodecError> {
     })
 }
 
-/// Encodes a whole record of the replicated state. An offloaded field is read from disk.
+/// Encodes a record for a snapshot or a backup. An offloaded field is read from disk. If it is
+/// damaged, the record has its digest instead, so that the receiver can get it elsewhere.
 ///
 /// # Errors
 /// [`CodecError::TooLarge`].
 pub fn encode_stored(record: &Stored) -> Result<Vec<u8>, CodecError> {
-    match large::field(record).and_then(Json::as_offloaded) {
-        // Encoding passes over a value several times.
-        Some(_) => encode(
-            Schema::STATE_RECORD,
-            &large::map_field(record.clone(), Json::loaded),
-        ),
-        None => encode(Schema::STATE_RECORD, record),
+    let Some((_, text)) = large::field(record).and_then(Large::as_offloaded) else {
+        return encode(Schema::STATE_RECORD, record);
+    };
+    // Encoding passes over a value several times, so it is loaded first.
+    if let Ok(whole) = large::load(record.clone()) {
+        return encode(Schema::STATE_RECORD, &whole);
     }
+    let location = Location {
+        offset: 0,
+        size: text.size(),
+        key: None,
+        digest: *text.digest(),
+    };
+    encode_split(record, location)
 }
 
 /// Stands where a whole record has the number of its variant.
 const SPLIT_TAG: u32 = 1 << 31;
 
-/// A record in the state tree whose large field is in the value file. It is never sent. Its schema
-/// is that of whole records, so that older versions report newer data instead of damage.
+/// A record whose large field is in the value file. It is sent only if that field is damaged. Its
+/// schema is that of whole records, so that older versions report newer data instead of damage.
 #[derive(Serialize, Deserialize)]
 struct SplitRec {
     #[serde(serialize_with = "Since::<4>::variant")]
@@ -93,9 +99,9 @@ struct SplitRec {
 
 /// Returns what a record has in memory, and the size of its offloaded field.
 pub(crate) fn split(record: &Stored) -> (Stored, usize) {
-    match large::field(record).and_then(Json::as_offloaded) {
+    match large::field(record).and_then(Large::as_offloaded) {
         Some((summary, text)) => (
-            large::map_field(record.clone(), |_| summary.clone()),
+            large::map_field(record.clone(), |_| summary.clone().into()),
             text.size(),
         ),
         None => (record.clone(), 0),
@@ -118,19 +124,23 @@ pub fn encode_split(record: &Stored, location: Location) -> Result<Vec<u8>, Code
     )
 }
 
-/// Reads a record from the state tree. If it has a location, its large field is only the summary.
+/// Reads a record of the state tree, a snapshot or a backup. If it has a location, its large field
+/// is only the summary.
 ///
 /// # Errors
 /// Any [`CodecError`].
 pub fn decode_local(bytes: &[u8]) -> Result<(Stored, Option<Location>), CodecError> {
-    if bytes
-        .get(HEADER_LEN..)
-        .is_some_and(|payload| payload.starts_with(&SPLIT_TAG.to_le_bytes()))
-    {
+    if is_split(bytes) {
         let split: SplitRec = decode(Schema::STATE_RECORD, bytes)?;
         return Ok((split.record, Some(split.location)));
     }
     Ok((decode_stored(bytes)?, None))
+}
+
+/// Whether an encoded record lacks its large field.
+pub(crate) fn is_split(bytes: &[u8]) -> bool {
+    let payload = bytes.get(HEADER_LEN..).unwrap_or_default();
+    payload.starts_with(&SPLIT_TAG.to_le_bytes())
 }
 
 /// Returns the size of a record or a part of it in the newest layout, without encoding it.

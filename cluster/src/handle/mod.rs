@@ -430,8 +430,8 @@ impl Cluster {
             )));
         }
         let reservations = inner.proposal_budget.reserve(frame.len(), deadline).await?;
-        let (used, quota) = (inner.usage.bytes(), inner.quota_bytes);
-        let record_bytes = match quota::check(&inner.view, &proposal.command, used, quota) {
+        let record_bytes = match quota::check(&inner.view, &proposal.command, inner.limit_reached())
+        {
             Ok(bytes) => bytes,
             Err(refused) => return Ok(Reply::Refused(Refusal::Rule(refused))),
         };

@@ -1,12 +1,15 @@
-//! Refuses requests that add data when the records would no longer fit into memory.
+//! Refuses requests that add data when the records would no longer fit into memory, or onto
+//! the disks.
 //!
 //! The proposer decides, not `apply`, because conductors can have different amounts of memory.
 //! Whatever running work has to record is always accepted.
 
+use super::Inner;
 use crate::budget::SMALL_BYTES_MAX;
 use crate::codec::PAYLOAD_MAX;
 use crate::codec::state::{encoded_len, split};
 use baton_model::command::{Command, NodeChange};
+use baton_model::large;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
@@ -22,35 +25,71 @@ const RECORD_BYTES_MAX: usize = PAYLOAD_MAX / 2;
 /// reason, or for the address and password of a BMC.
 const OPERATING_EDIT_BYTES_MAX: usize = 1024;
 
-/// Checks `command` while the records take `used` of `quota` bytes. Returns the size of the record
-/// that it changes, as far as it is in memory.
+/// A limit that the records have reached.
+#[derive(Clone, Copy)]
+pub(super) enum Limit {
+    /// The quota, of this many bytes.
+    Quota(u64),
+    /// The floor of free disk space.
+    Disks,
+}
+
+impl Inner {
+    /// One full disk is no limit as long as the other voters are a majority.
+    pub(super) fn limit_reached(&self) -> Option<Limit> {
+        if self.usage.bytes() >= self.quota_bytes {
+            return Some(Limit::Quota(self.quota_bytes));
+        }
+        let full = self.service.health.full_disks(self.local.id);
+        if full.is_empty() {
+            return None;
+        }
+        let membership = self.raft.metrics().borrow().membership_config.clone();
+        let with_space = membership.voter_ids().filter(|id| !full.contains(id));
+        (with_space.count() * 2 <= membership.voter_ids().count()).then_some(Limit::Disks)
+    }
+}
+
+/// Checks `command` while the records have reached `limit`. Returns the size of the record that it
+/// changes, as far as it is in memory.
 pub(super) fn check(
     view: &StateView,
     command: &Command,
-    used: u64,
-    quota: u64,
+    limit: Option<Limit>,
 ) -> Result<usize, Refused> {
+    // Each member has to load this field to apply the command, so a good copy must exist.
+    let needed = large::needed_by(&view.read(), command);
+    needed.map(large::load).transpose()?;
     let command = command.inner();
     let record = target(command).and_then(|key| view.read().stored(key));
     let bytes = record
         .as_ref()
         .map_or(0, |record| encoded_len(&split(record).0));
-    if (used < quota && bytes < RECORD_BYTES_MAX) || !adds_data(command, record.as_ref()) {
-        Ok(bytes)
-    } else if used < quota {
-        let text = format!(
-            "The node has reached its size limit of {} MiB. Remove data from its fields first.",
-            RECORD_BYTES_MAX >> 20
-        );
-        Err(Refused::new(413, text))
-    } else {
-        let text = format!(
-            "The records have reached their quota of {} MiB, and this request would add data. Delete data, or give the \
-             conductors more memory; see `[cluster] quota_mib`.",
-            quota >> 20
-        );
-        Err(Refused::new(507, text))
+    if (limit.is_none() && bytes < RECORD_BYTES_MAX) || !adds_data(command, record.as_ref()) {
+        return Ok(bytes);
     }
+    Err(match limit {
+        None => {
+            let text = format!(
+                "The node has reached its size limit of {} MiB. Remove data from its fields first.",
+                RECORD_BYTES_MAX >> 20
+            );
+            Refused::new(413, text)
+        }
+        Some(Limit::Quota(quota)) => {
+            let text = format!(
+                "The records have reached their quota of {} MiB, and this request would add data. Delete data, or give the \
+                 conductors more memory; see `[cluster] quota_mib`.",
+                quota >> 20
+            );
+            Refused::new(507, text)
+        }
+        Some(Limit::Disks) => Refused::new(
+            507,
+            "The disks of the conductors are nearly full, and this request would add data. `baton status` names the conductors. \
+             Make room there, or delete data.",
+        ),
+    })
 }
 
 fn target(command: &Command) -> Option<Change> {

@@ -208,6 +208,12 @@ impl Cluster {
         self.inner().service.health.state().host = Some(Box::new(facts));
     }
 
+    /// Sets the directory that this member reports as hung.
+    pub fn set_hung_directory(&self, path: Option<Box<str>>) {
+        let health = &self.inner().service.health;
+        health.update_storage(|storage| storage.hung_directory = path);
+    }
+
     /// Starts the task that checks the health of the members until this member stops.
     pub(crate) fn start_health_checks(&self) {
         let inner = self.inner();

@@ -10,11 +10,13 @@ mod diagnosis;
 use self::clock::ClusterClock;
 use crate::codec::peer::{HealthReport, Request};
 use crate::kv::Store;
+use crate::kv::safety_copy::FREE_BYTES_MIN;
 use crate::raft::types::RaftId;
+use crate::raft::usage::Usage;
 use crate::watch;
 use baton_model::duration::millis;
 use baton_model::ids::LogIndex;
-use baton_model::port::cluster::{HostFacts, Impairment, MemberHealth};
+use baton_model::port::cluster::{HostFacts, Impairment, MemberHealth, StorageHealth};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -82,12 +84,15 @@ struct State {
     /// Of this member's proposals, reads and renewals. One kind can fail while the others work.
     failures: [Option<Failures>; 3],
     host: Option<Box<HostFacts>>,
+    /// Without the figures that [`Health::storage`] measures.
+    storage: StorageHealth,
 }
 
 /// What this member knows about its own health and that of the others.
 pub(crate) struct Health {
     clock: Arc<ClusterClock>,
     store: Store,
+    usage: Arc<Usage>,
     applied: watch::Receiver<u64>,
     /// How long a symptom must last before it counts as an impairment.
     timeout: Duration,
@@ -98,17 +103,23 @@ impl Health {
     pub(crate) fn new(
         clock: Arc<ClusterClock>,
         store: Store,
+        usage: Arc<Usage>,
+        quota_bytes: u64,
         applied: watch::Receiver<u64>,
         election_max: Duration,
     ) -> Self {
+        let mut state = State::default();
+        state.storage.quota_bytes = quota_bytes;
+        state.storage.floor_bytes = FREE_BYTES_MIN;
         Self {
             clock,
             store,
+            usage,
             applied,
             // 2.5 s by default: longer than two elections, and with the intervals and the expiry of
             // the session still below 5 s.
             timeout: election_max * 5,
-            state: Mutex::default(),
+            state: Mutex::new(state),
         }
     }
 
@@ -136,6 +147,30 @@ impl Health {
         Failures::record(&mut self.state().failures[kind], sent, error);
     }
 
+    fn storage(&self, state: &State) -> StorageHealth {
+        StorageHealth {
+            free_bytes: self.store.free_bytes(),
+            record_bytes: self.usage.bytes(),
+            ..state.storage.clone()
+        }
+    }
+
+    pub(crate) fn update_storage(&self, update: impl FnOnce(&mut StorageHealth)) {
+        update(&mut self.state().storage);
+    }
+
+    /// Returns the members whose free space is below their floor. `own` is this member.
+    pub(crate) fn full_disks(&self, own: RaftId) -> Vec<RaftId> {
+        let state = self.state();
+        let is_full = |peer: &Peer| Some(peer.report.as_ref()?.storage.as_ref()?.is_disk_full());
+        let others = state
+            .peers
+            .iter()
+            .filter(|(_, peer)| is_full(peer) == Some(true));
+        let own = self.storage(&state).is_disk_full().then_some(own);
+        others.map(|(id, _)| *id).chain(own).collect()
+    }
+
     pub(crate) fn report(&self) -> HealthReport {
         let state = self.state();
         HealthReport {
@@ -147,6 +182,7 @@ impl Health {
             impairment: state.impairment,
             request_error: state.failures.iter().flatten().find_map(Failures::reported),
             host: state.host.clone(),
+            storage: Some(Box::new(self.storage(&state))),
         }
     }
 
@@ -179,6 +215,7 @@ impl HealthReport {
             impairment: self.impairment,
             request_error: self.request_error,
             host: self.host.map(|facts| *facts),
+            storage: self.storage.map(|storage| *storage),
         }
     }
 }

@@ -1,12 +1,13 @@
 //! What [`super::values`] needs from a disk, and its implementation with a file.
 
 use super::{KvError, failed};
-use rustix::fs::FallocateFlags;
-use std::fs::{self, File, OpenOptions};
+use rustix::fs::{Advice, FallocateFlags};
+use std::fs::{File, OpenOptions};
 use std::io;
+use std::num::NonZero;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The unit of `st_blocks` in bytes, regardless of the file system's block size (`stat(2)`).
 pub(super) const STAT_BLOCK: u64 = 512;
@@ -27,19 +28,13 @@ pub trait Device: Send + Sync {
     fn disk_bytes(&self) -> u64;
     /// Returns the free bytes of the disk.
     fn available_bytes(&self) -> u64;
-    /// Sets whether the next start has to check all values.
-    fn set_needs_check(&self, _needed: bool) {}
-    /// Returns that flag.
-    fn needs_check(&self) -> bool {
-        false
-    }
+    /// Removes a range from the page cache, so that the next read reaches the disk.
+    fn evict(&self, _range: Range<u64>) {}
 }
 
 /// A [`Device`] on a real disk.
 pub struct FileDevice {
     file: File,
-    /// Exists while the file needs a check.
-    flag: PathBuf,
 }
 
 impl FileDevice {
@@ -52,7 +47,6 @@ impl FileDevice {
                 .mode(0o600)
                 .open(path)
                 .map_err(failed("open its value file"))?,
-            flag: path.with_extension("check"),
         })
     }
 }
@@ -94,19 +88,18 @@ impl Device for FileDevice {
     }
 
     fn available_bytes(&self) -> u64 {
-        available_bytes(&self.flag.with_extension(""))
+        let disk = rustix::fs::fstatvfs(&self.file);
+        disk.map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
-    fn set_needs_check(&self, needed: bool) {
-        // If this fails, the check happens after the next failed read, or once more.
-        drop(if needed {
-            fs::write(&self.flag, "")
-        } else {
-            fs::remove_file(&self.flag)
-        });
-    }
-
-    fn needs_check(&self) -> bool {
-        self.flag.exists()
+    fn evict(&self, Range { start, end }: Range<u64>) {
+        // After a failure, the scan checks the cached copy.
+        rustix::fs::fadvise(
+            &self.file,
+            start,
+            NonZero::new(end - start),
+            Advice::DontNeed,
+        )
+        .ok();
     }
 }

@@ -28,7 +28,7 @@ struct Content {
     synced: Pairs,
     synced_values: Extents,
     value_reads: u64,
-    are_reads_hanging: bool,
+    reads_before_hang: Option<u64>,
     /// What is readable: `synced` with the buffered writes on top.
     current: Pairs,
     /// Buffered writes, oldest first.
@@ -99,9 +99,9 @@ impl MemDisk {
         self.content().value_reads
     }
 
-    /// Sets whether reads of the value file block their thread.
-    pub fn set_reads_hanging(&self, hanging: bool) {
-        self.content().are_reads_hanging = hanging;
+    /// Lets reads of the value file block their thread while there were more than `reads` in all.
+    pub fn set_reads_hanging_after(&self, reads: u64) {
+        self.content().reads_before_hang = Some(reads);
     }
 
     /// Simulates a power cut: the attached engine can no longer write, and only the `kept` oldest
@@ -271,7 +271,12 @@ impl MemDevice {
 impl Device for MemDevice {
     fn read(&self, offset: u64, _: usize) -> io::Result<Vec<u8>> {
         self.disk.content().value_reads += 1;
-        while self.disk.content().are_reads_hanging {
+        let hangs = |content: &Content| {
+            content
+                .reads_before_hang
+                .is_some_and(|reads| content.value_reads > reads)
+        };
+        while hangs(&self.disk.content()) {
             std::thread::park_timeout(DELAY_CHECK);
         }
         Ok(self

@@ -9,6 +9,7 @@
 //! - `<data>/store.copying/`: a copy that is incomplete or no longer needed, or the file `reserve`,
 //!   which holds the space for the next copy. Every version removes it before it copies.
 //! - `<data>/store.before/`: the complete copy, which remains until the store has been read
+//! - `<data>/store.compact`: an empty file, which requests a compaction
 
 use super::device::{STAT_BLOCK, available_bytes};
 use super::{KvError, failed};
@@ -23,7 +24,7 @@ use std::path::{Path, PathBuf};
 const START_BYTES: u64 = 16 << 20;
 
 /// The free space that a full reservation or a compaction leaves: several of the largest batches.
-pub(super) const FREE_BYTES_MIN: u64 = 64 << 20;
+pub(crate) const FREE_BYTES_MIN: u64 = 64 << 20;
 
 /// Manages the safety copy of the store at one path.
 pub(crate) struct SafetyCopy {
@@ -104,7 +105,20 @@ impl SafetyCopy {
         )
         .map_err(failed("be replaced by its copy"))?;
         self.sync()?;
-        self.put_back()
+        self.put_back()?;
+        // If the request stays, the next start compacts once more.
+        drop(fs::remove_file(beside(&self.store, "compact")));
+        Ok(())
+    }
+
+    /// Requests a compaction whatever the size of the store. The request outlasts a restart.
+    pub(crate) fn request_compaction(&self) -> Result<(), KvError> {
+        File::create(beside(&self.store, "compact")).map_err(failed("request its compaction"))?;
+        self.sync()
+    }
+
+    pub(super) fn is_compaction_requested(&self) -> bool {
+        beside(&self.store, "compact").exists()
     }
 
     /// Returns the length of sled's data file.

@@ -8,7 +8,7 @@ pub(crate) struct Sealed<E> {
     engine: E,
     keys: Keys,
     /// Whether a loaded value was not encrypted with the first (newest) encryption key.
-    is_outdated: bool,
+    pub(super) is_outdated: bool,
 }
 
 impl From<KeyError> for KvError {

@@ -7,19 +7,24 @@
 //! - An extent is synced before a record that refers to it is written.
 //! - An extent is freed when its last `Arc` is dropped. One is held until the removal of such a
 //!   record is synced.
+//!
+//! An extent that cannot be read is marked as damaged. Any text with its digest repairs it in
+//! place; [`crate::repair`] gets that text from the other members.
 
 use super::device::Device;
 use super::free_list::FreeList;
 use super::{KvError, failed};
 use crate::keys::{self, Keys};
 use baton_model::causes::with_causes;
-use baton_model::json::StoredText;
+use baton_model::large::StoredText;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::ops::{Bound, Range};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Notify;
 
 /// Extents share no disk block, so a torn write cannot damage a neighbour.
 const BLOCK: u64 = 4096;
@@ -27,7 +32,8 @@ const BLOCK: u64 = 4096;
 /// The extents that one step gives back. They delay new log entries by a few milliseconds.
 const DISCARDS_MAX: usize = 64;
 
-type Digest = [u8; 32];
+/// The SHA-256 of a text.
+pub type Digest = [u8; 32];
 
 /// The stored reference to an extent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -52,11 +58,26 @@ impl Location {
     }
 }
 
+/// Where the text of an extent is.
+#[derive(Clone, PartialEq, Eq)]
+enum State {
+    /// In memory, until the next flush.
+    New(Arc<str>),
+    Written,
+    /// Unreadable, and the other members have not been asked yet. Readers wait.
+    Damaged,
+    /// Unreadable, and no other member has supplied it. Readers fail at once.
+    Unavailable,
+    /// In memory, until the next flush replaces the damaged blocks.
+    Repaired(Arc<str>),
+}
+
 /// One text in the value file.
 pub(crate) struct Extent {
     pub(crate) location: Location,
-    /// The text, until it is written.
-    pending: Mutex<Option<Box<str>>>,
+    state: Mutex<State>,
+    /// Wakes the readers when the state is no longer [`State::Damaged`].
+    attempted: Condvar,
     file: Arc<ValueFile>,
 }
 
@@ -66,8 +87,11 @@ pub struct ValueFile {
     keys: Keys,
     /// Dropping an extent takes this lock.
     index: Mutex<Index>,
-    /// Makes the conductor exit after a failed read.
-    pub(super) on_failure: OnceLock<Box<dyn Fn(String) + Send + Sync>>,
+    /// Wakes [`crate::repair`].
+    pub(crate) damage_found: Notify,
+    /// How long a reader waits for a repair. It is not set before the store has started, nor in a
+    /// simulation, whose only thread must not wait.
+    pub(super) repair_timeout: OnceLock<Duration>,
 }
 
 #[derive(Default)]
@@ -76,6 +100,8 @@ struct Index {
     by_digest: BTreeMap<Digest, Weak<Extent>>,
     /// The extents that are not written yet. Those that are dropped before never will be.
     pending: Vec<Weak<Extent>>,
+    /// The extents that are damaged, or were so recently, by offset.
+    damaged: BTreeMap<u64, Weak<Extent>>,
     /// The bytes that were added since [`ValueFile::take_added_bytes`].
     added_bytes: usize,
     /// Unused ranges that still have their disk blocks.
@@ -89,19 +115,28 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Raft and the session share a thread, so another one takes them over while `work` blocks.
+fn blocking<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}
+
 impl ValueFile {
     pub(crate) fn new(device: Box<dyn Device>, keys: Keys) -> Arc<Self> {
         Arc::new(Self {
             device,
             keys,
             index: Mutex::default(),
-            on_failure: OnceLock::new(),
+            damage_found: Notify::new(),
+            repair_timeout: OnceLock::new(),
         })
     }
 
     /// Returns the extent that a stored record refers to. Call it once for each location.
     pub(crate) fn attach(self: &Arc<Self>, location: Location) -> Arc<Extent> {
-        let extent = self.extent(location, None);
+        let extent = self.extent(location, State::Written);
         if extent.has_current_key() {
             lock(&self.index)
                 .by_digest
@@ -113,18 +148,14 @@ impl ValueFile {
     /// Ends the loading of the store. `used` has all attached extents by offset; the rest is free.
     pub(crate) fn loaded(&self, used: &BTreeMap<u64, Arc<Extent>>) -> Result<(), KvError> {
         let length = self.device.end().map_err(failed("read its value file"))?;
-        let (needs_check, mut gaps, mut end) = (self.device.needs_check(), Vec::new(), 0);
+        let (mut gaps, mut end) = (Vec::new(), 0);
         for (&offset, extent) in used {
             if offset < end || offset + extent.location.stored_size() as u64 > length {
                 return Err(KvError::damaged("its value file is incomplete"));
             }
-            if needs_check {
-                extent.try_read()?;
-            }
             gaps.extend((end < offset).then_some(end..offset));
             end = extent.location.blocks().end;
         }
-        self.device.set_needs_check(false);
         let length = length.next_multiple_of(BLOCK);
         gaps.extend((end < length).then_some(end..length));
         let mut index = lock(&self.index);
@@ -136,53 +167,111 @@ impl ValueFile {
         lock(&self.index).by_digest.get(digest)?.upgrade()
     }
 
+    /// Returns the number of extents.
+    pub(crate) fn count(&self) -> usize {
+        lock(&self.index).by_digest.len()
+    }
+
+    /// Returns the extent with the next higher digest, or the first one.
+    pub(crate) fn next_after(&self, digest: Option<&Digest>) -> Option<Arc<Extent>> {
+        let after = digest.map_or(Bound::Unbounded, Bound::Excluded);
+        let index = lock(&self.index);
+        let mut later = index
+            .by_digest
+            .range::<Digest, _>((after, Bound::Unbounded));
+        later.find_map(|(_, extent)| extent.upgrade())
+    }
+
     /// Returns the extent of `text`. A new one stays in memory until the next [`Self::flush`].
     pub(crate) fn add(self: &Arc<Self>, text: &str) -> Arc<Extent> {
-        let digest: Digest = Sha256::digest(text).into();
+        let digest = Sha256::digest(text).into();
+        let extent = self.find_or_allocate(digest, text.len(), || State::New(text.into()));
+        extent.repair_with(text);
+        extent
+    }
+
+    /// Returns the extent of a text that the sender of a record could not read. Unless this store
+    /// has that text, the extent is damaged from the start.
+    pub(crate) fn add_damaged(self: &Arc<Self>, location: &Location) -> Arc<Extent> {
+        let extent = self.find_or_allocate(location.digest, location.size, || State::Damaged);
+        if extent.is_damaged() {
+            self.note_damage(&extent);
+        }
+        extent
+    }
+
+    fn find_or_allocate(
+        self: &Arc<Self>,
+        digest: Digest,
+        size: usize,
+        state: impl FnOnce() -> State,
+    ) -> Arc<Extent> {
         let mut index = lock(&self.index);
         if let Some(known) = index.by_digest.get(&digest).and_then(Weak::upgrade) {
             return known;
         }
         let mut location = Location {
             offset: 0,
-            size: text.len(),
+            size,
             key: self.keys.current_id(),
             digest,
         };
         location.offset = index.free.allocate(location.blocks().end);
-        let extent = self.extent(location, Some(text.into()));
+        let extent = self.extent(location, state());
         index.by_digest.insert(digest, Arc::downgrade(&extent));
         index.pending.push(Arc::downgrade(&extent));
-        index.added_bytes += text.len();
+        index.added_bytes += size;
         extent
     }
 
-    fn extent(self: &Arc<Self>, location: Location, text: Option<Box<str>>) -> Arc<Extent> {
+    fn extent(self: &Arc<Self>, location: Location, state: State) -> Arc<Extent> {
         Arc::new(Extent {
             location,
-            pending: Mutex::new(text),
+            state: Mutex::new(state),
+            attempted: Condvar::new(),
             file: self.clone(),
         })
+    }
+
+    fn note_damage(&self, extent: &Arc<Extent>) {
+        let offset = extent.location.offset;
+        lock(&self.index)
+            .damaged
+            .insert(offset, Arc::downgrade(extent));
+        self.damage_found.notify_one();
+    }
+
+    /// Returns the damaged extents. Those for which readers may be waiting come first.
+    pub(crate) fn damaged(&self) -> Vec<Arc<Extent>> {
+        let mut all = self.recently_damaged();
+        all.retain(|extent| extent.is_damaged());
+        all.sort_by_cached_key(|extent| *lock(&extent.state) != State::Damaged);
+        all
+    }
+
+    fn recently_damaged(&self) -> Vec<Arc<Extent>> {
+        let mut index = lock(&self.index);
+        let all = Vec::from_iter(index.damaged.values().filter_map(Weak::upgrade));
+        let needs_repair = all.iter().filter(|one| *lock(&one.state) != State::Written);
+        let entries = needs_repair.map(|one| (one.location.offset, Arc::downgrade(one)));
+        index.damaged = entries.collect();
+        all
     }
 
     pub(super) fn take_added_bytes(&self) -> usize {
         std::mem::take(&mut lock(&self.index).added_bytes)
     }
 
-    /// Writes and syncs all new extents.
+    /// Writes and syncs all new and all repaired extents.
     pub(super) fn flush(&self) -> Result<(), KvError> {
         let pending = std::mem::take(&mut lock(&self.index).pending);
-        if pending.is_empty() {
+        let mut extents = self.recently_damaged();
+        extents.retain(|extent| matches!(*lock(&extent.state), State::Repaired(_)));
+        extents.extend(pending.iter().filter_map(Weak::upgrade));
+        if extents.is_empty() {
             return Ok(());
         }
-        for extent in pending.iter().filter_map(Weak::upgrade) {
-            let Location { offset, digest, .. } = extent.location;
-            let bytes = self.keys.seal(&digest, extent.try_read()?.into())?;
-            self.device
-                .write(offset, &bytes)
-                .map_err(failed("write its value file"))?;
-            *lock(&extent.pending) = None;
-        }
+        extents.iter().try_for_each(|extent| extent.write())?;
         self.device.sync().map_err(failed("sync its value file"))
     }
 
@@ -211,9 +300,40 @@ impl Extent {
         self.location.key == self.file.keys.current_id()
     }
 
+    pub(crate) fn is_damaged(&self) -> bool {
+        matches!(*lock(&self.state), State::Damaged | State::Unavailable)
+    }
+
+    fn has_text(&self, text: &str) -> bool {
+        text.len() == self.location.size && Sha256::digest(text)[..] == self.location.digest
+    }
+
+    fn write(&self) -> Result<(), KvError> {
+        let (ValueFile { device, keys, .. }, location) = (&*self.file, &self.location);
+        let state = lock(&self.state).clone();
+        let bytes = match &state {
+            State::Written => return Ok(()),
+            // The file must reach to the end of each extent.
+            State::Damaged | State::Unavailable => vec![0; location.stored_size()],
+            State::New(text) | State::Repaired(text) => {
+                keys.seal(&location.digest, text.as_bytes().into())?
+            }
+        };
+        if let State::Repaired(_) = state {
+            // Writing a part of an unreadable block would have to read the rest.
+            device.discard(location.blocks());
+        }
+        let written = device.write(location.offset, &bytes);
+        written.map_err(failed("write its value file"))?;
+        if let State::New(_) | State::Repaired(_) = state {
+            *lock(&self.state) = State::Written;
+        }
+        Ok(())
+    }
+
     pub(crate) fn try_read(&self) -> Result<String, KvError> {
-        if let Some(text) = lock(&self.pending).as_deref() {
-            return Ok(text.to_owned());
+        if let State::New(text) | State::Repaired(text) = &*lock(&self.state) {
+            return Ok(text.to_string());
         }
         let Location {
             offset,
@@ -221,12 +341,7 @@ impl Extent {
             digest,
             ..
         } = self.location;
-        let read = || self.file.device.read(offset, self.location.stored_size());
-        let bytes = match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-            // Raft and the session share this thread, so another one takes them over meanwhile.
-            Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(read),
-            _ => read(),
-        };
+        let bytes = blocking(|| self.file.device.read(offset, self.location.stored_size()));
         let mut bytes = bytes.map_err(failed("read its value file"))?;
         let damaged =
             || KvError::damaged(format!("its value file fails a checksum at byte {offset}"));
@@ -237,19 +352,78 @@ impl Extent {
             };
         }
         let text = String::from_utf8(bytes).ok();
-        text.filter(|text| self.equals(text)).ok_or_else(damaged)
+        text.filter(|text| self.has_text(text)).ok_or_else(damaged)
+    }
+
+    /// Reads the text without waiting for a repair. A failure marks the extent as damaged.
+    pub(crate) fn check(&self) -> Option<String> {
+        let error = match self.try_read() {
+            Ok(text) => return Some(text),
+            Err(error) => with_causes(&error),
+        };
+        let mut state = lock(&self.state);
+        if *state == State::Written {
+            *state = State::Damaged;
+            drop(state);
+            let offset = self.location.offset;
+            tracing::warn!(
+                event = "value_damaged",
+                offset,
+                error,
+                "a large field cannot be read"
+            );
+            self.file
+                .note_damage(&self.file.find(&self.location.digest)?);
+        }
+        None
+    }
+
+    /// Checks the copy on the disk itself, and not the one in the page cache.
+    pub(crate) fn scan(&self) {
+        blocking(|| self.file.device.evict(self.location.blocks()));
+        self.check();
+    }
+
+    /// Repairs a damaged extent if `text` is its text. Returns whether it is.
+    pub(crate) fn offer(&self, text: &str) -> bool {
+        let has_text = self.has_text(text);
+        if has_text {
+            self.repair_with(text);
+        }
+        has_text
+    }
+
+    fn repair_with(&self, text: &str) {
+        let mut state = lock(&self.state);
+        if let State::Damaged | State::Unavailable = *state {
+            *state = State::Repaired(text.into());
+            self.attempted.notify_all();
+            self.file.damage_found.notify_one();
+        }
+    }
+
+    /// Lets the readers of a damaged extent fail, because no other member has supplied its text.
+    pub(crate) fn give_up(&self) {
+        let mut state = lock(&self.state);
+        if *state == State::Damaged {
+            *state = State::Unavailable;
+            self.attempted.notify_all();
+        }
     }
 }
 
 impl StoredText for Extent {
-    fn read(&self) -> String {
-        self.try_read().unwrap_or_else(|error| {
-            let error = with_causes(&error);
-            self.file.device.set_needs_check(true);
-            if let Some(report) = self.file.on_failure.get() {
-                report(error.clone());
-            }
-            panic!("{error}")
+    fn read(&self) -> Option<String> {
+        self.check().or_else(|| {
+            let timeout = *self.file.repair_timeout.get()?;
+            let is_waiting = |state: &mut State| *state == State::Damaged;
+            blocking(|| {
+                drop(
+                    self.attempted
+                        .wait_timeout_while(lock(&self.state), timeout, is_waiting),
+                )
+            });
+            self.try_read().ok()
         })
     }
 
@@ -261,8 +435,9 @@ impl StoredText for Extent {
         &self.location.digest
     }
 
+    /// `apply` stores no text that is unchanged, so this is the only chance to repair with it.
     fn equals(&self, text: &str) -> bool {
-        text.len() == self.location.size && Sha256::digest(text)[..] == self.location.digest
+        self.offer(text)
     }
 }
 

@@ -19,6 +19,7 @@ use baton_model::causes::with_causes;
 use baton_model::planted::planted;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -35,6 +36,10 @@ const QUEUE_BYTES_MAX: u32 = 16 << 20;
 /// A group commit takes no further submission once it has this many bytes. It is also the limit of
 /// unsynced bytes, because sled buffers them in memory for as long as the disk is busy.
 const GROUP_BYTES_MAX: usize = 4 << 20;
+
+/// How long the reader of a damaged value waits for a copy. That takes one round trip, unless a
+/// member hangs. The reader can be a node actor, which blocks others meanwhile.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Called once with the outcome of a durable write.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
@@ -137,6 +142,7 @@ struct Shared {
     fatal: FatalSender,
     gauge: Gauge,
     values: Arc<ValueFile>,
+    free_bytes: Arc<AtomicU64>,
 }
 
 type Owned = Sealed<Chunked<Box<dyn Engine>>>;
@@ -164,6 +170,11 @@ impl Opening {
     /// As [`Engine::write`].
     pub fn reencrypt(&mut self) -> Result<bool, KvError> {
         self.engine.reencrypt()
+    }
+
+    /// Whether [`Self::reencrypt`] has anything to do.
+    pub(crate) const fn has_old_keys(&self) -> bool {
+        self.engine.is_outdated
     }
 
     /// Calls `visit` for every key and value of `tree`. Both trees must have been loaded before
@@ -202,6 +213,7 @@ impl Opening {
     /// # Errors
     /// If the operating system cannot start a thread.
     pub fn start(self, fatal: FatalSender) -> io::Result<Store> {
+        self.values.repair_timeout.get_or_init(|| REPAIR_TIMEOUT);
         let (store, worker) = self.split(fatal);
         std::thread::Builder::new()
             .name("baton-store".to_owned())
@@ -220,10 +232,7 @@ impl Opening {
 
     fn split(self, fatal: FatalSender) -> (Store, Worker) {
         let (queue, jobs) = mpsc::channel(QUEUE_MAX);
-        let sender = fatal.clone();
-        self.values
-            .on_failure
-            .get_or_init(|| Box::new(move |what| sender.report(what)));
+        let free_bytes = Arc::new(AtomicU64::new(self.values.device.available_bytes()));
         let shared = Shared {
             queue,
             budget: ByteBudget::new(QUEUE_BYTES_MAX),
@@ -231,10 +240,12 @@ impl Opening {
             fatal: fatal.clone(),
             gauge: self.engine.gauge(),
             values: self.values.clone(),
+            free_bytes: free_bytes.clone(),
         };
         let worker = Worker {
             engine: self.engine,
             values: self.values,
+            free_bytes,
             replaced: Vec::new(),
             jobs,
             next: None,
@@ -375,6 +386,11 @@ impl Store {
         (self.0.gauge)() + self.0.values.device.disk_bytes()
     }
 
+    /// Returns the free space of the disk, as the writer has measured it after its last write.
+    pub(crate) fn free_bytes(&self) -> u64 {
+        self.0.free_bytes.load(Relaxed)
+    }
+
     /// Waits until everything queued so far has been written, though not necessarily synced.
     pub async fn drained(&self) {
         // After an error, nothing is written any more.
@@ -402,6 +418,7 @@ impl Store {
 struct Worker {
     engine: Owned,
     values: Arc<ValueFile>,
+    free_bytes: Arc<AtomicU64>,
     /// The extents that records would refer to again if the unsynced writes were lost.
     replaced: Vec<Arc<Extent>>,
     /// Dropped after `engine`, which tells `Store::close` that the engine is closed.
@@ -517,6 +534,8 @@ impl Worker {
             self.write(&mut group).map_err(|error| with_causes(&error))
         };
         self.timer.stop(group.syncs());
+        self.free_bytes
+            .store(self.values.device.available_bytes(), Relaxed);
         if let Err(error) = &outcome {
             self.failed = true;
             self.fatal.report(error.clone());

@@ -4,7 +4,9 @@
 use super::core::Raft;
 use super::log_store::LogStore;
 use super::usage::Usage;
+use crate::health::Health;
 use crate::kv::Store;
+use crate::kv::safety_copy::FREE_BYTES_MIN;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -26,6 +28,7 @@ pub(crate) async fn run(
     store: Store,
     log: LogStore,
     usage: Arc<Usage>,
+    health: Arc<Health>,
     unreserved_bytes: impl Fn() -> Option<u64>,
 ) -> Option<()> {
     let maintain = async {
@@ -34,6 +37,10 @@ pub(crate) async fn run(
                 .maintain(usage.bytes() + log.bytes() as u64)
                 .await
                 .ok()?;
+            if !has_more {
+                let floor_bytes = unreserved_bytes()? + FREE_BYTES_MIN;
+                health.update_storage(|storage| storage.floor_bytes = floor_bytes);
+            }
             sleep(if has_more { PAUSE } else { CHECK_EVERY }).await;
         }
     };
@@ -41,7 +48,7 @@ pub(crate) async fn run(
     tokio::select! {
         biased;
         stopped = maintain => stopped,
-        stopped = migrate(&raft, &store, unreserved_bytes) => stopped,
+        stopped = migrate(&raft, &store, &unreserved_bytes) => stopped,
     }
 }
 

@@ -11,8 +11,7 @@ use crate::kv::{KvError, Op, Tree, batches, failed};
 use crate::raft::log_store::unreadable;
 use crate::raft::types::{LogId, StoredMembership};
 use crate::raft::usage::RecordSizes;
-use baton_model::json::Json;
-use baton_model::large;
+use baton_model::large::{self, Large};
 use baton_model::level::{Feature, LEVEL};
 use baton_model::state::{Change, ClusterState, Stored};
 use std::collections::BTreeMap;
@@ -32,8 +31,17 @@ pub(crate) fn offload(
 ) -> Option<Stored> {
     let field = large::field(record)
         .filter(|field| state.has(Feature::ValueFile) && field.as_offloaded().is_none())?;
-    let field = Json::offloaded(large::summary(record), values.add(&field.text()));
+    let field = Large::offloaded(large::summary(record), values.add(field.summary().text()));
     Some(large::map_field(record.clone(), |_| field))
+}
+
+/// Decodes a record of a snapshot or a backup. If it lacks its large field, it gets a damaged
+/// extent.
+pub(crate) fn decode_received(bytes: &[u8], values: &Arc<ValueFile>) -> Result<Stored, CodecError> {
+    Ok(match decode_local(bytes)? {
+        (record, Some(location)) => with_extent(record, values.add_damaged(&location)),
+        (record, None) => record,
+    })
 }
 
 /// Describes one generation of the state tree, including the writes that are queued.
@@ -70,7 +78,7 @@ impl Records {
 
     /// Notes the new size of a record. Returns the bytes that storing the change writes or frees.
     pub(super) fn note_change(&mut self, change: Change, record: Option<&Stored>) -> usize {
-        let new = record.and_then(large::field).and_then(Json::as_offloaded);
+        let new = record.and_then(large::field).and_then(Large::as_offloaded);
         let new = new.map(|(_, text)| (text.size(), *text.digest()));
         let old = self
             .extents
@@ -119,7 +127,7 @@ impl Records {
             return Ok(None);
         };
         let field = large::field(&record);
-        let offloaded = field.and_then(Json::as_offloaded);
+        let offloaded = field.and_then(Large::as_offloaded);
         let Some(extent) = offloaded.and_then(|(_, text)| self.values.find(text.digest())) else {
             self.unmigrated
                 .extend(field.map(|field| (change, field.len())));
@@ -184,9 +192,13 @@ impl LoadedState {
         let has_any = !outdated.is_empty();
         for batch in batches(outdated) {
             for record in Vec::from_iter(batch.iter().filter_map(|key| state.stored(*key))) {
-                let extent = records
-                    .values
-                    .add(&records.extents[&record.key()].try_read()?);
+                let old = &records.extents[&record.key()];
+                let extent = match old.try_read() {
+                    Ok(text) => records.values.add(&text),
+                    Err(KvError::Damaged { .. }) => records.values.add_damaged(&old.location),
+                    // A failed read could succeed next time, and this could be the only copy.
+                    Err(error) => return Err(error),
+                };
                 state.load(with_extent(split(&record).0, extent));
             }
             opening.clean(records.writes(state, batch).map_err(unreadable)?)?;
@@ -199,7 +211,9 @@ impl LoadedState {
 
 /// Completes a record that has only the summary of its large field.
 fn with_extent(record: Stored, extent: Arc<Extent>) -> Stored {
-    large::map_field(record, |summary| Json::offloaded(summary.clone(), extent))
+    large::map_field(record, |field| {
+        Large::offloaded(field.summary().clone(), extent)
+    })
 }
 
 /// Reads the state tree, and removes the records that an interrupted installation of a snapshot

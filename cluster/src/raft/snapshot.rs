@@ -3,9 +3,8 @@
 
 use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
-use crate::codec::state::decode_stored;
 use crate::kv::values::ValueFile;
-use crate::raft::records::offload;
+use crate::raft::records::{decode_received, offload};
 use crate::raft::types::{SnapshotMeta, StoredMembership, TypeConfig};
 use baton_model::state::ClusterState;
 use openraft::alias::SnapshotOf;
@@ -63,7 +62,7 @@ impl IncomingSnapshot {
             ));
         }
         for record in records {
-            let record = decode_stored(&record.0).map_err(|error| error.to_string())?;
+            let record = decode_received(&record.0, values).map_err(|error| error.to_string())?;
             self.state
                 .load(offload(&self.state, values, &record).unwrap_or(record));
             self.records += 1;

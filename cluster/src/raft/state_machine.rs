@@ -20,7 +20,6 @@ use crate::watch;
 use baton_model::apply::apply;
 use baton_model::command::{Proposal, Refusal, Reply};
 use baton_model::ids::{ConductorId, LogIndex, Position, StartCount};
-use baton_model::json::Json;
 use baton_model::large;
 use baton_model::level::Feature;
 use baton_model::notification::apply_with_notifications;
@@ -178,26 +177,26 @@ impl StateMachine {
                 let index = LogIndex(index);
                 self.apply_one(Position { index, place }, proposal)
             })
-            .collect();
+            .collect::<io::Result<_>>()?;
         check_level(&self.view.read()).map_err(io::Error::from)?;
         Ok(replies)
     }
 
     /// Applies one proposal. A panic aborts the process, because it is better to lose this
     /// conductor than to let its state differ from that of the other members.
-    fn apply_one(&mut self, position: Position, proposal: Proposal) -> Reply {
+    fn apply_one(&mut self, position: Position, proposal: Proposal) -> io::Result<Reply> {
         let index = position.index;
         let name = proposal.command.name();
         if planted("diverge") && index.0.is_multiple_of(40) && std::process::id().is_multiple_of(2)
         {
-            return Reply::Refused(Refusal::NoSuchNode);
+            return Ok(Reply::Refused(Refusal::NoSuchNode));
         }
+        // The disk is read without the lock, which the session and all requests need. The proposer
+        // has read the same field, so a good copy exists. Without it, this member cannot go on.
+        let needed = large::needed_by(&self.view.read(), &proposal.command);
+        let loaded = needed.clone().map(large::load).transpose();
+        let loaded = loaded.map_err(io::Error::other)?;
         let applied = catch_unwind(AssertUnwindSafe(|| {
-            // The disk is read without the lock, which the session and all requests need.
-            let needed = large::needed_by(&self.view.read(), &proposal.command);
-            let loaded = needed
-                .clone()
-                .map(|one| large::map_field(one, Json::loaded));
             let state = &mut self.view.write();
             loaded.into_iter().for_each(|one| state.load(one));
             let outcome = if self.notifies == Some((proposal.id.conductor, proposal.id.starts)) {
@@ -225,7 +224,7 @@ impl StateMachine {
         }
         let bytes = self.mark_dirty(applied.changes);
         self.usage.changed.fetch_add(bytes, Relaxed);
-        applied.reply
+        Ok(applied.reply)
     }
 
     /// Returns by how much the dirty records have grown.

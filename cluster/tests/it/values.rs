@@ -12,6 +12,7 @@ use baton_engine::EngineRules;
 use baton_model::command::{Command, EditNode, Reply};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
+use baton_model::large::{Content, Large};
 use baton_model::level::LEVEL;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
@@ -19,10 +20,12 @@ use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::allocation::Allocate;
 use baton_model::object::{Kind, Object, ObjectCommand};
+use baton_model::port::cluster::{ClusterStatus as _, DamagedField, StorageHealth};
 use baton_model::state::Stored;
 use std::io::Cursor;
+use std::os::unix::fs::FileExt as _;
 use std::os::unix::fs::MetadataExt as _;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -49,7 +52,7 @@ fn id(number: u64) -> NodeId {
 
 fn record(number: u64, version: u64) -> NodeRecord {
     let mut record = NodeRecord::new(id(number), "fake-hardware".into(), WallMs(1));
-    (record.serial, record.instance_info) = (number, drive(version));
+    (record.serial, record.instance_info) = (number, drive(version).into());
     record
 }
 
@@ -80,7 +83,7 @@ async fn edit(cluster: &Cluster, number: u64, edit: NodeEdit) {
     .await;
 }
 
-fn info(cluster: &Cluster, number: u64) -> Json {
+fn info(cluster: &Cluster, number: u64) -> Large {
     cluster
         .state()
         .read()
@@ -90,11 +93,10 @@ fn info(cluster: &Cluster, number: u64) -> Json {
         .clone()
 }
 
-/// Compares the texts, because `==` would not read the disk.
 #[track_caller]
 fn assert_drive(cluster: &Cluster, number: u64, version: u64) {
     assert!(
-        info(cluster, number).text() == drive(version).text(),
+        info(cluster, number).load() == Some(drive(version)),
         "node {number}"
     );
 }
@@ -155,7 +157,7 @@ async fn the_cluster_commits_while_reads_of_values_hang() {
     create(&cluster, 1, 0).await;
     cluster.shutdown().await;
     let cluster = open(&storage, "").await.unwrap();
-    disk.set_reads_hanging(true);
+    disk.set_reads_hanging_after(0);
     let readers = [(); 4].map(|()| {
         let cluster = cluster.clone();
         tokio::spawn(async move { assert_drive(&cluster, 1, 0) })
@@ -170,7 +172,7 @@ async fn the_cluster_commits_while_reads_of_values_hang() {
         )
         .await;
     }
-    disk.set_reads_hanging(false);
+    disk.set_reads_hanging_after(u64::MAX);
     for reader in readers {
         reader.await.unwrap();
     }
@@ -190,7 +192,7 @@ async fn the_state_is_readable_while_an_allocation_waits_for_a_config_drive() {
     let cluster = open(&storage, "").await.unwrap();
     let allocate = |backfill, body| {
         let mut object = Object::new(Kind::Allocation, Uuid::max(), WallMs(1));
-        object.body = Json::parse(body).unwrap();
+        object.body = Json::parse(body).unwrap().into();
         let (choices, failure) = (vec![id(1)], "".into());
         Command::Object(ObjectCommand::Allocate(Box::new(Allocate {
             object,
@@ -199,22 +201,27 @@ async fn the_state_is_readable_while_an_allocation_waits_for_a_config_drive() {
             failure,
         })))
     };
-    disk.set_reads_hanging(true);
+    // The first read is the proposer's.
+    disk.set_reads_hanging_after(1);
     let read_state = async {
-        eventually("the read", || (disk.value_reads() == 1).then_some(())).await;
+        eventually("the read", || (disk.value_reads() == 2).then_some(())).await;
         let cluster = cluster.clone();
         let read = tokio::task::spawn_blocking(move || offloaded(&cluster));
         let read = tokio::time::timeout(IDLE, read).await;
-        disk.set_reads_hanging(false);
+        disk.set_reads_hanging_after(u64::MAX);
         assert_eq!(read.unwrap().unwrap(), 1);
     };
-    tokio::join!(commit(&cluster, allocate(None, "{}")), read_state);
-    assert_eq!(disk.value_reads(), 1);
+    let (proposer, command) = (cluster.clone(), allocate(None, "{}"));
+    let allocated = tokio::spawn(async move { commit(&proposer, command).await });
+    read_state.await;
+    allocated.await.unwrap();
+    // Once by the proposer, and once by the state machine.
+    assert_eq!(disk.value_reads(), 2);
     // This one is refused for its UUID, after the drive was read.
     let again = cluster.propose(allocate(Some(id(1)), r#"{"traits":["CUSTOM_A"]}"#));
     assert!(matches!(again.await, Ok(Reply::Refused(_))));
     assert_eq!(offloaded(&cluster), 1);
-    let mut stored = info(&cluster, 1).to_map();
+    let mut stored = info(&cluster, 1).load().unwrap().to_map();
     assert!(stored.remove("traits").is_some() && stored == drive(0).to_map());
     cluster.shutdown().await;
 }
@@ -228,7 +235,7 @@ async fn a_start_with_little_space_first_frees_unused_values() {
     let device = disk.device();
     device.write(0, &vec![0; 1 << 20]).unwrap();
     device.sync().unwrap();
-    disk.set_available_bytes(1 << 20);
+    disk.set_available_bytes(100 << 20);
     let cluster = open(&storage, "").await.unwrap();
     create(&cluster, 1, 0).await;
     cluster.shutdown().await;
@@ -281,16 +288,22 @@ async fn the_blocks_of_removed_values_return_to_the_file_system() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn values_arrive_in_snapshots_and_backups() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut founders = Founders::start(3, directories(dir.path()), OFTEN).await;
+/// Creates 30 nodes while one member is stopped. Returns the leader, and then that member.
+async fn with_absent_member(dir: &Path) -> (Founders, u64, u64) {
+    let mut founders = Founders::start(3, directories(dir), OFTEN).await;
     let leader = founders.leader().await;
     let absent = leader % 3 + 1;
     founders.stop(absent).await;
     for number in 1..=30 {
         create(founders.get(leader), number, number).await;
     }
+    (founders, leader, absent)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn values_arrive_in_snapshots_and_backups() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut founders, _, absent) = with_absent_member(dir.path()).await;
     let check = async |cluster: &Cluster| {
         cluster.linearizable().await.unwrap();
         assert_eq!(offloaded(cluster), 30);
@@ -339,36 +352,222 @@ async fn values_get_a_first_and_then_another_encryption_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_value_is_never_served() {
+async fn no_plain_copy_stays_after_encryption_is_turned_on() {
     let dir = tempfile::tempdir().unwrap();
-    let (storage, path) = (
-        Storage::Directory(dir.path().into()),
-        dir.path().join("values"),
-    );
-    let is_unusable =
-        async || matches!(open(&storage, "").await, Err(ClusterError::Unusable { .. }));
+    let storage = Storage::Directory(dir.path().into());
     let cluster = open(&storage, "").await.unwrap();
     create(&cluster, 1, 1).await;
     cluster.shutdown().await;
     drop(cluster);
-    let mut file = std::fs::read(&path).unwrap();
-    std::fs::remove_file(&path).unwrap();
-    assert!(is_unusable().await);
-
-    file[100] ^= 1;
-    std::fs::write(&path, &file).unwrap();
-    let cluster = open(&storage, "").await.unwrap();
-    catch_unwind(AssertUnwindSafe(|| info(&cluster, 1).to_map())).unwrap_err();
-    assert!(cluster.failed().await.what.contains("checksum"));
-    cluster.shutdown().await;
-    drop(cluster);
-    assert!(is_unusable().await);
-
-    file[100] ^= 1;
-    std::fs::write(&path, &file).unwrap();
-    let cluster = open(&storage, "").await.unwrap();
+    // The first process ends before it can compact the store.
+    let key = new_key();
+    open(&storage, &key).await.unwrap().shutdown().await;
+    let cluster = open(&storage, &key).await.unwrap();
+    let request = dir.path().join("store.compact");
+    eventually("the compaction", || (!request.exists()).then_some(())).await;
     assert_drive(&cluster, 1, 1);
     cluster.shutdown().await;
+    assert!(!contains(dir.path(), b"drive00001"));
+}
+
+/// Flips one bit of a drive in the value file of a data directory.
+fn damage(dir: &Path, version: u64) {
+    let (path, mark) = (dir.join("values"), format!("drive{version:05}"));
+    let bytes = std::fs::read(&path).unwrap();
+    let at = bytes.windows(10).position(|part| part == mark.as_bytes());
+    let file = std::fs::File::options().write(true).open(path).unwrap();
+    file.write_all_at(b"e", at.unwrap() as u64).unwrap();
+}
+
+fn storage_of(cluster: &Cluster) -> StorageHealth {
+    let report = cluster.report();
+    let own = report.members.into_iter().find(|one| one.id == report.me);
+    own.unwrap().health.unwrap().storage.unwrap()
+}
+
+fn data_of(founders: &Founders, id: u64) -> std::path::PathBuf {
+    let Storage::Directory(dir) = (founders.storage)(id) else {
+        unreachable!()
+    };
+    dir
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_good_copy_only_the_damaged_field_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    let storage = Storage::Directory(data.clone());
+    let cluster = open(&storage, "").await.unwrap();
+    let mut node = record(1, 1);
+    (node.provision_state, node.power_state) = (ProvisionState::Available, Some(PowerState::Off));
+    create(&cluster, 2, 2).await;
+    commit(&cluster, Command::NodeCreate(Box::new(node))).await;
+    cluster.shutdown().await;
+    drop(cluster);
+    std::fs::rename(data.join("values"), dir.path().join("values")).unwrap();
+    assert!(matches!(
+        open(&storage, "").await,
+        Err(ClusterError::Unusable { .. })
+    ));
+    std::fs::rename(dir.path().join("values"), data.join("values")).unwrap();
+
+    damage(&data, 1);
+    let check = async |cluster: &Cluster| {
+        assert!(info(cluster, 1).load().is_none());
+        assert_drive(cluster, 2, 2);
+        let (node, content) = (Some(id(1)), Content::ConfigDrive);
+        assert_eq!(
+            storage_of(cluster).damaged_fields,
+            [DamagedField { node, content }]
+        );
+        edit(cluster, 1, NodeEdit::ResourceClass(Some("large".into()))).await;
+    };
+    let cluster = open(&storage, "").await.unwrap();
+    check(&cluster).await;
+    let mut object = Object::new(Kind::Allocation, Uuid::max(), WallMs(1));
+    object.body = Json::parse(r#"{"traits":["CUSTOM_A"]}"#).unwrap().into();
+    let (choices, backfill, failure) = (Vec::new(), Some(id(1)), "".into());
+    let allocate = Allocate {
+        object,
+        choices,
+        backfill,
+        failure,
+    };
+    let reply = cluster.propose(Command::Object(ObjectCommand::Allocate(Box::new(allocate))));
+    assert!(format!("{:?}", reply.await).contains("config drive is damaged"));
+    let backup = Cursor::new(backup_of(&cluster).await);
+    cluster.shutdown().await;
+    drop(cluster);
+
+    // A new key and a restore both keep the digest, so that the same text still repairs the field.
+    let cluster = open(&storage, &new_key()).await.unwrap();
+    check(&cluster).await;
+    cluster.shutdown().await;
+    let address = address();
+    let target = || options("new", Storage::Directory(dir.path().join("new")), &address);
+    Cluster::restore(target(), env(8), &EngineRules, backup)
+        .await
+        .unwrap();
+    let cluster = start(target(), 9).await.unwrap();
+    check(&cluster).await;
+    edit(&cluster, 1, NodeEdit::InstanceInfo(drive(1))).await;
+    eventually("the report", || {
+        (storage_of(&cluster).damaged == 0).then_some(())
+    })
+    .await;
+    cluster.shutdown().await;
+    drop(cluster);
+    let cluster = start(target(), 10).await.unwrap();
+    assert_drive(&cluster, 1, 1);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_good_copy_of_each_value_repairs_all_members() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut founders = Founders::start(3, directories(dir.path()), OFTEN).await;
+    let leader = founders.leader().await;
+    for number in 1..=12 {
+        create(founders.get(leader), number, number).await;
+    }
+    for member in 1..=3 {
+        founders.get(member).linearizable().await.unwrap();
+        founders.stop(member).await;
+        // Each value stays whole on one member.
+        let others = (1..=12).filter(|version| version % 3 + 1 != member);
+        others.for_each(|version| damage(&data_of(&founders, member), version));
+        founders.restart(member).await.unwrap();
+    }
+    for member in 1..=3 {
+        (1..=12).for_each(|number| assert_drive(founders.get(member), number, number));
+        let storage = || storage_of(founders.get(member));
+        eventually("the count", || (storage().repaired == 8).then_some(())).await;
+        assert_eq!(storage().damaged, 0);
+    }
+    let dirs = Vec::from_iter((1..=3).map(|member| data_of(&founders, member)));
+    founders.stop_all().await;
+    assert!(dirs.iter().all(|dir| !contains(dir, b"erive")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_with_a_damaged_value_is_installed_and_repaired_later() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut founders, leader, absent) = with_absent_member(dir.path()).await;
+    let good = absent % 3 + 1;
+    founders.stop(good).await;
+    damage(&data_of(&founders, leader), 1);
+    founders.restart(absent).await.unwrap();
+    let has_all = || (offloaded(founders.get(absent)) == 30).then_some(());
+    eventually("the snapshot", has_all).await;
+    assert_drive(founders.get(absent), 2, 2);
+    let is_reported = || (storage_of(founders.get(absent)).damaged == 1).then_some(());
+    eventually("the report", is_reported).await;
+    assert!(info(founders.get(absent), 1).load().is_none());
+
+    founders.restart(good).await.unwrap();
+    for member in [leader, absent] {
+        let whole = eventually("the repair", || info(founders.get(member), 1).load());
+        assert!(whole.await == drive(1));
+    }
+    founders.stop_all().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_scan_is_paced_and_finds_damage() {
+    let disk = MemDisk::default();
+    let storage = Storage::Memory(disk.clone());
+    let cluster = open(&storage, "").await.unwrap();
+    for number in 1..=40 {
+        create(&cluster, number, number).await;
+    }
+    cluster.shutdown().await;
+    let device = disk.device();
+    device.write(0, b"noise").unwrap();
+    device.sync().unwrap();
+    let cluster = open(&storage, "").await.unwrap();
+    sleep(Duration::from_millis(60_500)).await;
+    assert!((1..40).contains(&disk.value_reads()), "the scan is paced");
+    sleep(IDLE).await;
+    assert_eq!(storage_of(&cluster).damaged, 1);
+    edit(&cluster, 1, NodeEdit::InstanceInfo(drive(1))).await;
+    sleep(IDLE).await;
+    let reads = disk.value_reads();
+    sleep(Duration::from_mins(5)).await;
+    assert_eq!(
+        (storage_of(&cluster).damaged, disk.value_reads()),
+        (0, reads)
+    );
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_full_disks_of_a_majority_refuse_new_data() {
+    let disks = [(); 3].map(|()| MemDisk::default());
+    let founders = Founders::start(3, memory(&disks), OFTEN).await;
+    founders.leader().await;
+    create(founders.get(3), 1, 1).await;
+    let await_full = async |count| {
+        let is_seen = || {
+            let members = founders.get(3).report().members.into_iter();
+            let all = members.filter_map(|member| member.health?.storage);
+            (all.filter(StorageHealth::is_disk_full).count() == count).then_some(())
+        };
+        eventually("the reports", is_seen).await;
+    };
+    disks[0].set_available_bytes(1 << 20);
+    await_full(1).await;
+    create(founders.get(1), 2, 2).await;
+    disks[1].set_available_bytes(1 << 20);
+    await_full(2).await;
+    let reply = founders
+        .get(3)
+        .propose(Command::NodeCreate(Box::new(record(3, 3))));
+    assert!(format!("{:?}", reply.await).contains("nearly full"));
+    edit(founders.get(3), 1, NodeEdit::InstanceInfo(Json::EMPTY)).await;
+    disks[1].set_available_bytes(u64::MAX);
+    await_full(1).await;
+    create(founders.get(3), 3, 3).await;
+    founders.stop_all().await;
 }
 
 /// Returns a backup of feature level 1.

@@ -70,7 +70,7 @@ section! {
     /// `LoadCredential=keys:…`, use the path `/run/credentials/baton.service/keys`. Unset: nothing
     /// is encrypted.
     encryption_key_file: Option<PathBuf> = Nothing, ours;
-    /// Directory that gets a backup each day. `baton status` reports it if its newest file is two
+    /// Directory that gets a backup each day. `baton status` reports it if its newest backup is two
     /// days old. baton's user must be able to list it. Unset: backups are not watched.
     backup_directory: Option<PathBuf> = Nothing, ours;
     /// Options that differ between conductors on purpose, each as `section.key`, so that `baton

@@ -68,7 +68,7 @@ fn server() -> Value {
 
 fn object(kind: Kind, body: &Value) -> Arc<Object> {
     let mut object = Object::new(kind, Uuid::nil(), WallMs(0));
-    object.body = Json::from_map(body.as_object().unwrap());
+    object.body = Json::from_map(body.as_object().unwrap()).into();
     Arc::new(object)
 }
 

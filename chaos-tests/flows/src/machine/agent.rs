@@ -131,7 +131,7 @@ impl Machine {
             }
             AgentCall::RunStep { step, .. }
                 if name_of(step) == "deploy.write_image"
-                    && node.instance_info.text().contains("oci://") =>
+                    && node.instance_info.summary().text().contains("oci://") =>
             {
                 return self.agent(node).map(|_| CallResponse::Container);
             }

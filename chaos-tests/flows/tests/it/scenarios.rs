@@ -79,7 +79,7 @@ impl Scenario {
 
     pub(crate) fn node(mut self, edit: impl FnOnce(&mut NodeRecord)) -> Self {
         edit(&mut self.node);
-        self.node.instance_info = instance_info(&self.node);
+        self.node.instance_info = instance_info(&self.node).into();
         self
     }
 

@@ -71,8 +71,9 @@ impl SledEngine {
         // However the last attempt ended, the next one needs a new reason.
         let has_changed = bytes > 2 * self.compaction.last_store_bytes
             || live_bytes < self.compaction.last_live_bytes / 2;
+        let is_wanted = bytes > 2 * expected + SLACK_BYTES || files.is_compaction_requested();
         has_changed
-            && bytes > 2 * expected + SLACK_BYTES
+            && is_wanted
             && available_bytes(&self.dir) + files.reserved_bytes() > expected + 2 * FREE_BYTES_MIN
     }
 

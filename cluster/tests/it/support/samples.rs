@@ -166,7 +166,7 @@ fn object() -> Object {
     object.serial = 300;
     object.node = Some(NODE);
     object.name = text("eth0");
-    object.body = json(r#"{"address":"52:54:00:00:00:01","pxe_enabled":true}"#);
+    object.body = json(r#"{"address":"52:54:00:00:00:01","pxe_enabled":true}"#).into();
     object.updated_at = Some(AT);
     object
 }

@@ -412,7 +412,9 @@ impl Inner {
     ) -> Result<(), ProvisionError> {
         let attempt = attempt.map_err(ProvisionError::permanent)?;
         let (image, parameters) = (&attempt.image, &attempt.parameters);
-        let inventory = nic::stored_inventory(&self.records.state.copy(), node.id);
+        // A damaged inventory must not prevent the inspection that replaces it.
+        let inventory =
+            nic::stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
         let prepared = async {
             self.boots
                 .prepare(image, parameters, BootMethod::of(node))
@@ -486,7 +488,11 @@ impl Inner {
     }
 
     fn image_request(&self, node: &NodeRecord) -> Result<ImageRequest, ProvisionError> {
-        let request = ImageRequest::read(node.id, &node.instance_info, &self.records.options.rules);
+        let request = ImageRequest::read(
+            node.id,
+            node.instance_info.summary(),
+            &self.records.options.rules,
+        );
         request.map_err(|error| ProvisionError::permanent(error.to_string()))
     }
 }

@@ -571,7 +571,7 @@ impl Entry<'_> {
             NodeChange::Identity(uuid) => record.identity = Some(uuid),
             NodeChange::LoginRefused(refusal) => record.login_refused = refusal,
             NodeChange::InternalInfo(info) => record.driver_internal_info = info,
-            NodeChange::InstanceInfo(info) => record.instance_info = info,
+            NodeChange::InstanceInfo(info) => record.instance_info = info.into(),
             NodeChange::Step { flow, step } => *step_of(record, flow) = step,
             NodeChange::CheckLimit { work, max } => {
                 let busy: u64 = work
@@ -614,7 +614,7 @@ impl Entry<'_> {
                 record.instance_uuid = None;
                 record.kept.remove("instance_name");
                 record.allocation_uuid = None;
-                record.instance_info = Json::EMPTY;
+                record.instance_info = Json::EMPTY.into();
                 record.system = None;
             }
             NodeChange::ForgetRamdisk => ramdisk::leave(record),

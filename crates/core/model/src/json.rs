@@ -3,58 +3,23 @@
 //! Fields such as `driver_info`, `properties` and `extra` are stored as compact JSON text with
 //! sorted keys. The text takes a tenth of the memory of a parsed tree. It can also be encoded with
 //! bincode, which does not support `serde_json::Value`.
-//!
-//! The store can *offload* a large text to its disk ([`crate::large`]). The value stays the same.
 
 use crate::level::Since;
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
-use std::borrow::Cow;
 use std::fmt;
-use std::hash::{Hash, Hasher};
-use std::sync::Arc;
 
 /// The text of an empty object, shared by all the many empty fields.
 const EMPTY: &str = "{}";
 
-/// A text on disk.
-pub trait StoredText: Send + Sync {
-    /// Reads the text. If that fails, the conductor exits and this function panics, so that nobody
-    /// continues with a part of a record.
-    fn read(&self) -> String;
-
-    /// Returns its length in bytes.
-    fn size(&self) -> usize;
-
-    /// Returns its SHA-256.
-    fn digest(&self) -> &[u8; 32];
-
-    /// Compares it with `text`, without reading it.
-    fn equals(&self, text: &str) -> bool;
-}
-
-/// A JSON object.
-#[derive(Clone, Default)]
-pub struct Json(Content);
-
-#[derive(Clone, Default)]
-enum Content {
-    /// `{}`, so that the many empty fields of a node need no heap allocation.
-    #[default]
-    Empty,
-    Text(Box<str>),
-    Offloaded(Arc<Offloaded>),
-}
-
-struct Offloaded {
-    summary: Json,
-    text: Arc<dyn StoredText>,
-}
+/// A JSON object. `{}` is `None`, so that the many empty fields of a node need no heap allocation.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub struct Json(Option<Box<str>>);
 
 impl Json {
     /// The empty object.
-    pub const EMPTY: Self = Self(Content::Empty);
+    pub const EMPTY: Self = Self(None);
 
     /// Wraps a parsed object; keys come out sorted.
     #[must_use]
@@ -63,29 +28,12 @@ impl Json {
             return Self::EMPTY;
         }
         // Serialising a tree of JSON values cannot fail: every key is a string.
-        serde_json::to_string(map).map_or(Self::EMPTY, |text| Self(Content::Text(text.into())))
+        serde_json::to_string(map).map_or(Self::EMPTY, |text| Self(Some(text.into())))
     }
 
-    /// Refers to the text of an object on disk. Only `summary` stays in memory.
-    #[must_use]
-    pub fn offloaded(summary: Self, text: Arc<dyn StoredText>) -> Self {
-        Self(Content::Offloaded(Arc::new(Offloaded { summary, text })))
-    }
-
-    /// Returns the arguments of [`Self::offloaded`], if the text is on disk.
-    #[must_use]
-    pub fn as_offloaded(&self) -> Option<(&Self, &dyn StoredText)> {
-        match &self.0 {
-            Content::Offloaded(parts) => Some((&parts.summary, &*parts.text)),
-            Content::Empty | Content::Text(_) => None,
-        }
-    }
-
-    /// Returns the same object with its text in memory.
-    #[must_use]
-    pub fn loaded(&self) -> Self {
-        let read = |(_, text): (_, &dyn StoredText)| Self(Content::Text(text.read().into()));
-        self.as_offloaded().map_or_else(|| self.clone(), read)
+    /// Wraps the [`Self::text`] of an object that is not empty.
+    pub(crate) fn from_stored(text: String) -> Self {
+        Self(Some(text.into()))
     }
 
     /// Parses a text that must be a JSON object.
@@ -96,70 +44,29 @@ impl Json {
         serde_json::from_str::<Map<String, Value>>(text).map(|map| Self::from_map(&map))
     }
 
-    /// The compact text. An offloaded one is read from disk.
+    /// The compact text.
     #[must_use]
-    pub fn text(&self) -> Cow<'_, str> {
-        match self.as_offloaded() {
-            Some((_, text)) => text.read().into(),
-            None => self.summary().into(),
-        }
+    pub fn text(&self) -> &str {
+        self.0.as_deref().unwrap_or(EMPTY)
     }
 
-    /// The parsed object. An offloaded one is read from disk.
+    /// The parsed object.
     #[must_use]
     pub fn to_map(&self) -> Map<String, Value> {
         // Every constructor checked that the text is an object.
-        serde_json::from_str(&self.text()).unwrap_or_default()
+        serde_json::from_str(self.text()).unwrap_or_default()
     }
 
-    /// The text that is in memory: all of it, or at least [`crate::large::summary`]. Conductors
-    /// differ in that, so rely on nothing else, and never store what is made from it.
-    #[must_use]
-    pub fn summary(&self) -> &str {
-        match &self.0 {
-            Content::Empty => EMPTY,
-            Content::Text(text) => text,
-            Content::Offloaded(parts) => parts.summary.summary(),
-        }
-    }
-
-    /// The parsed [`Self::summary`].
-    #[must_use]
-    pub fn summary_map(&self) -> Map<String, Value> {
-        serde_json::from_str(self.summary()).unwrap_or_default()
-    }
-
-    /// The length of the whole text in bytes.
+    /// The length of the text in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.as_offloaded()
-            .map_or(self.summary().len(), |(_, text)| text.size())
+        self.text().len()
     }
 
     /// Whether the object has no keys.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        matches!(self.0, Content::Empty)
-    }
-}
-
-/// `apply` compares objects, so this never reads the disk.
-impl PartialEq for Json {
-    fn eq(&self, other: &Self) -> bool {
-        match (self.as_offloaded(), other.as_offloaded()) {
-            (None, None) => self.summary() == other.summary(),
-            (Some((_, text)), None) => text.equals(other.summary()),
-            (None, Some((_, text))) => text.equals(self.summary()),
-            (Some((_, one)), Some((_, other))) => one.digest() == other.digest(),
-        }
-    }
-}
-
-impl Eq for Json {}
-
-impl Hash for Json {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.text().hash(state);
+        self.0.is_none()
     }
 }
 
@@ -204,7 +111,7 @@ impl<'de> Deserialize<'de> for Json {
             }
             // A conductor wrote the text, so it is compact and sorted. Checking it needs no tree.
             serde_json::from_str::<IgnoredAny>(&text).map_err(D::Error::custom)?;
-            Ok(Self(Content::Text(text)))
+            Ok(Self(Some(text)))
         }
     }
 }

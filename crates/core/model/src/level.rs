@@ -213,6 +213,8 @@ features! {
         /// A node stores its protections as a set, and the UUID of its machine. Programs and fleet
         /// operations are callers of their own.
         Protections,
+        /// Conductors report their disks to each other, and supply values that are damaged.
+        StorageHealth,
     }
 }
 

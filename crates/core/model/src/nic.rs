@@ -8,6 +8,7 @@ use crate::host_interface::{
 use crate::ids::NodeId;
 use crate::inspection::cards::booted_from;
 use crate::inspection::subnet::is_in;
+use crate::large::Unreadable;
 use crate::machine::{SystemPort, is_mac};
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object};
@@ -33,17 +34,21 @@ fn interfaces(inventory: &Value) -> impl Iterator<Item = &Value> {
 
 /// Returns the inventory of the last inspection, or null. This can read the disk, so `state`
 /// should be a copy.
-#[must_use]
-pub fn stored_inventory(state: &ClusterState, node: NodeId) -> Value {
-    let stored = state.objects().get(Kind::Inventory, node.0);
-    let inventory = stored.and_then(|stored| stored.body.to_map().remove("inventory"));
-    inventory.unwrap_or_default()
+///
+/// # Errors
+/// If the inventory is damaged.
+pub fn stored_inventory(state: &ClusterState, node: NodeId) -> Result<Value, Unreadable> {
+    let Some(stored) = state.objects().get(Kind::Inventory, node.0) else {
+        return Ok(Value::Null);
+    };
+    let inventory = stored.load_body()?.to_map().remove("inventory");
+    Ok(inventory.unwrap_or_default())
 }
 
 fn host_interfaces(state: &ClusterState, node: NodeId) -> Vec<String> {
     let mut macs = vec![SHARED_MAC.to_owned()];
     let stored = state.objects().get(Kind::Inventory, node.0);
-    let text = stored.map_or("", |stored| stored.body.summary());
+    let text = stored.map_or("", |stored| stored.body.summary().text());
     // Requests without a login get here, so an inventory is parsed only if it can have one.
     let mut signs = USB_DRIVERS.into_iter().chain([HOST_INTERFACE, REDFISH_ID]);
     if signs.any(|sign| text.contains(sign)) {
@@ -68,7 +73,7 @@ pub fn ports(state: &ClusterState, node: NodeId) -> Vec<(String, &Arc<Object>)> 
     let ignored = host_interfaces(state, node);
     let all = state.objects().of_node(node, Kind::Port, None);
     all.filter_map(|port| {
-        let mac = port.body.to_map().get("address")?.as_str()?.to_owned();
+        let mac = port.fields().get("address")?.as_str()?.to_owned();
         (!ignored.contains(&mac)).then_some((mac, port))
     })
     .collect()
@@ -77,7 +82,7 @@ pub fn ports(state: &ClusterState, node: NodeId) -> Vec<(String, &Arc<Object>)> 
 /// Whether the last inspection has seen a network interface, even if another node has its port.
 #[must_use]
 pub fn was_any_found(state: &ClusterState, node: NodeId) -> bool {
-    let inventory = stored_inventory(state, node);
+    let inventory = stored_inventory(state, node).unwrap_or_default();
     interfaces(&inventory).any(|one| !is_host_interface(one))
 }
 
@@ -105,13 +110,13 @@ pub fn named(state: &ClusterState, node: &NodeRecord) -> Option<String> {
 }
 
 fn is_pxe_enabled(port: &Object) -> bool {
-    port.body.to_map().get("pxe_enabled") != Some(&Value::Bool(false))
+    port.fields().get("pxe_enabled") != Some(&Value::Bool(false))
 }
 
 /// Returns the port that most likely reaches the network, by the records alone.
 #[must_use]
 pub fn likely(state: &ClusterState, node: &NodeRecord) -> Option<String> {
-    let inventory = stored_inventory(state, node.id);
+    let inventory = stored_inventory(state, node.id).unwrap_or_default();
     let booted = booted_from(&inventory);
     let rank = |(mac, port): &(String, &Arc<Object>)| {
         let seen = interfaces(&inventory).find(|one| mac_of(one).as_ref() == Some(mac));

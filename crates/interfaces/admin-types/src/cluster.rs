@@ -22,6 +22,9 @@ pub struct Cluster {
     /// Since 0.4.0.
     #[schemars(with = "u64")]
     pub heartbeat_ms: Option<u64>,
+    /// The large fields that are damaged on this conductor. Since 0.5.0.
+    #[serde(default)]
+    pub damaged_fields: u64,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

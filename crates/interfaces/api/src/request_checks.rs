@@ -51,7 +51,7 @@ fn check_owner(state: &ClusterState, edit: &EditNode) -> Result<(), Refused> {
     let allocation = node.allocation_uuid;
     let allocation = allocation.and_then(|id| state.objects().get(Kind::Allocation, id));
     let is_owned = allocation.is_some_and(|found| {
-        let body = found.body.to_map();
+        let body = found.fields();
         text(&body, "owner").is_some()
     });
     if !is_owned {
@@ -131,8 +131,8 @@ fn check_network(state: &ClusterState, old: Option<&Object>, new: &Object) -> Re
     if new.kind != Kind::Port {
         return Ok(());
     }
-    let body = new.body.to_map();
-    let before = old.map(|old| old.body.to_map()).unwrap_or_default();
+    let body = new.fields();
+    let before = old.map(|old| old.fields()).unwrap_or_default();
     let is_same = |key| text(&body, key) == text(&before, key);
     let wanted = text(&body, "portgroup_uuid").and_then(|id| Uuid::try_parse(id).ok());
     let (Some(group), Some(node), false) = (
@@ -143,7 +143,7 @@ fn check_network(state: &ClusterState, old: Option<&Object>, new: &Object) -> Re
         return Ok(());
     };
     let is_first = members(state, node, group.id).all(|(other, _)| other.id == new.id);
-    let of_group = group.body.to_map();
+    let of_group = group.fields();
     let theirs = text(&of_group, NETWORK).filter(|theirs| Some(*theirs) != text(&body, NETWORK));
     match theirs.filter(|_| is_first) {
         Some(theirs) => Err(Refused::new(

@@ -17,6 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::error::Error;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -248,12 +249,13 @@ impl Client {
         exchange.await.map_err(ClientError::because(what))
     }
 
-    /// Downloads the response to a new file, atomically. Returns its size in bytes.
+    /// Downloads the response to a new file, atomically, or into a pipe. Returns its size in bytes.
     ///
     /// # Errors
     /// The file exists or cannot be written, or the response is incomplete.
     pub(crate) async fn download(&self, path: &str, file: &Path) -> Result<u64, ClientError> {
-        if file.exists() {
+        let is_pipe = is_pipe(file);
+        if file.exists() && !is_pipe {
             let what = format!("{} already exists", file.display());
             return Err(ClientError::new(what));
         }
@@ -275,9 +277,8 @@ impl Client {
         }
         let mut body = response.into_body();
         let save = async {
-            let mut draft = file.as_os_str().to_owned();
-            draft.push(".part");
-            let mut out = File::create(&draft).await?;
+            let draft = file.with_added_extension("part");
+            let mut out = File::create(if is_pipe { file } else { &draft }).await?;
             let mut bytes = 0;
             while let Some(frame) = timeout(LIMIT, body.frame()).await? {
                 if let Some(data) = frame?.data_ref() {
@@ -285,13 +286,21 @@ impl Client {
                     out.write_all(data).await?;
                 }
             }
-            out.sync_all().await?;
-            fs::rename(&draft, file).await?;
+            out.flush().await?;
+            if !is_pipe {
+                out.sync_all().await?;
+                fs::rename(&draft, file).await?;
+            }
             Ok::<_, Cause>(bytes)
         };
         let what = format!("could not write the whole response to {}", file.display());
         save.await.map_err(ClientError::because(what))
     }
+}
+
+/// Whether `path` is a pipe, as `/dev/stdout` can be.
+pub(crate) fn is_pipe(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.file_type().is_fifo())
 }
 
 #[cfg(test)]

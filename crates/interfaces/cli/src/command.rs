@@ -702,7 +702,7 @@ pub enum MembersCommand {
         /// As text or JSON.
         #[command(flatten)]
         form: FormatArgs,
-        /// The file to create.
+        /// The file to create, or a pipe such as `/dev/stdout`.
         file: PathBuf,
         /// Back up this conductor's copy of the records, which may be out of date. Use this option
         /// if the cluster has no majority.
@@ -765,6 +765,10 @@ impl MembersCommand {
                     stale,
                 } => {
                     let text = admin.conductor()?.backup(&file, stale).await?;
+                    if crate::client::is_pipe(&file) {
+                        // Standard output can be that pipe.
+                        return Ok(String::new());
+                    }
                     Ok(form.either(&json!({"file": file.to_string_lossy()}), text))
                 }
             }

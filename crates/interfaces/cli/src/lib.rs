@@ -478,6 +478,16 @@ impl AdminClient {
     async fn backup(&self, file: &Path, stale: bool) -> Result<String, ClientError> {
         let path = with_query("/admin/v1/cluster/backup", &wire::BackupQuery { stale });
         let bytes = self.client.download(&path, file).await?;
+        let cluster = self.get("/admin/v1/cluster").await.unwrap_or_default();
+        if let Ok(wire::Cluster {
+            damaged_fields: count @ 1..,
+            ..
+        }) = parse(&cluster)
+        {
+            baton_terminal::output::warn(&format!(
+                "the backup has all records, but lacks large fields that are damaged: {count}. `baton status` names them"
+            ));
+        }
         Ok(format!("wrote {bytes} bytes to {}", file.display()))
     }
 }

@@ -58,34 +58,30 @@ pub(super) fn make(layout: &Layout, is_stale: bool, now: WallMs) -> anyhow::Resu
     prepare(&site, layout)?;
     let lock = ramdisk::open(&layout.backups)?;
     lock.try_lock().context("another backup is running")?;
-    // The records are not encrypted yet, and operators copy the directory of the backups.
-    let scratch = tempfile::tempdir()?;
-    let records = scratch.path().join("records");
-    let mut command = services::cluster("backup", layout)?;
-    services::run(command.arg(&records).args(is_stale.then_some("--stale")))?;
-
     let header = header(&site, &layout.load()?, layout)?;
-    let parts = layout.agent().into_iter().chain([records.clone()]);
-    let bytes: u64 = parts
-        .filter_map(|path| Some(path.metadata().ok()?.len()))
-        .sum();
     remove_all_but(0, &format!("{NAME}.part"), |_| true, layout)?;
-    let disk = rustix::fs::fstatvfs(&lock)?;
-    ensure!(
-        disk.f_bavail.saturating_mul(disk.f_frsize) >= bytes + FREE_BYTES_MIN,
-        "a backup of {} MiB would leave less than 2 GiB free in {}; make room there",
-        bytes >> 20,
-        layout.backups.display()
-    );
+    let check_space = |bytes: usize| {
+        let disk = rustix::fs::fstatvfs(&lock)?;
+        ensure!(
+            disk.f_bavail.saturating_mul(disk.f_frsize) >= bytes as u64 + FREE_BYTES_MIN,
+            "a backup would leave less than 2 GiB free in {}; make room there",
+            layout.backups.display()
+        );
+        Ok(())
+    };
     let time = jiff::Timestamp::from_millisecond(now.0.try_into()?)?;
     let path = layout.backups.join(time.strftime(NAME).to_string());
     let keys = Keys::read(Some(&layout.backup_key()))?;
     let mut writer =
         sealed::Writer::new(Draft::new(&path, Readers::Nobody, layout)?, keys.clone())?;
-    header.write(layout, |piece| writer.append(piece))?;
-    ramdisk::for_each_piece(ramdisk::open(&records)?, "the records", |piece| {
-        writer.append(piece)
-    })?;
+    let mut append = |piece: &[u8]| check_space(piece.len()).and_then(|()| writer.append(piece));
+    header.write(layout, &mut append)?;
+    // The records have the BMC passwords, so they reach no file before they are encrypted.
+    let mut command = services::cluster("backup", layout)?;
+    command
+        .arg("/dev/stdout")
+        .args(is_stale.then_some("--stale"));
+    services::stream(&mut command, "the records", append)?;
     writer.commit()?;
     // The new name must be on disk before an old backup goes.
     lock.sync_all()?;

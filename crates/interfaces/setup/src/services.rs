@@ -69,6 +69,29 @@ pub(super) fn run(command: &mut Command) -> anyhow::Result<Vec<u8>> {
     check(&ended).map(|()| ended.stdout)
 }
 
+/// Passes the output of a command, which is `what`, to `consume`. Prints the command's warnings.
+pub(super) fn stream(
+    command: &mut Command,
+    what: &str,
+    consume: impl FnMut(&[u8]) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
+    let mut child =
+        child.with_context(|| format!("could not run {}", command.get_program().display()))?;
+    let printed = child.stdout.take().context("the command has no output")?;
+    // A failure closes the pipe, which ends the command.
+    let consumed = crate::ramdisk::for_each_piece(printed, what, consume);
+    let ended = child.wait_with_output()?;
+    consumed.and(check(&ended))?;
+    String::from_utf8_lossy(&ended.stderr)
+        .lines()
+        .for_each(baton_terminal::output::print_error);
+    Ok(())
+}
+
 /// Adds the members that other conductors have invited, so that no further one gets their part of
 /// the DHCP range. A conductor that is not running can invite too, and then adds none.
 pub(super) fn add_members(site: &mut Site, layout: &Layout) {

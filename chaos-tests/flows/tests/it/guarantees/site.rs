@@ -328,7 +328,7 @@ fn describe(node: &NodeRecord) -> String {
             .map(|held| (held.reason, held.expected, held.fault.is_some())),
         node.retired,
         node.instance_uuid,
-        node.instance_info.text().len(),
+        node.instance_info.len(),
     );
     format!("{states:?} {work:?} {flags:?}")
 }

@@ -134,7 +134,7 @@ fn describe(file: &[u8], settings: &Value) -> Result<BiosRegistry, String> {
         return Err("it describes none of the settings".to_owned());
     }
     let body = Json::from_map(&rows);
-    let hash = Sha256::digest(&*body.text());
+    let hash = Sha256::digest(body.text());
     let id = Uuid::from_bytes(std::array::from_fn(|at| hash[at]));
     Ok(BiosRegistry { id, body })
 }

@@ -66,7 +66,7 @@ impl Conversation<'_> {
     /// Makes a subscription.
     pub(super) async fn subscribe(&mut self, subscription: &Json) -> Result<(), BmcError> {
         let (path, _) = self.subscriptions().await?;
-        let body = Bytes::from(subscription.text().into_owned());
+        let body = Bytes::from(subscription.text().to_owned());
         let response = self.request(&Method::POST, &path, Some(body)).await?;
         self.check_change(&response)
     }

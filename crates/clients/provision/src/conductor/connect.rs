@@ -116,7 +116,7 @@ mod tests {
             (port.serial, port.node) = (number, Some(node.id));
             let link =
                 r#"{"local_link_connection": {"switch_id": "00:53:00:00:00:01", "port_id": "7"}}"#;
-            port.body = Json::parse(link).unwrap();
+            port.body = Json::parse(link).unwrap().into();
             [Stored::Node(Arc::new(node)), Stored::Object(Arc::new(port))]
         });
         let state = ClusterState::restore(records.into_iter().flatten());

@@ -45,11 +45,7 @@ fn update(inner: &Inner, directory: &Path, known: Option<Written>) -> io::Result
     let mut written = known.map_or_else(|| list(directory), Ok)?;
     let (state, is_open) = (inner.records.state.copy(), inner.records.boots_unknown());
     for port in state.objects().after(Kind::Port, None) {
-        if let Some(mac) = port
-            .body
-            .to_map()
-            .get("address")
-            .and_then(|mac| mac.as_str())
+        if let Some(mac) = port.fields().get("address").and_then(|mac| mac.as_str())
             && is_mac(mac)
         {
             written.entry(mac.to_owned()).or_default();

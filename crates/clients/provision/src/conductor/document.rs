@@ -158,7 +158,7 @@ mod tests {
             let script = include_str!("../../tests/agent/erase.py");
             let mut python = std::process::Command::new("python3");
             let ran = python
-                .args(["-c", script, &of(&node, deploy).text()])
+                .args(["-c", script, of(&node, deploy).text()])
                 .output()
                 .unwrap();
             assert!(ran.status.success(), "{ran:?}");

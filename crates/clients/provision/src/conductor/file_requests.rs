@@ -60,7 +60,7 @@ impl Inner {
             FileRequest::Import(url) => {
                 let info = Map::from_iter([("image_source".to_owned(), (*url).into())]);
                 let node = NodeRecord {
-                    instance_info: Json::from_map(&info),
+                    instance_info: Json::from_map(&info).into(),
                     ..NodeRecord::default()
                 };
                 match Box::pin(images.prepare(&node)).await {

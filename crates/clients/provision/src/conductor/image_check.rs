@@ -51,9 +51,9 @@ fn describe(error: ImageError) -> String {
 }
 
 fn set_checksum(node: &mut NodeRecord, digits: Option<&str>) {
-    let mut info = node.instance_info.to_map();
+    let mut info = node.instance_info.summary_map();
     info.insert("image_checksum".to_owned(), digits.into());
-    node.instance_info = Json::from_map(&info);
+    node.instance_info = Json::from_map(&info).into();
 }
 
 impl Inner {

@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 /// Describes a port or port group for the network service.
 fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
-    let body = attachment.body.to_map();
+    let body = attachment.fields();
     let text = |body: &Map<String, Value>, key: &str| body.get(key)?.as_str().map(Box::<str>::from);
     let link = |body: &Map<String, Value>| {
         let link = body.get("local_link_connection")?.as_object()?;
@@ -43,7 +43,7 @@ fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
         let id = attachment.id.to_string();
         let ports = state.objects().of_node(node.id, Kind::Port, None);
         for port in ports {
-            let body = port.body.to_map();
+            let body = port.fields();
             if text(&body, "portgroup_uuid").as_deref() == Some(&*id) {
                 card.links.extend(link(&body));
                 let network = text(&body, "physical_network");
@@ -247,8 +247,7 @@ impl Neutron {
         let (mut cards, mut others) = (Vec::new(), Vec::new());
         for port in state.objects().of_node(node.id, Kind::Port, None) {
             let card = card(state, node, port);
-            if self.options.add_all_ports || flag(&port.body.to_map(), "pxe_enabled") != Some(false)
-            {
+            if self.options.add_all_ports || flag(&port.fields(), "pxe_enabled") != Some(false) {
                 cards.push(card);
             } else if matches!(
                 BootMethod::of(node),

@@ -117,7 +117,9 @@ impl Records {
         if is_inspection {
             append = format!("{append} {}", self.options.inspection_append);
         }
-        let drive = node.instance_info.to_map().remove("configdrive");
+        let drive = node
+            .load_config_drive()
+            .map_err(|error| error.to_string())?;
         let mut drive = drive.filter(|drive| !drive.is_null());
         if let (Some(drive), Some(system)) =
             (drive.as_mut().filter(|one| is_marked(one)), &node.system)
@@ -190,7 +192,7 @@ impl Records {
         let state = self.state.read();
         let ports = state.objects().of_node(node.id, Kind::Port, None);
         let ports = ports.map(|port| {
-            let mut map = port.body.to_map();
+            let mut map = port.fields();
             map.insert("uuid".to_owned(), port.id.to_string().into());
             Json::from_map(&map)
         });

@@ -13,6 +13,7 @@ use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
 use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
+use baton_model::large::Unreadable;
 use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, ProvisionError, SystemPort};
 use baton_model::nic;
@@ -150,13 +151,14 @@ fn has_image_source(step: &Json) -> bool {
 /// Puts the config drive into the document, where it is masked otherwise. A site's own deploy
 /// steps, such as OpenShift's `install_coreos`, read it from there (Ironic `agent_client.py`,
 /// `execute_deploy_step`).
-fn add_config_drive(document: &mut NodeDocument, node: &NodeRecord) {
+fn add_config_drive(document: &mut NodeDocument, node: &NodeRecord) -> Result<(), Unreadable> {
     let mut fields = document.node.to_map();
-    let drive = node.instance_info.to_map().remove("configdrive");
+    let drive = node.load_config_drive()?;
     if let (Some(drive), Some(info)) = (drive, fields.get_mut("instance_info")) {
         info["configdrive"] = drive;
         document.node = Json::from_map(&fields);
     }
+    Ok(())
 }
 
 /// Whether the step that has installed the instance also makes the disk bootable.
@@ -211,10 +213,11 @@ impl Inner {
         flow: Flow,
         agent: &Agent,
     ) -> Option<SystemPort> {
-        if flow != Flow::Deploy || node.system.is_some() {
+        if flow != Flow::Deploy || node.system.is_some() || !node.has_marked_drive() {
             return None;
         }
-        let drive = system::marked_drive(&node.instance_info)?;
+        // If the drive is damaged, the step that writes it fails.
+        let drive = node.load_config_drive().ok()??;
         // The operator's `network_data` names its ports itself.
         let placeholder = &drive["meta_data"][system::MARKER][system::PLACEHOLDER];
         if !drive["network_data"].is_null() && placeholder.is_null() {
@@ -275,7 +278,8 @@ impl Inner {
                         with_arguments(&step, &self.install_arguments(node).await?)
                     }
                     _ if flow == Flow::Deploy => {
-                        add_config_drive(&mut document, node);
+                        add_config_drive(&mut document, node)
+                            .map_err(|error| ProvisionError::permanent(error.to_string()))?;
                         step
                     }
                     _ => step,

@@ -59,7 +59,7 @@ impl Images {
                 .await
                 .map(Some);
         }
-        match ImageRequest::read(node.id, &node.instance_info, &self.rules)? {
+        match ImageRequest::read(node.id, node.instance_info.summary(), &self.rules)? {
             ImageRequest::Described(spec) => self.expected(&spec).await,
             ImageRequest::Glance(..) | ImageRequest::Registry(..) => Ok(None),
         }

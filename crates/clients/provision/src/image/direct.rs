@@ -59,7 +59,8 @@ impl DirectDownloads {
     /// See [`ImageError`].
     pub async fn find(&self, node: &NodeRecord) -> Result<Option<AgentImage>, ImageError> {
         let source = self.source(node)?;
-        let request = ImageRequest::read(node.id, &node.instance_info, &self.images.rules)?;
+        let request =
+            ImageRequest::read(node.id, node.instance_info.summary(), &self.images.rules)?;
         match (request, source, &self.temp_urls) {
             // The agent never downloads from a URL of a project. It would request the URL in the
             // network of the ramdisks, and quote the response in an error that the project can
@@ -94,9 +95,9 @@ impl DirectDownloads {
 
     /// Returns the choice of `instance_info`, or else of `driver_info`, or else of the option.
     fn source(&self, node: &NodeRecord) -> Result<DownloadSource, ImageError> {
-        let chosen = [&node.instance_info, &node.driver_info]
+        let chosen = [node.instance_info.summary(), &node.driver_info]
             .into_iter()
-            .filter_map(|info| info.summary_map().remove(KEY))
+            .filter_map(|info| info.to_map().remove(KEY))
             .find(|value| !value.is_null() && *value != "");
         chosen.map_or(Ok(self.default), |value| {
             DownloadSource::read(&value.as_str().unwrap_or_default().into()).map_err(|_| {
@@ -146,7 +147,7 @@ impl DirectDownloads {
         };
         let layout = match spec.image_type {
             ImageType::WholeDisk => None,
-            ImageType::Partition => Some(Layout::read(&node.instance_info)?),
+            ImageType::Partition => Some(Layout::read(node.instance_info.summary())?),
         };
         if let Some(layout) = &layout {
             layout.check_fits(bytes)?;

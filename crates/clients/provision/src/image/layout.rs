@@ -17,7 +17,7 @@ pub struct Layout {
 
 impl Layout {
     pub(super) fn read(instance_info: &Json) -> Result<Self, ImageError> {
-        let info = instance_info.summary_map();
+        let info = instance_info.to_map();
         // Nova writes numbers and booleans as strings.
         let text = |key: &str| match info.get(key)? {
             Value::Null => None,

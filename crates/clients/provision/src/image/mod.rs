@@ -242,7 +242,7 @@ impl Images {
     /// # Errors
     /// See [`ImageError`]. All callers that share a download get the same error.
     pub async fn prepare(&self, node: &NodeRecord) -> Result<Image, ImageError> {
-        let request = ImageRequest::read(node.id, &node.instance_info, &self.rules)?;
+        let request = ImageRequest::read(node.id, node.instance_info.summary(), &self.rules)?;
         let attempt = || Box::pin(self.prepare_request(&request, node));
         match attempt().await {
             // Try once more with a new login. The token for Glance or a registry can expire while
@@ -264,7 +264,7 @@ impl Images {
         let (web, spec) = self.locate(request, node).await?;
         let layout = match spec.image_type {
             ImageType::WholeDisk => None,
-            ImageType::Partition => Some(Layout::read(&node.instance_info)?),
+            ImageType::Partition => Some(Layout::read(node.instance_info.summary())?),
         };
         let images = Self {
             web,
@@ -301,7 +301,7 @@ impl Images {
 
     /// Returns the path of a node's image, if it is a local file.
     pub(crate) fn path_of(&self, node: &NodeRecord) -> Option<PathBuf> {
-        match ImageRequest::read(node.id, &node.instance_info, &self.rules).ok()? {
+        match ImageRequest::read(node.id, node.instance_info.summary(), &self.rules).ok()? {
             ImageRequest::Described(ImageSpec {
                 source: ImageSource::File(path),
                 ..

@@ -121,7 +121,7 @@ impl ImageRequest {
         instance_info: &Json,
         rules: &ImageRules,
     ) -> Result<Self, ImageError> {
-        let info = instance_info.summary_map();
+        let info = instance_info.to_map();
         let info = Info(&info);
         let source = info.text("image_source")?.ok_or(ImageError::Missing {
             node,

@@ -49,7 +49,7 @@ impl Machine {
         Self {
             state: node.provision_state,
             driver_info: node.driver_info.to_map().into(),
-            ports: ports.map(|port| port.body.to_map().into()).collect(),
+            ports: ports.map(|port| port.fields().into()).collect(),
         }
     }
 

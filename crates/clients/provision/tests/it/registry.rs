@@ -216,7 +216,7 @@ async fn the_login_is_that_of_the_instance_the_node_or_the_operator() {
     refused(rig.images.prepare(&node).await, "image_pull_secret");
     node.driver_info = object(&json!({ "image_pull_secret": LOGIN }));
     rig.images.prepare(&node).await.unwrap();
-    node.instance_info = object(&registry.info("", "me:wrong"));
+    node.instance_info = object(&registry.info("", "me:wrong")).into();
     refused(rig.images.prepare(&node).await, "image_pull_secret");
 }
 

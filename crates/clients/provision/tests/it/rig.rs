@@ -219,7 +219,7 @@ pub(crate) fn object(value: &Value) -> Json {
 /// A node with this `instance_info`.
 pub(crate) fn node(info: &Value) -> NodeRecord {
     let mut node = NodeRecord::new(NODE, "redfish".into(), WallMs(0));
-    node.instance_info = object(info);
+    node.instance_info = object(info).into();
     node
 }
 

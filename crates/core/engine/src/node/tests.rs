@@ -404,7 +404,7 @@ impl World {
         let field = |body: &serde_json::Map<String, serde_json::Value>, key: &str| {
             body[key].as_str().expect("a text").to_owned()
         };
-        rows.map(|row| row.body.to_map())
+        rows.map(|row| row.fields())
             .map(|body| (field(&body, "severity"), field(&body, "event")))
             .collect()
     }

@@ -90,10 +90,12 @@ pub(crate) fn end_early(
     }
     changes.push(NodeChange::InternalInfo(info));
     if ramdisk::boots_rescue_ramdisk(node)
-        && let mut instance = node.instance_info.to_map()
+        && let mut instance = node.instance_info.summary_map()
         && instance.remove(ramdisk::HASHED_PASSWORD).is_some()
+        // The work has to end. So the hash stays beside a damaged config drive.
+        && let Ok(instance) = node.complete_instance_info(instance)
     {
-        changes.push(NodeChange::InstanceInfo(Json::from_map(&instance)));
+        changes.push(NodeChange::InstanceInfo(instance));
     }
 
     // Power sync must not enforce the recorded power state if the adoption was not completed, or if

@@ -25,7 +25,7 @@ use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::{self, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, forget_ramdisk, is_manual, name};
-use baton_model::node::system::{self, InstalledSystem};
+use baton_model::node::system::InstalledSystem;
 use baton_model::object::Kind;
 use std::time::Duration;
 
@@ -270,7 +270,7 @@ impl FlowWork {
         if self.flow == Flow::Deploy
             && node.system.is_none()
             && view.context.has(Feature::SystemReports)
-            && system::marked_drive(&node.instance_info).is_some()
+            && node.has_marked_drive()
         {
             let system = InstalledSystem {
                 token: baton_model::node::ramdisk::secret(&view.context.randomness[..2]).into(),

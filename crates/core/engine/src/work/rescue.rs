@@ -7,6 +7,7 @@ use super::{
 use baton_model::command::NodeChange;
 use baton_model::hardware::{RescueInterface, Slot, fake};
 use baton_model::json::Json;
+use baton_model::large::Unreadable;
 use baton_model::machine::{AgentCall, CallResponse, Network};
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::Refused;
@@ -46,7 +47,8 @@ fn check(node: &NodeRecord, rules: Rules, operation: &str) -> Result<(), Refused
 /// password. If `password` is `None`, the stored password is removed.
 fn forget(node: &NodeRecord, password: Option<&Value>) -> Vec<NodeChange> {
     let mut changes = Vec::from_iter(forget_ramdisk(node));
-    changes.push(with_password(node, password));
+    // `Rescue::check` refuses a node with a damaged config drive. Other work goes on.
+    changes.extend(with_password(node, password).ok());
     changes
 }
 
@@ -58,19 +60,22 @@ fn has_password(node: &NodeRecord) -> bool {
         .contains_key(HASHED_PASSWORD)
 }
 
-fn with_password(node: &NodeRecord, password: Option<&Value>) -> NodeChange {
-    let mut info = node.instance_info.to_map();
+fn with_password(node: &NodeRecord, password: Option<&Value>) -> Result<NodeChange, Unreadable> {
+    let mut info = node.instance_info.summary_map();
     match password {
         Some(password) => info.insert(HASHED_PASSWORD.to_owned(), password.clone()),
         None => info.remove(HASHED_PASSWORD),
     };
-    NodeChange::InstanceInfo(Json::from_map(&info))
+    Ok(NodeChange::InstanceInfo(node.complete_instance_info(info)?))
 }
 
 impl WorkKind for Rescue {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
         check_maintenance(node, "rescuing")?;
-        check(node, rules, "rescue")
+        check(node, rules, "rescue")?;
+        // The password is stored in the same field.
+        node.load_config_drive()?;
+        Ok(())
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
@@ -103,7 +108,8 @@ impl WorkKind for Rescue {
     /// record. A conductor that takes the node over needs this fact. It is saved now and not at the
     /// end, because connecting the networks can take long.
     fn on_response(&self, view: NodeView<'_>, _: ActionResponse<'_>) -> Result<Next, Box<str>> {
-        Ok(Next::Save(vec![with_password(view.node, None)]))
+        let change = with_password(view.node, None).map_err(|error| error.to_string())?;
+        Ok(Next::Save(vec![change]))
     }
 
     fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {

@@ -188,7 +188,8 @@ impl Kind for Deploy {
             return Err(cause.into());
         }
         let facts = &self.wanted.facts;
-        fit::check(facts, node, &stored_inventory(view.state, node.id))?;
+        let inventory = stored_inventory(view.state, node.id).map_err(|error| error.to_string())?;
+        fit::check(facts, node, &inventory)?;
         let network = Network::of(view.state, node)?;
         let warning = fit::warning(facts, node).or(first_boot::warning(&network, &self.wanted));
         let drive = first_boot::config_drive(node, network, &self.wanted)?;
@@ -275,10 +276,10 @@ impl Deploy {
         let mut node = node.clone();
         // An undeployment clears `instance_info`, which can have a boot mode.
         if node.has_instance() {
-            node.instance_info = Json::EMPTY;
+            node.instance_info = Json::EMPTY.into();
         }
         self.provided.check_boot_mode(&node)?;
-        node.instance_info = Json::from_map(&self.info);
+        node.instance_info = Json::from_map(&self.info).into();
         for slot in [Slot::Power, Slot::Boot, Slot::Deploy] {
             if let Validation::Bad(reason) = validate(&node, slot, self.provided) {
                 return Err(reason.into());
@@ -345,7 +346,7 @@ impl Deploy {
     }
 
     fn patch(&self, node: &NodeRecord) -> Value {
-        let old = node.instance_info.to_map();
+        let old = node.instance_info.summary_map();
         let path = |key: &str| format!("/instance_info/{key}");
         let stale = OF_IMAGE.into_iter().filter(|key| old.contains_key(*key));
         let removed = stale.map(|key| json!({"op": "remove", "path": path(key)}));

@@ -21,6 +21,7 @@ impl Entry<'_> {
                 return;
             }
             let object = Object::new(Kind::BiosRegistry, id, self.at);
+            let body = body.into();
             self.put_new(Object { body, ..object });
         }
         self.release_registry(node);

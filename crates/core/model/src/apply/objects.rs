@@ -221,16 +221,16 @@ impl Entry<'_> {
         let old = self.state.objects().get(kind, node.0).map(Arc::clone);
         let body = match &old {
             Some(old) if kind == Kind::Firmware && self.state.has(Feature::FirmwareHistory) => {
-                with_history(&with_first_versions(body, &old.body), &old.body)
+                with_history(&with_first_versions(body, old.json()), old.json())
             }
-            Some(old) if kind == Kind::Firmware => with_first_versions(body, &old.body),
+            Some(old) if kind == Kind::Firmware => with_first_versions(body, old.json()),
             Some(_) | None => body.clone(),
         };
         match old {
             Some(old) if old.body == body => {}
             Some(old) => {
                 self.put_object(Object {
-                    body,
+                    body: body.into(),
                     revision: old.revision.next(),
                     updated_at: Some(self.at),
                     ..Object::clone(&old)
@@ -239,7 +239,7 @@ impl Entry<'_> {
             None => {
                 let mut object = Object::new(kind, node.0, self.at);
                 object.node = Some(node);
-                object.body = body;
+                object.body = body.into();
                 self.put_new(object);
             }
         }
@@ -268,7 +268,8 @@ impl Entry<'_> {
                 ("pxe_enabled".to_owned(), Value::Bool(true)),
                 ("extra".to_owned(), Value::Object(Map::new())),
                 (LINK.to_owned(), link),
-            ]));
+            ]))
+            .into();
             let mine = self.state.objects().count_of_node(node, Kind::Port);
             if mine < PER_NODE_MAX {
                 self.put_new(port);
@@ -278,7 +279,7 @@ impl Entry<'_> {
 
     /// Stores the `local_link_connection` of a port, unless the port has one already.
     fn store_link(&mut self, known: Arc<Object>, link: Value) {
-        let mut body = known.body.to_map();
+        let mut body = known.fields();
         let is_known = |link: &Value| link.as_object().is_some_and(|link| !link.is_empty());
         if !is_known(&link) || body.get(LINK).is_some_and(is_known) {
             return;
@@ -289,7 +290,7 @@ impl Entry<'_> {
 
     fn put_body(&mut self, known: Arc<Object>, body: &Map<String, Value>) {
         let mut port = Arc::unwrap_or_clone(known);
-        port.body = Json::from_map(body);
+        port.body = Json::from_map(body).into();
         port.revision = port.revision.next();
         port.updated_at = Some(self.at);
         self.put_object(port);
@@ -306,7 +307,7 @@ impl Entry<'_> {
                 self.remove_object(Kind::Port, known.id);
                 continue;
             };
-            let mut body = known.body.to_map();
+            let mut body = known.fields();
             for (name, value) in fields.to_map() {
                 match value {
                     Value::Null => body.remove(&name),
@@ -371,7 +372,7 @@ impl Entry<'_> {
         let ends_use = handover::ends_use(old, new);
         let ports = self.state.objects().of_node(new.id, Kind::Port, None);
         for port in ports.cloned().collect::<Vec<_>>() {
-            let mut body = port.body.to_map();
+            let mut body = port.fields();
             let extra = body.get_mut("extra").and_then(Value::as_object_mut);
             if extra.is_some_and(|extra| extra.remove("switchport").is_some()) {
                 self.put_body(port, &body);

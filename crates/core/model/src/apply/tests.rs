@@ -274,7 +274,7 @@ fn an_inspection_notes_the_switch_of_a_port_that_has_none() {
         };
         log.act(node, ONE, vec![NodeChange::Ports(vec![found])]);
         let port = log.state.objects().by_address(Kind::Port, mac);
-        let body = port.expect("it was made").body.to_map();
+        let body = port.expect("it was made").fields();
         shown.push(body["local_link_connection"]["switch_id"].clone());
     }
     assert_eq!(shown, [Value::Null, "one".into(), "one".into()]);

@@ -89,7 +89,7 @@ pub(super) type Values = BTreeMap<String, Value>;
 
 /// Returns the values that `info` has for `keys`, each under the path `<field>/<key>`.
 fn values_in(field: &str, info: &Json, keys: &[&str]) -> Values {
-    let all = info.summary_map().into_iter();
+    let all = info.to_map().into_iter();
     all.filter(|(key, _)| keys.contains(&key.as_str()))
         .map(|(key, value)| (format!("{field}/{key}"), value))
         .collect()
@@ -101,7 +101,7 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
     let mut all = values_in("driver_info", &node.driver_info, &keys);
     all.extend(values_in(
         "instance_info",
-        &node.instance_info,
+        node.instance_info.summary(),
         &INSTANCE_KEYS,
     ));
     all.insert("driver".to_owned(), json!(node.driver));
@@ -111,7 +111,7 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
 /// Returns the tracked values of a volume target or connector. Each value includes the node's id,
 /// so whoever moves the target or connector to another node becomes its author.
 pub(super) fn volume_values(object: &Object) -> Values {
-    let body = || Value::Object(object.body.to_map());
+    let body = || Value::Object(object.fields());
     let (path, value) = match object.kind {
         Kind::VolumeTarget => (VOLUME, json!([body()[VOLUME], object.node])),
         Kind::VolumeConnector => (
@@ -156,7 +156,7 @@ impl Authors {
     }
 
     pub(super) fn of_object(object: &Object) -> Self {
-        let value = object.body.to_map().remove(AUTHORS);
+        let value = object.fields().remove(AUTHORS);
         let found = value.and_then(|value| serde_json::from_value(value).ok());
         found.unwrap_or_default()
     }
@@ -166,9 +166,9 @@ impl Authors {
     }
 
     pub(super) fn store_in(self, object: &mut Object) {
-        let mut body = object.body.to_map();
+        let mut body = object.fields();
         body.insert(AUTHORS.to_owned(), json!(self));
-        object.body = Json::from_map(&body);
+        object.body = Json::from_map(&body).into();
     }
 
     /// Returns the authors after `caller` has changed the values from `before` to `after`.
@@ -334,7 +334,9 @@ mod tests {
             let mut node = NodeRecord {
                 owner: Some("red".into()),
                 lessee: Some("blue".into()),
-                instance_info: Json::parse(r#"{"image_source": "oci://h/os"}"#).unwrap(),
+                instance_info: Json::parse(r#"{"image_source": "oci://h/os"}"#)
+                    .unwrap()
+                    .into(),
                 ..NodeRecord::default()
             };
             assert!(!may_run_container(&node), "the lessee could be the author");

@@ -37,7 +37,11 @@ pub(super) fn forget_instance_info(old: &NodeRecord, new: &NodeRecord) -> Option
     }
     let mut projects = authors::of_instance_info(old);
     let forgets_all = projects.any(|project| has_left(Some(&*project), new));
-    let (before, mut info) = (old.instance_info.to_map(), new.instance_info.to_map());
+    // Only a value in memory can be new. None can have been made from a damaged config drive.
+    let may_be_new = new.instance_info.as_offloaded().is_none();
+    let before = may_be_new.then(|| old.instance_info.load()).flatten();
+    let before = before.map_or_else(|| old.instance_info.summary_map(), |whole| whole.to_map());
+    let mut info = new.instance_info.summary_map();
     let count = info.len();
     // The config drive is always removed, because a deployment stores it without recording which
     // project it came from.

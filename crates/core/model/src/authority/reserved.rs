@@ -165,8 +165,8 @@ fn in_port(
     other_kind: Kind,
 ) -> Vec<Reserved> {
     let is_moved = old.is_some_and(|old| old.node != new.node);
-    let before = Value::Object(old.map(|old| old.body.to_map()).unwrap_or_default());
-    let after = Value::Object(new.body.to_map());
+    let before = Value::Object(old.map(|old| old.fields()).unwrap_or_default());
+    let after = Value::Object(new.fields());
     let mut found = Vec::new();
     // Removing a switch port from the record is reserved too, because that switch port would then
     // stay in its current VLAN.

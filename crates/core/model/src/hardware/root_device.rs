@@ -43,11 +43,11 @@ pub(super) fn check(node: &NodeRecord) -> Result<(), String> {
         return Ok(());
     }
     for (field, fields) in [
-        ("instance_info", &node.instance_info),
+        ("instance_info", node.instance_info.summary()),
         ("properties", &node.properties),
     ] {
         if let Some(hints) = fields
-            .summary_map()
+            .to_map()
             .get("root_device")
             .filter(|hints| is_truthy(hints))
         {
@@ -186,7 +186,7 @@ mod tests {
             node.interfaces.deploy = deploy.into();
             instance["image_source"] = json!("file:///image");
             node.properties = Json::parse(&properties.to_string()).unwrap();
-            node.instance_info = Json::parse(&instance.to_string()).unwrap();
+            node.instance_info = Json::parse(&instance.to_string()).unwrap().into();
             match validate(&node, Slot::Deploy, Provided::default()) {
                 Validation::Good => String::new(),
                 Validation::Bad(reason) => reason.into(),

@@ -219,7 +219,7 @@ fn an_image_of_glance_needs_a_login_there() {
         "glance://d629f6cc-c7a7-4379-b49d-7d8701c2f670",
     ] {
         let info = serde_json::json!({ "image_source": source });
-        node.instance_info = Json::from_map(info.as_object().expect("an object"));
+        node.instance_info = Json::from_map(info.as_object().expect("an object")).into();
         assert_eq!(validate(&node, Slot::Deploy, with), Validation::Good);
         let Validation::Bad(reason) = validate(&node, Slot::Deploy, without) else {
             panic!("{source}");

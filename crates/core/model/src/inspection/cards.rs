@@ -230,7 +230,8 @@ mod tests {
         member.body = Json::parse(
             r#"{"address": "52:54:00:00:00:02", "portgroup_uuid": "g", "pxe_enabled": true}"#,
         )
-        .unwrap();
+        .unwrap()
+        .into();
         let cards = Cards::of(&options, &inventory, &[], &mut Map::new()).unwrap();
         assert!(cards.ports(&[Arc::new(member)]).edits().unwrap().is_empty());
     }

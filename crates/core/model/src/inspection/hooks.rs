@@ -175,7 +175,8 @@ fn new_disk<'a>(objects: &[Arc<Object>], inventory: &'a Value) -> Option<&'a str
     let former = objects
         .iter()
         .find(|object| object.kind == Kind::Inventory)?;
-    let former = former.body.to_map();
+    // A damaged inventory counts as none, so that an inspection can replace it.
+    let former = former.load_body().ok()?.to_map();
     let former = serials(former.get("inventory")?);
     let mut new = serials(inventory)
         .into_iter()

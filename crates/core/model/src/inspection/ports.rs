@@ -25,7 +25,7 @@ impl Ports {
     pub(super) fn new(objects: &[Arc<Object>], found: &[FoundPort]) -> Self {
         let mut now = BTreeMap::<String, Fields>::new();
         for port in objects.iter().filter(|object| object.kind == Kind::Port) {
-            let mut fields = port.body.to_map();
+            let mut fields = port.fields();
             fields.insert("uuid".to_owned(), json!(port.id));
             if let Some(Value::String(mac)) = fields.remove("address") {
                 now.insert(mac, fields);

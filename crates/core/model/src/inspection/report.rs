@@ -41,7 +41,7 @@ impl Report {
     pub fn among(objects: &[Arc<Object>]) -> Self {
         let found = objects.iter().find(|object| object.kind == Kind::Report);
         found
-            .and_then(|found| serde_json::from_str(&found.body.text()).ok())
+            .and_then(|found| serde_json::from_str(found.json().text()).ok())
             .unwrap_or_default()
     }
 

@@ -35,7 +35,7 @@ pub(super) fn of(node: &NodeRecord) -> Map<String, Value> {
             node.driver_internal_info.to_map().into(),
         ),
         ("properties", node.properties.to_map().into()),
-        ("instance_info", node.instance_info.to_map().into()),
+        ("instance_info", node.instance_info.summary_map().into()),
         ("raid_config", node.raid_config.to_map().into()),
         (
             "target_raid_config",
@@ -128,6 +128,13 @@ pub(super) fn edits(
         }
         let edit = match name.as_str() {
             "driver_info" => edit(name, &driver_info(node, value)),
+            "instance_info" if let Some(info) = value.as_object() => {
+                let info = node.complete_instance_info(info.clone());
+                Some(
+                    info.map(NodeEdit::InstanceInfo)
+                        .map_err(|error| error.to_string()),
+                )
+            }
             _ => edit(name, value),
         };
         edits.extend(edit.transpose()?);

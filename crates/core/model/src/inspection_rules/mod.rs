@@ -114,7 +114,7 @@ pub(crate) fn apply(
     let mut rules: Vec<_> = objects
         .iter()
         .filter(|object| object.kind == Kind::InspectionRule)
-        .map(|rule| (rule.id, Value::Object(rule.body.to_map())))
+        .map(|rule| (rule.id, Value::Object(rule.fields())))
         .collect();
     rules.sort_by_key(|(_, rule)| std::cmp::Reverse(rule["priority"].as_i64().unwrap_or(0)));
     let mut applied = Vec::new();

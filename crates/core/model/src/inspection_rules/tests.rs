@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 fn rule(number: u128, body: Value) -> Arc<Object> {
     let mut rule = Object::new(Kind::InspectionRule, Uuid::from_u128(number), WallMs(0));
-    rule.body = Json::from_map(body.as_object().expect("an object"));
+    rule.body = Json::from_map(body.as_object().expect("an object")).into();
     Arc::new(rule)
 }
 

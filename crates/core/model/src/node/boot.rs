@@ -125,7 +125,7 @@ pub fn mode_to_set(node: &NodeRecord) -> Option<BootMode> {
 pub fn wants_secure_boot(node: &NodeRecord) -> bool {
     // Search the raw JSON text first. Most nodes do not request secure boot, and this avoids
     // parsing their `instance_info`.
-    node.instance_info.summary().contains("secure_boot")
+    node.instance_info.summary().text().contains("secure_boot")
         && capability(&node.instance_info.summary_map(), "secure_boot")
             .is_some_and(|word| word.eq_ignore_ascii_case("true"))
 }
@@ -257,9 +257,9 @@ mod tests {
         node.boot_mode = Some("bios".into());
         assert_eq!(wanted_mode(&node), BootMode::Bios, "as it boots now");
         node.boot_mode = Some("uefi".into());
-        node.instance_info = json(json!({"deploy_boot_mode": "bios"}));
+        node.instance_info = json(json!({"deploy_boot_mode": "bios"})).into();
         assert_eq!(wanted_mode(&node), BootMode::Bios);
-        node.instance_info = json(json!({"capabilities": {"boot_mode": "bios"}}));
+        node.instance_info = json(json!({"capabilities": {"boot_mode": "bios"}})).into();
         assert_eq!(wanted_mode(&node), BootMode::Bios);
         node.properties = json(json!({"capabilities": "secure_boot:true, boot_mode:uefi"}));
         assert_eq!(wanted_mode(&node), BootMode::Uefi);
@@ -268,10 +268,10 @@ mod tests {
     #[test]
     fn the_capabilities_that_nova_writes_count() {
         let mut node = node("redfish", "redfish");
-        node.instance_info = json(json!({"capabilities": r#"{"boot_mode": "bios"}"#}));
+        node.instance_info = json(json!({"capabilities": r#"{"boot_mode": "bios"}"#})).into();
         assert_eq!(wanted_mode(&node), BootMode::Bios);
         node.boot_mode = Some("bios".into());
-        node.instance_info = json(json!({"capabilities": r#"{"secure_boot": "true"}"#}));
+        node.instance_info = json(json!({"capabilities": r#"{"secure_boot": "true"}"#})).into();
         assert!(wants_secure_boot(&node));
         assert_eq!(mode_to_set(&node), Some(BootMode::Uefi));
     }

@@ -81,9 +81,9 @@ pub fn set_capability(properties: &mut Map<String, Value>, name: &str, value: Op
 pub fn check(node: &NodeRecord) -> Result<(), String> {
     for (field, fields) in [
         ("properties", &node.properties),
-        ("instance_info", &node.instance_info),
+        ("instance_info", node.instance_info.summary()),
     ] {
-        let all = parse(&fields.summary_map()).ok_or_else(|| {
+        let all = parse(&fields.to_map()).ok_or_else(|| {
             format!(
                 "Error parsing capabilities from Node {} {field} field. A dictionary or a \"jsonified\" dictionary is expected.",
                 node.id
@@ -165,7 +165,7 @@ mod tests {
             ),
             (json!({"capabilities": {"boot_mode": ""}}), false),
         ] {
-            node.instance_info = Json::from_map(instance.as_object().expect("an object"));
+            node.instance_info = Json::from_map(instance.as_object().expect("an object")).into();
             let error = check(&node).err();
             assert_eq!(
                 error.map(|error| error.contains("uefi violates")),
@@ -193,7 +193,7 @@ mod tests {
             let plain = NodeRecord::new(NodeId(uuid::Uuid::nil()), "ipmi".into(), WallMs(0));
             let (mut one, mut other) = (plain.clone(), plain);
             one.properties = Json::from_map(&fields(capabilities.clone()));
-            other.instance_info = one.properties.clone();
+            other.instance_info = one.properties.clone().into();
             for node in [one, other] {
                 let found = check(&node).err().unwrap_or_default();
                 assert_eq!(

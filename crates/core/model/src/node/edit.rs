@@ -291,7 +291,7 @@ impl NodeEdit {
             Self::Interfaces(v) => node.interfaces = *v,
             Self::DriverInfo(v) => node.driver_info = v,
             Self::Properties(v) => node.properties = v,
-            Self::InstanceInfo(v) => node.instance_info = v,
+            Self::InstanceInfo(v) => node.instance_info = v.into(),
             Self::TargetRaidConfig(v) => node.target_raid_config = v,
             Self::Traits(mut v) => {
                 v.sort();

@@ -168,7 +168,7 @@ mod tests {
     fn node(boot: &str, info: &Value) -> NodeRecord {
         let mut node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "redfish".into(), WallMs(0));
         (node.interfaces.deploy, node.interfaces.boot) = ("ramdisk".into(), boot.into());
-        node.instance_info = Json::from_map(info.as_object().unwrap());
+        node.instance_info = Json::from_map(info.as_object().unwrap()).into();
         node
     }
 

@@ -25,6 +25,7 @@ use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, RequestId, Revision, WallMs,
 };
 use crate::json::Json;
+use crate::large::Large;
 #[cfg(feature = "next-version")]
 use crate::level::NEXT;
 use crate::level::{Feature, Since};
@@ -216,7 +217,7 @@ pub struct NodeRecord {
     /// `properties`
     pub properties: Json,
     /// `instance_info`
-    pub instance_info: Json,
+    pub instance_info: Large,
     /// `raid_config`
     pub raid_config: Json,
     /// `target_raid_config`

@@ -2,7 +2,6 @@
 //! reported its first start (ADR 58).
 
 use crate::ids::WallMs;
-use crate::json::Json;
 use crate::machine::SystemPort;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -52,13 +51,4 @@ impl fmt::Debug for InstalledSystem {
 #[must_use]
 pub fn is_marked(drive: &Value) -> bool {
     drive["meta_data"][MARKER].is_object()
-}
-
-/// Returns the config drive in `instance_info` if it has the [`MARKER`].
-#[must_use]
-pub fn marked_drive(instance_info: &Json) -> Option<Value> {
-    // Other drives can be large, and are not parsed.
-    instance_info.summary().find(MARKER)?;
-    let drive = instance_info.to_map().remove("configdrive");
-    drive.filter(is_marked)
 }

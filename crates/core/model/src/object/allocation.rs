@@ -106,7 +106,7 @@ impl AllocationCriteria {
 impl Allocate {
     /// Returns the node in whose `instance_info` [`decide`] would store the traits.
     pub(crate) fn edited_node<'a>(&self, state: &'a ClusterState) -> Option<&'a Arc<NodeRecord>> {
-        let wanted = AllocationCriteria::of(&self.object.body.to_map());
+        let wanted = AllocationCriteria::of(&self.object.fields());
         match self.backfill {
             Some(node) => state.node(node).filter(|_| !wanted.traits.is_empty()),
             None => wanted.first_of(state, &self.choices),
@@ -127,7 +127,7 @@ pub(crate) fn decide(
     at: WallMs,
 ) -> Result<Decided, Refusal> {
     let mut object = request.object;
-    let mut body = object.body.to_map();
+    let mut body = object.fields();
     let wanted = AllocationCriteria::of(&body);
     let found = match request.backfill {
         Some(node) => backfill(state, node, object.id),
@@ -145,9 +145,11 @@ pub(crate) fn decide(
             node.allocation_uuid = Some(object.id);
             node.instance_uuid = Some(object.id);
             if request.backfill.is_none() || !wanted.traits.is_empty() {
-                let mut info = node.instance_info.to_map();
+                // The state machine has loaded it, see `large::needed_by`.
+                assert!(node.instance_info.as_offloaded().is_none());
+                let mut info = node.instance_info.summary_map();
                 info.insert("traits".to_owned(), Value::from(names(&wanted.traits)));
-                node.instance_info = Json::from_map(&info);
+                node.instance_info = Json::from_map(&info).into();
             }
             if let (Some(class), None) = (&node.resource_class, &wanted.resource_class) {
                 body.insert("resource_class".to_owned(), Value::from(&**class));
@@ -164,7 +166,7 @@ pub(crate) fn decide(
             None
         }
     };
-    object.body = Json::from_map(&body);
+    object.body = Json::from_map(&body).into();
     Ok(Decided { object, node })
 }
 

@@ -97,11 +97,11 @@ pub(crate) fn page(rows: &[Arc<Object>; history_page::ROWS]) -> Object {
 impl UserAction {
     pub(crate) fn row(&self, node: &NodeRecord, host: &str, at: WallMs, serial: u64) -> Object {
         let mut row = row(node, node, host, at, serial, "INFO", &self.event);
-        let mut body = row.body.to_map();
+        let mut body = row.fields();
         body.insert("user".to_owned(), (*self.user).into());
         body.insert("event_type".to_owned(), "request".into());
         body.remove("duration_seconds");
-        row.body = Json::from_map(&body);
+        row.body = Json::from_map(&body).into();
         row
     }
 }
@@ -109,7 +109,7 @@ impl UserAction {
 /// Whether the row comes from a [`UserAction`]. This finds only the key, because JSON escapes the
 /// quotes in a value.
 pub(crate) fn has_user(row: &Object) -> bool {
-    row.body.text().contains(",\"user\":\"")
+    row.json().text().contains(",\"user\":\"")
 }
 
 /// Returns the history rows for a change of a node record. A row is written for a new error, for
@@ -268,7 +268,7 @@ fn row(
         "duration_seconds": at.0.saturating_sub(since.0) / 1000,
     });
     if let Value::Object(body) = body {
-        row.body = Json::from_map(&body);
+        row.body = Json::from_map(&body).into();
     }
     row
 }
@@ -292,7 +292,7 @@ pub(crate) fn work_at(state: &ClusterState, node: &NodeRecord, place: u64) -> St
 
 /// Returns the serial and the `event_type` of a row that comes from an operation.
 fn work_of(row: &Object) -> Option<(u64, String)> {
-    let kind = row.body.to_map().remove("event_type")?;
+    let kind = row.fields().remove("event_type")?;
     let kind = kind
         .as_str()
         .filter(|kind| *kind != MONITORING && !has_user(row))?;

@@ -5,7 +5,7 @@ use super::{Kind, Object};
 use crate::ids::WallMs;
 use crate::json::Json;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -25,7 +25,7 @@ pub(crate) struct Header {
 
 impl Header {
     pub(crate) fn of(page: &Object) -> Self {
-        serde_json::from_str(page.body.summary()).unwrap_or_default()
+        serde_json::from_str(page.body.summary().text()).unwrap_or_default()
     }
 }
 
@@ -35,30 +35,43 @@ struct Row(Uuid, u64, WallMs, Json);
 /// Returns the page of `rows`. It has the id and the serial of the last one.
 pub(crate) fn pack(header: &Header, rows: &[Arc<Object>; ROWS]) -> Object {
     let mut body = json!(header);
-    let row = |row: &Arc<Object>| json!(Row(row.id, row.serial, row.created_at, row.body.clone()));
+    let row =
+        |row: &Arc<Object>| json!(Row(row.id, row.serial, row.created_at, row.json().clone()));
     body["rows"] = rows.iter().map(row).collect();
     Object {
         kind: Kind::HistoryPage,
-        body: body.as_object().map_or(Json::EMPTY, Json::from_map),
+        body: body.as_object().map_or(Json::EMPTY, Json::from_map).into(),
         ..Object::clone(&rows[ROWS - 1])
     }
 }
 
+/// Returns the rows of a page. One row with the error stands for those of a damaged page, so that
+/// the rest of the history can be read.
 pub(crate) fn unpack(page: &Object) -> impl Iterator<Item = Arc<Object>> {
-    let rows = page.body.to_map().remove("rows").unwrap_or(Value::Null);
-    let rows: Vec<Row> = serde_json::from_value(rows).unwrap_or_default();
+    let rows: Vec<Row> = match page.load_body() {
+        Ok(body) => {
+            let rows = body.to_map().remove("rows").unwrap_or(Value::Null);
+            serde_json::from_value(rows).unwrap_or_default()
+        }
+        Err(_) => {
+            let event = format!("{ROWS} rows of the history are damaged on disk.");
+            let fields = [("severity", "ERROR".to_owned()), ("event", event)];
+            let body = Map::from_iter(fields.map(|(key, text)| (key.to_owned(), text.into())));
+            vec![Row(page.id, page.serial, page.created_at, body.into())]
+        }
+    };
     rows.into_iter().map(|Row(id, serial, at, body)| {
         Arc::new(Object {
             serial,
             node: page.node,
-            body,
+            body: body.into(),
             ..Object::new(Kind::History, id, at)
         })
     })
 }
 
 pub(crate) fn without_rows(page: &Object) -> Json {
-    let mut body = page.body.to_map();
+    let mut body = page.body.summary_map();
     body.remove("rows");
     body.into()
 }

@@ -20,7 +20,7 @@ pub mod volume;
 mod tests;
 
 use crate::ids::{NodeId, Revision, WallMs};
-use crate::json::Json;
+use crate::large::Large;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -156,7 +156,7 @@ pub struct Object {
     /// `name`, unique within its kind.
     pub name: Option<Box<str>>,
     /// Every other field, by its name on the wire.
-    pub body: Json,
+    pub body: Large,
     /// `created_at`
     pub created_at: WallMs,
     /// `updated_at`
@@ -174,7 +174,7 @@ impl Object {
             revision: Revision(1),
             node: None,
             name: None,
-            body: Json::EMPTY,
+            body: Large::EMPTY,
             created_at,
             updated_at: None,
         }
@@ -189,7 +189,7 @@ impl Object {
             Kind::Port | Kind::Portgroup | Kind::VolumeConnector | Kind::VolumeTarget
         );
         if needs_body {
-            let body = self.body.to_map();
+            let body = self.fields();
             keys.extend(self.body_key(&body));
         }
         keys
@@ -200,10 +200,10 @@ impl Object {
     /// `switch_info` is used instead.
     fn cable(&self) -> Option<Box<str>> {
         // Searching the raw JSON text for the key is much faster than parsing the body.
-        if self.kind != Kind::Port || !self.body.text().contains("\"switch_id\"") {
+        if self.kind != Kind::Port || !self.json().text().contains("\"switch_id\"") {
             return None;
         }
-        let link = self.body.to_map().remove("local_link_connection")?;
+        let link = self.fields().remove("local_link_connection")?;
         let switch = link["switch_id"].as_str()?.replace([':', '-', '.'], "");
         let switch = if switch.bytes().all(|digit| digit == b'0') {
             self.switch_name()?
@@ -216,7 +216,7 @@ impl Object {
 
     /// `switch_info` of a port, in lower case.
     fn switch_name(&self) -> Option<String> {
-        let link = self.body.to_map().remove("local_link_connection")?;
+        let link = self.fields().remove("local_link_connection")?;
         let name = link["switch_info"].as_str().filter(|name| !name.is_empty());
         name.map(str::to_ascii_lowercase)
     }

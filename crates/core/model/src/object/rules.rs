@@ -45,7 +45,7 @@ pub(crate) fn check_create(state: &ClusterState, object: &Object) -> Result<(), 
     if let Some(node) = owner(state, object)? {
         check_lock(state, node)?;
         if object.kind == Kind::Port {
-            let body = object.body.to_map();
+            let body = object.fields();
             let joins = body.get("portgroup_uuid").is_some_and(|id| !id.is_null());
             if joins {
                 check_connectivity(node, object)?;
@@ -136,7 +136,7 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
         Kind::Port
             if node.provision_state == ProvisionState::Active
                 && !node.maintenance
-                && object.body.text().contains("\"tenant_vif_port_id\"") =>
+                && object.json().text().contains("\"tenant_vif_port_id\"") =>
         {
             let text = format!(
                 "Cannot delete the port {} as VIF is attached to it and node {} is active. Detach the VIF, or set the node to \
@@ -292,7 +292,7 @@ fn check_connectivity(node: &NodeRecord, port: &Object) -> Result<(), Refusal> {
 }
 
 fn check_port_edit(node: &NodeRecord, old: &Object, new: &Object) -> Result<(), Refusal> {
-    let (before, after) = (old.body.to_map(), new.body.to_map());
+    let (before, after) = (old.fields(), new.fields());
     let differs = |key: &str| before.get(key) != after.get(key);
     if CONNECTIVITY.into_iter().any(differs) {
         check_connectivity(node, old)?;
@@ -325,13 +325,13 @@ pub fn members(
     state
         .objects()
         .of_node(node, Kind::Port, None)
-        .map(|port| (port, port.body.to_map()))
+        .map(|port| (port, port.fields()))
         .filter(move |(_, body)| text(body, "portgroup_uuid") == Some(&group))
 }
 
 /// Checks that a port's group exists, and has the same node and physical network as the port.
 fn check_group_of(state: &ClusterState, port: &Object) -> Result<(), Refusal> {
-    let body = port.body.to_map();
+    let body = port.fields();
     let Some(wanted) = text(&body, "portgroup_uuid") else {
         return Ok(());
     };
@@ -359,13 +359,13 @@ fn check_group_of(state: &ClusterState, port: &Object) -> Result<(), Refusal> {
         );
         return Err(rule(409, text));
     }
-    if group.body.to_map().get("standalone_ports_supported") == Some(&Value::Bool(false))
+    if group.fields().get("standalone_ports_supported") == Some(&Value::Bool(false))
         && body.get("pxe_enabled") == Some(&Value::Bool(true))
         && text(&body, "portgroup_uuid").is_some()
         && state
             .objects()
             .get(Kind::Port, port.id)
-            .is_some_and(|old| text(&old.body.to_map(), "portgroup_uuid") != Some(wanted))
+            .is_some_and(|old| text(&old.fields(), "portgroup_uuid") != Some(wanted))
     {
         let text = format!(
             "Port {} has pxe_enabled, which portgroup {id} does not allow: it has no standalone ports.",
@@ -378,7 +378,7 @@ fn check_group_of(state: &ClusterState, port: &Object) -> Result<(), Refusal> {
 
 fn check_group_edit(state: &ClusterState, old: &Object, new: &Object) -> Result<(), Refusal> {
     let now_alone = |object: &Object| {
-        object.body.to_map().get("standalone_ports_supported") == Some(&Value::Bool(false))
+        object.fields().get("standalone_ports_supported") == Some(&Value::Bool(false))
     };
     let Some(node) = old.node else { return Ok(()) };
     if now_alone(new) && !now_alone(old) {

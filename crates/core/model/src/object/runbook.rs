@@ -9,7 +9,7 @@ use serde_json::Value;
 /// Returns the traits of the nodes on which a runbook is allowed: its own traits, and its name.
 #[must_use]
 pub fn traits(runbook: &Object) -> Vec<Box<str>> {
-    let body = runbook.body.to_map();
+    let body = runbook.fields();
     let traits = body.get("traits").and_then(Value::as_array);
     let traits = traits.into_iter().flatten().filter_map(Value::as_str);
     let names = traits.chain(runbook.name.as_deref());
@@ -25,7 +25,7 @@ pub fn suits(runbook: &Object, node: &NodeRecord) -> bool {
 /// Returns the steps of a runbook, in order.
 #[must_use]
 pub fn steps(runbook: &Object) -> Vec<Value> {
-    let body = runbook.body.to_map();
+    let body = runbook.fields();
     let steps = body.get("steps").and_then(Value::as_array);
     let mut steps = steps.cloned().unwrap_or_default();
     steps.sort_by_key(|step| step.get("order").and_then(Value::as_u64));
@@ -42,7 +42,7 @@ pub fn steps_to_run(runbook: &Object, level: u32) -> Vec<Value> {
     if !Feature::BaselineVersions.is_in(level) {
         return steps;
     }
-    let body = Value::Object(runbook.body.to_map());
+    let body = Value::Object(runbook.fields());
     let versions = &body["extra"]["baseline"];
     for step in &mut steps {
         let pointer = match (step["interface"].as_str(), step["step"].as_str()) {

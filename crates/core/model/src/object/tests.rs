@@ -110,7 +110,7 @@ impl World {
 fn object(kind: Kind, n: u128, node: Option<NodeId>, body: &str) -> Object {
     let mut object = Object::new(kind, id(n), WallMs(0));
     object.node = node;
-    object.body = Json::parse(body).expect("an object");
+    object.body = Json::parse(body).expect("an object").into();
     object
 }
 
@@ -140,7 +140,7 @@ fn what_is_unique_stays_unique() {
     world.refused(create(port.clone()), 409, "already exists");
     let mut other = object(Kind::Port, 11, Some(node), r#"{"address":"aa:00"}"#);
     world.refused(create(other.clone()), 409, "MAC address aa:00");
-    other.body = Json::parse(r#"{"address":"aa:01"}"#).expect("fine");
+    other.body = Json::parse(r#"{"address":"aa:01"}"#).expect("fine").into();
     other.name = Some("eth0".into());
     world.refused(create(other.clone()), 409, "name eth0");
     other.name = None;
@@ -153,9 +153,9 @@ fn what_is_unique_stays_unique() {
         r#"{"address":"aa:00"}"#,
     )));
     // A freed key can be taken.
-    port.body = Json::parse(r#"{"address":"aa:02"}"#).expect("fine");
+    port.body = Json::parse(r#"{"address":"aa:02"}"#).expect("fine").into();
     world.done(replace(port));
-    other.body = Json::parse(r#"{"address":"aa:00"}"#).expect("fine");
+    other.body = Json::parse(r#"{"address":"aa:00"}"#).expect("fine").into();
     world.done(replace(other));
     let stored: Vec<Stored> = world.state.all_stored().collect();
     assert_eq!(ClusterState::restore(stored), world.state);
@@ -215,12 +215,17 @@ fn a_port_of_a_machine_in_use_keeps_its_wiring() {
     );
     world.done(create(port.clone()));
     let mut changed = port.clone();
-    changed.body = Json::parse(r#"{"address":"aa:01","pxe_enabled":true}"#).expect("fine");
+    changed.body = Json::parse(r#"{"address":"aa:01","pxe_enabled":true}"#)
+        .expect("fine")
+        .into();
     world.refused(replace(changed.clone()), 409, "MAC address");
-    changed.body = Json::parse(r#"{"address":"aa:00","pxe_enabled":false}"#).expect("fine");
+    changed.body = Json::parse(r#"{"address":"aa:00","pxe_enabled":false}"#)
+        .expect("fine")
+        .into();
     world.refused(replace(changed.clone()), 409, "connectivity");
-    port.body =
-        Json::parse(r#"{"address":"aa:00","pxe_enabled":true,"extra":{"a":1}}"#).expect("fine");
+    port.body = Json::parse(r#"{"address":"aa:00","pxe_enabled":true,"extra":{"a":1}}"#)
+        .expect("fine")
+        .into();
     world.done(replace(port));
     world.done(Command::NodeEdit(EditNode {
         node,
@@ -262,6 +267,7 @@ fn an_allocation_takes_the_first_that_still_fits_and_frees_it_again() {
         world
             .record(nodes[0])
             .instance_info
+            .summary()
             .text()
             .contains("CUSTOM_A")
     );
@@ -275,7 +281,7 @@ fn an_allocation_takes_the_first_that_still_fits_and_frees_it_again() {
         .objects()
         .get(Kind::Allocation, id(23))
         .expect("kept");
-    assert!(failed.body.text().contains("nothing fits"));
+    assert!(failed.json().text().contains("nothing fits"));
     assert_eq!(failed.node, None);
     world.done(delete(Kind::Allocation, 20));
     assert_eq!(world.record(nodes[0]).instance_uuid, None);
@@ -305,8 +311,8 @@ fn a_backfilled_allocation_needs_an_active_node() {
             .get(Kind::Allocation, id(n))
             .expect("kept")
     };
-    assert!(get(20).body.text().contains("Cannot backfill"));
-    assert!(get(21).body.text().contains(r#""resource_class":"gold""#));
+    assert!(get(20).json().text().contains("Cannot backfill"));
+    assert!(get(21).json().text().contains(r#""resource_class":"gold""#));
     assert_eq!(get(21).node, Some(busy));
     world.refused(
         delete(Kind::Allocation, 21),
@@ -357,7 +363,7 @@ fn history_keeps_errors_and_ends_within_its_bound() {
         .of_node(node, Kind::History, None)
         .collect();
     assert_eq!(rows.len(), history::ROWS_MAX);
-    let newest = rows.last().expect("some").body.to_map();
+    let newest = rows.last().expect("some").fields();
     assert_eq!(
         newest["event"],
         format!("error {}", history::ROWS_MAX * 2 - 1)
@@ -387,7 +393,7 @@ fn an_instance_that_goes_takes_its_vifs_along() {
     assert_eq!(vifs(&world), 0);
     let port = world.state.objects().get(Kind::Port, id(10));
     let port = port.expect("it stays");
-    assert_eq!(port.body.text(), r#"{"internal_info":{"other":1}}"#);
+    assert_eq!(port.json().text(), r#"{"internal_info":{"other":1}}"#);
     assert_eq!(port.revision, Revision(2));
 }
 

@@ -11,8 +11,7 @@ pub const ROLE: &str = "role";
 pub(super) fn is_admin(object: &Object) -> bool {
     object.kind == Kind::User
         && object
-            .body
-            .to_map()
+            .fields()
             .get(ROLE)
             .is_some_and(|role| role == "admin")
 }

@@ -15,10 +15,10 @@ const VIF: &str = "tenant_vif_port_id";
 #[must_use]
 pub fn vif_of(port: &Object) -> Option<String> {
     // Searching the raw JSON text for the key is much faster than parsing the body.
-    if !port.body.text().contains(VIF) {
+    if !port.json().text().contains(VIF) {
         return None;
     }
-    let body = port.body.to_map();
+    let body = port.fields();
     Some(body.get("internal_info")?.get(VIF)?.as_str()?.to_owned())
 }
 
@@ -26,7 +26,7 @@ pub fn vif_of(port: &Object) -> Option<String> {
 /// `None`.
 #[must_use]
 pub fn with_vif(port: &Object, vif: Option<&str>) -> Object {
-    let mut body = port.body.to_map();
+    let mut body = port.fields();
     let info = body.entry("internal_info").or_insert_with(|| json!({}));
     if let Value::Object(info) = info {
         match vif {
@@ -35,7 +35,7 @@ pub fn with_vif(port: &Object, vif: Option<&str>) -> Object {
         };
     }
     Object {
-        body: Json::from_map(&body),
+        body: Json::from_map(&body).into(),
         ..port.clone()
     }
 }

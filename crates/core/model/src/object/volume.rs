@@ -42,7 +42,7 @@ pub struct Target {
 pub fn targets(state: &ClusterState, node: &NodeRecord) -> Vec<Target> {
     let all = state.objects().of_node(node.id, Kind::VolumeTarget, None);
     let all = all.map(|target| {
-        let body = Value::Object(target.body.to_map());
+        let body = Value::Object(target.fields());
         let kind = body["volume_type"].as_str().unwrap_or_default();
         Target {
             volume: body["volume_id"].as_str().unwrap_or_default().into(),
@@ -67,7 +67,7 @@ pub fn targets(state: &ClusterState, node: &NodeRecord) -> Vec<Target> {
 pub fn connector(state: &ClusterState, node: NodeId) -> Map<String, Value> {
     let mut all = Map::new();
     for one in state.objects().of_node(node, Kind::VolumeConnector, None) {
-        let body = Value::Object(one.body.to_map());
+        let body = Value::Object(one.fields());
         let id = body["connector_id"].clone();
         match body["type"].as_str().unwrap_or_default() {
             "iqn" => _ = all.entry("initiator").or_insert(id),

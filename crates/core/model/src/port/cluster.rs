@@ -6,7 +6,9 @@
 
 use super::BoxFuture;
 use crate::command::{Command, Reply, Session};
+use crate::ids::NodeId;
 use crate::ids::{ConductorId, Incarnation, LogIndex};
+use crate::large::Content;
 use crate::notification::Notification;
 use crate::state::Change;
 use serde::{Deserialize, Serialize};
@@ -114,9 +116,47 @@ pub struct HostFacts {
     pub agent: Option<u32>,
     /// Whole days until its first certificate expires; negative after that.
     pub certificate_days: Option<i64>,
-    /// The age of the newest file in `backup_directory`, in whole days. `u64::MAX` if the directory
-    /// cannot be read.
+    /// The age of the newest backup in `backup_directory`, in whole days. `u64::MAX` if the
+    /// directory cannot be read.
     pub backup_days: Option<u64>,
+}
+
+/// A large field that a member cannot read, and that no other member has supplied.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DamagedField {
+    /// `None` for a BIOS attribute registry.
+    pub node: Option<NodeId>,
+    /// What the field contains.
+    pub content: Content,
+}
+
+/// The state of a member's disk and of its quota.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct StorageHealth {
+    /// The free space on the disk of its data directory.
+    pub free_bytes: u64,
+    /// The free space below which it takes no new data.
+    pub floor_bytes: u64,
+    /// What the records count towards its quota.
+    pub record_bytes: u64,
+    /// Its quota.
+    pub quota_bytes: u64,
+    /// The number of its damaged fields.
+    pub damaged: u64,
+    /// The first few of them.
+    pub damaged_fields: Vec<DamagedField>,
+    /// The number of values that this process has got again from other members.
+    pub repaired: u64,
+    /// A directory beside its store, such as the image cache, whose file system does not respond.
+    pub hung_directory: Option<Box<str>>,
+}
+
+impl StorageHealth {
+    /// Whether the free space is below the floor.
+    #[must_use]
+    pub const fn is_disk_full(&self) -> bool {
+        self.free_bytes < self.floor_bytes
+    }
 }
 
 /// What a member has last reported about itself.
@@ -136,6 +176,9 @@ pub struct MemberHealth {
     pub request_error: Option<Box<str>>,
     /// `None` in the first moments after its start.
     pub host: Option<HostFacts>,
+    /// `None` for other members below feature level 5.
+    #[serde(skip)]
+    pub storage: Option<StorageHealth>,
 }
 
 /// One member of the cluster.

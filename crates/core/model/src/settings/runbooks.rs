@@ -45,7 +45,7 @@ impl CleaningRunbooks {
         let by_name = objects.by_name(Kind::Runbook, &wanted);
         let by_id = || objects.get(Kind::Runbook, Uuid::try_parse(&wanted).ok()?);
         let found = by_name.or_else(by_id)?;
-        let body = found.body.to_map();
+        let body = found.fields();
         let is_usable = !self.from_node
             || body.get("public") == Some(&Value::Bool(true))
             || authors::of_driver_info(node, "cleaning_runbook")

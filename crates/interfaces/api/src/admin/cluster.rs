@@ -17,6 +17,9 @@ use std::sync::Arc;
 /// `GET /admin/v1/cluster`.
 pub(super) async fn report(State(admin): AdminState) -> JsonReply<wire::Cluster> {
     let report = admin.ports.cluster.report();
+    let own = report.members.iter().find(|member| member.id == report.me);
+    let storage = own.and_then(|own| own.health.as_ref()?.storage.as_ref());
+    let damaged_fields = storage.map_or(0, |storage| storage.damaged);
     let members = report.members.into_iter().map(|member| wire::RaftMember {
         id: member.id.0,
         host: member.host,
@@ -44,6 +47,7 @@ pub(super) async fn report(State(admin): AdminState) -> JsonReply<wire::Cluster>
         }),
         sessions_lost: Some(report.sessions_lost),
         heartbeat_ms: Some(report.heartbeat_ms),
+        damaged_fields,
     })
 }
 

@@ -106,6 +106,15 @@ fn write_member(out: &mut Scrape<'_>, report: &ClusterReport) -> fmt::Result {
         help,
         report.unreserved_bytes,
     )?;
+    let storage = own.storage.unwrap_or_default();
+    let help = "Size of the records, as it counts towards the quota";
+    out.gauge("baton_store_records_bytes", help, storage.record_bytes)?;
+    let help = "Size of the records from which this conductor refuses requests that add data";
+    out.gauge("baton_store_quota_bytes", help, storage.quota_bytes)?;
+    let help = "Large fields that are damaged here, and that no other conductor has supplied";
+    out.gauge("baton_store_damaged_fields", help, storage.damaged)?;
+    let help = "Damaged large fields that this conductor has repaired";
+    out.counter("baton_store_repairs", help, storage.repaired)?;
     let help = "Size of the store on disk";
     out.optional_gauge("baton_store_size_bytes", help, report.disk_bytes)
 }

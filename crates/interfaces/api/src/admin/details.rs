@@ -75,7 +75,8 @@ fn details(
     stored: Option<&Object>,
     found: &[Finding<'_>],
 ) -> wire::Details {
-    let stored = stored.and_then(|stored| serde_json::from_str(&stored.body.text()).ok());
+    // The list of problems names a damaged inventory.
+    let stored = stored.and_then(|one| serde_json::from_str(one.load_body().ok()?.text()).ok());
     let StoredInventory { inventory } = stored.unwrap_or_default();
     let properties = Value::Object(node.properties.to_map());
     let vendor = &inventory.system_vendor;
@@ -230,7 +231,7 @@ mod tests {
             "disks": [{"size": 480}, {"size": null}, {"size": 960}],
         }});
         let mut stored = Object::new(Kind::Inventory, node.id.0, WallMs(0));
-        stored.body = Json::parse(&inventory.to_string()).unwrap();
+        stored.body = Json::parse(&inventory.to_string()).unwrap().into();
         let found = details(&ClusterState::default(), &node, Some(&stored), &[]);
         assert_eq!(found.model.as_deref(), Some("Acme X100"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), Some(4096)));

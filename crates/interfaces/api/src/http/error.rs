@@ -8,6 +8,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use baton_model::command::Refusal;
 use baton_model::ids::NodeId;
+use baton_model::large::Unreadable;
 use baton_model::node::edit::{RefusalKind, Refused};
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::NodeError;
@@ -232,6 +233,12 @@ impl IntoResponse for ApiError {
             headers.insert(header::WWW_AUTHENTICATE, challenge);
         }
         response
+    }
+}
+
+impl From<Unreadable> for ApiError {
+    fn from(error: Unreadable) -> Self {
+        Refused::from(error).into()
     }
 }
 

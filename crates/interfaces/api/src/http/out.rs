@@ -87,7 +87,7 @@ impl Out {
 
     /// A free-form object.
     pub(crate) fn json(&mut self, object: &Json) -> &mut Self {
-        self.raw(&object.text())
+        self.raw(object.text())
     }
 
     /// A list of strings.

@@ -185,13 +185,13 @@ fn free_form_bytes(subject: &Subject) -> usize {
                 &node.driver_info,
                 &node.driver_internal_info,
                 &node.properties,
-                &node.instance_info,
+                node.instance_info.summary(),
                 &node.target_raid_config,
             ];
             let kept =
                 ["extra", "network_data"].map(|name| node.kept.get(name).unwrap_or_default());
             own.iter()
-                .map(|json| json.summary().len())
+                .map(|json| json.len())
                 .chain(kept.map(str::len))
                 .sum()
         }

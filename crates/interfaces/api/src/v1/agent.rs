@@ -60,7 +60,7 @@ const LOOKUP_KEYS: [&str; 4] = [
 ];
 
 fn for_lookup(field: &Json) -> Value {
-    let mut map = field.summary_map();
+    let mut map = field.to_map();
     map.retain(|key, _| LOOKUP_KEYS.contains(&key.as_str()));
     let mut shown = Value::Object(map);
     mask(&mut shown, Audience::Reader);
@@ -159,7 +159,7 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
         "node": {
             "uuid": node.id,
             "properties": for_lookup(&node.properties),
-            "instance_info": for_lookup(&node.instance_info),
+            "instance_info": for_lookup(node.instance_info.summary()),
             "driver_internal_info": for_lookup(&node.driver_internal_info),
             "links": call.links(&format!("nodes/{}", node.id)),
         },

@@ -83,7 +83,7 @@ impl Draft {
     /// Returns the object with the edited body stored in it.
     pub(crate) fn finish(self) -> Object {
         Object {
-            body: Json::from_map(&self.body),
+            body: Json::from_map(&self.body).into(),
             ..self.object
         }
     }
@@ -102,7 +102,7 @@ impl From<Arc<Object>> for ObjectItem {
         Self {
             // `members` needs a JSON object. Every constructor of `body` has checked that it is
             // one.
-            texts: members(&object.body.text())
+            texts: members(object.json().text())
                 .map(|(key, text)| (key, text.into()))
                 .collect(),
             object,
@@ -204,7 +204,7 @@ impl Item for ObjectItem {
     /// its node.
     fn ownership(state: &ClusterState, object: &Arc<Object>) -> ResourceOwnership {
         if matches!(object.kind, Kind::Allocation | Kind::Runbook) {
-            let body = object.body.to_map();
+            let body = object.fields();
             let owner = body.get("owner").and_then(Value::as_str);
             let is_public = body.get("public") == Some(&Value::Bool(true));
             return match object.kind {
@@ -253,7 +253,7 @@ impl Editable for ObjectItem {
     fn draft(&self) -> Draft {
         Draft {
             object: Object::clone(&self.object),
-            body: self.object.body.to_map(),
+            body: self.object.fields(),
         }
     }
 
@@ -489,7 +489,7 @@ pub(crate) fn has(
     wanted: String,
 ) -> Result<(), ApiError> {
     filters.test(move |_, object| {
-        let body = object.body.to_map();
+        let body = object.fields();
         body.get(name).is_some_and(|has| *has == *wanted)
     });
     Ok(())

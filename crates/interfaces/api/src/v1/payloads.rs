@@ -36,7 +36,7 @@ pub(crate) fn payload(notification: &Notification) -> Option<(String, Value)> {
             let mut shown = Arc::clone(node);
             // The config drive is masked, so it is not read from disk.
             if let Some((summary, _)) = node.instance_info.as_offloaded() {
-                Arc::make_mut(&mut shown).instance_info = summary.clone();
+                Arc::make_mut(&mut shown).instance_info = summary.clone().into();
             }
             fill(&mut data, &NODES, &shown.into(), &[COMMON, NODE, fields]);
             ("node".to_owned(), format!("{name}Payload"), version, data)

@@ -70,7 +70,7 @@ pub(crate) static PORTS: Resource<ObjectItem> = Resource {
         Filter::new("description_contains", 1, |filters, param| {
             let contains = contains(param);
             filters.test(move |_, port| {
-                let body = port.body.to_map();
+                let body = port.fields();
                 contains(body.get("description").and_then(Value::as_str))
             });
             Ok(())

@@ -45,7 +45,7 @@ pub(crate) static RUNBOOKS: Resource<ObjectItem> = Resource {
     filters: &[Filter::new("project", 1, |filters, param| {
         let project = param.value.to_owned();
         filters.test(move |_, runbook| {
-            let body = runbook.body.to_map();
+            let body = runbook.fields();
             let is = |key: &str, value: Value| body.get(key) == Some(&value);
             is("public", Value::Bool(true)) || is("owner", Value::from(&*project))
         });

@@ -30,7 +30,7 @@ pub(crate) struct FakeImages;
 
 impl ImageCheck for FakeImages {
     fn check(&self, node: NodeRecord, _: Targets) -> BoxFuture<'_, Result<CheckedImage, String>> {
-        let is_missing = node.instance_info.text().contains("missing");
+        let is_missing = node.instance_info.summary().text().contains("missing");
         let image = (!is_missing).then(|| CheckedImage {
             digits: Some("ab".repeat(32).into()),
             ..CheckedImage::default()

@@ -443,7 +443,7 @@ async fn the_next_project_gets_no_vlan_vif_or_volume_of_the_former_one() {
             .await;
         let left = || {
             let port = site.objects(node.id, Kind::Port).remove(0);
-            let has = |text| port.body.text().contains(text);
+            let has = |text| port.json().text().contains(text);
             let targets = site.objects(node.id, Kind::VolumeTarget);
             [has("native_vlan"), has("blue-vif"), !targets.is_empty()]
         };
@@ -524,9 +524,9 @@ async fn a_lease_that_ends_after_a_failure_leaves_nothing_to_the_next_project() 
         set(ADMIN, "lessee", json!("red")).await;
         let port = site.objects(node.id, Kind::Port).remove(0);
         let left = [
-            port.body.text().contains("blue-vif"),
+            port.json().text().contains("blue-vif"),
             !site.objects(node.id, Kind::VolumeTarget).is_empty(),
-            !site.record(&node).instance_info.to_map().is_empty(),
+            !site.record(&node).instance_info.summary_map().is_empty(),
         ];
         assert_eq!(left, [stays; 3], "{verbs:?} {is_reserved}");
         let connectors = site.objects(node.id, Kind::VolumeConnector);

@@ -170,7 +170,7 @@ pub(super) fn files_to_adopt(
     }
     let json = |key: &str| node[key].as_object().map_or(Json::EMPTY, Json::from_map);
     record.driver_info = json("driver_info");
-    record.instance_info = json("instance_info");
+    record.instance_info = json("instance_info").into();
     record.properties = json("properties");
     let traits = list(&node["traits"]).iter().filter_map(Value::as_str);
     record.traits = traits.map(Box::from).collect();

@@ -22,13 +22,13 @@ impl Login {
     /// `driver_info`.
     pub(super) fn of_node(node: &NodeRecord) -> Option<Self> {
         [
-            ("instance_info", &node.instance_info),
+            ("instance_info", node.instance_info.summary()),
             ("driver_info", &node.driver_info),
         ]
         .into_iter()
         .filter(|(field, _)| may_send_pull_secret(node, field))
         .find_map(|(_, info)| {
-            let info = info.summary_map();
+            let info = info.to_map();
             let secret = info
                 .get("image_pull_secret")?
                 .as_str()

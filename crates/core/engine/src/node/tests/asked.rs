@@ -49,9 +49,9 @@ fn a_deployment_brings_the_firmware_into_the_mode_that_is_asked_for() {
 #[test]
 fn secure_boot_is_on_for_the_instance_and_off_for_the_ramdisk() {
     let wants = |node: &mut NodeRecord| {
-        let mut info = node.instance_info.to_map();
+        let mut info = node.instance_info.summary_map();
         info.insert("capabilities".to_owned(), json!({"secure_boot": "true"}));
-        node.instance_info = Json::from_map(&info);
+        node.instance_info = Json::from_map(&info).into();
     };
     let mut world = World::deployable(wants);
     deploy(&mut world);

@@ -46,11 +46,7 @@ impl World {
     /// Returns the BIOS settings that the API shows.
     fn bios_settings(&self) -> Value {
         let object = self.state.objects().get(Kind::Bios, NODE.0);
-        Value::Object(
-            object
-                .map(|object| object.body.to_map())
-                .unwrap_or_default(),
-        )
+        Value::Object(object.map(|object| object.fields()).unwrap_or_default())
     }
 
     fn commands(&self) -> Vec<BmcCommand> {

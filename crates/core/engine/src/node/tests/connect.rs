@@ -186,7 +186,7 @@ fn an_instance_on_a_volume_boots_from_the_network_without_an_agent() {
     let mut world = World::deployable(|node| {
         node.interfaces.storage = "cinder".into();
         node.interfaces.boot = "ipxe".into();
-        node.instance_info = Json::EMPTY;
+        node.instance_info = Json::EMPTY.into();
     });
     world.settings.provided.volumes = true;
     assert!(world.verb(Verb::Deploy, json!({})).is_ok());

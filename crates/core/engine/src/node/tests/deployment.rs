@@ -162,7 +162,7 @@ fn machine(node: &mut NodeRecord) {
         "redfish_address": "https://192.0.2.1", "redfish_username": "a", "redfish_password": "b",
         "deploy_kernel": "http://h/k", "deploy_ramdisk": "http://h/r",
     }));
-    node.instance_info = object(json!({"image_source": "file:///a.raw"}));
+    node.instance_info = object(json!({"image_source": "file:///a.raw"})).into();
     node.provision_state = ProvisionState::Available;
     node.power_state = Some(PowerState::Off);
 }
@@ -460,7 +460,7 @@ fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
         let mut runbook = Object::new(Kind::Runbook, uuid::Uuid::from_u128(1), WallMs(0));
         runbook.name = Some("CUSTOM_GENTLE".into());
         let steps = json!([{"interface": "deploy", "step": "erase_devices_metadata", "args": {}, "order": 1}]);
-        runbook.body = object(json!({ "steps": steps }));
+        runbook.body = object(json!({ "steps": steps })).into();
         world.commit(Command::Object(ObjectCommand::Create(Box::new(runbook))));
         world.settings.cleaning_runbooks = Some(runbooks.clone());
         assert_eq!(
@@ -647,7 +647,10 @@ fn a_rescued_machine_runs_the_ramdisk_until_it_boots_its_disk_again() {
     world.advance(Duration::from_secs(5));
     assert_eq!(world.state(), ProvisionState::RescueWait);
     let info = &world.record().instance_info;
-    assert!(info.text().contains("$6$x"), "the agent is to be told");
+    assert!(
+        info.summary().text().contains("$6$x"),
+        "the agent is to be told"
+    );
     world.send_heartbeat();
     world.advance(Duration::from_secs(5));
     assert_eq!(
@@ -658,7 +661,10 @@ fn a_rescued_machine_runs_the_ramdisk_until_it_boots_its_disk_again() {
     );
     assert_eq!(world.agent.rescued, 1);
     let info = &world.record().instance_info;
-    assert!(!info.text().contains("rescue"), "nobody needs it now");
+    assert!(
+        !info.summary().text().contains("rescue"),
+        "nobody needs it now"
+    );
     assert_eq!(world.record().power_state, Some(PowerState::On));
 
     world.commands.clear();
@@ -742,7 +748,7 @@ fn a_live_medium_is_booted_from_until_the_instance_is_gone() {
     let mut world = World::deployable(|node| {
         node.interfaces.deploy = "ramdisk".into();
         node.interfaces.rescue = "agent".into();
-        node.instance_info = object(json!({"boot_iso": "http://h/live.iso"}));
+        node.instance_info = object(json!({"boot_iso": "http://h/live.iso"})).into();
         node.automated_clean = Some(false);
     });
     assert_eq!(
@@ -802,7 +808,7 @@ fn a_live_medium_is_booted_from_until_the_instance_is_gone() {
 fn a_live_instance_keeps_its_medium_if_that_of_a_rebuild_is_missing() {
     let mut world = World::deployable(|node| {
         node.interfaces.deploy = "ramdisk".into();
-        node.instance_info = object(json!({"boot_iso": "file:///live.iso"}));
+        node.instance_info = object(json!({"boot_iso": "file:///live.iso"})).into();
     });
     world.store(Stored::Level(3));
     let token = |world: &mut World, verb, state| {
@@ -869,7 +875,7 @@ fn a_user_can_end_the_wait_at_any_time() {
 
 #[test]
 fn a_deployment_without_an_image_is_refused_at_once() {
-    let mut world = World::deployable(|node| node.instance_info = Json::EMPTY);
+    let mut world = World::deployable(|node| node.instance_info = Json::EMPTY.into());
     let refused = world.refused(Verb::Deploy, json!({}));
     assert_eq!(refused.status, 400);
     assert!(refused.text.contains("image_source"), "{}", refused.text);

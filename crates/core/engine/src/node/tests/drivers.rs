@@ -71,7 +71,7 @@ fn http_boot_that_cannot_persist_is_set_for_each_boot() {
     let mut world = World::deployable(|node| {
         node.interfaces.boot = "redfish-https".into();
         node.interfaces.deploy = "ramdisk".into();
-        node.instance_info = object(json!({"boot_iso": "http://h/live.iso"}));
+        node.instance_info = object(json!({"boot_iso": "http://h/live.iso"})).into();
     });
     world.store(Stored::Level(2));
     world.command_results.extend([Ok(()), Err(declined())]);

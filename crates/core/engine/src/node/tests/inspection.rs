@@ -43,7 +43,7 @@ impl World {
     fn addresses(&self) -> Vec<String> {
         let ports = self.state.objects().of_node(NODE, Kind::Port, None);
         let address = |body: &Json| body.to_map()["address"].as_str().expect("text").to_owned();
-        ports.map(|port| address(&port.body)).collect()
+        ports.map(|port| address(port.json())).collect()
     }
 }
 
@@ -86,7 +86,7 @@ fn an_inspection_leaves_properties_ports_and_an_inventory() {
         .objects()
         .get(Kind::Inventory, NODE.0)
         .expect("an inventory");
-    let kept = kept.body.to_map();
+    let kept = kept.fields();
     assert_eq!(kept["inventory"]["cpu"]["count"], 32);
     assert!(kept.contains_key("plugin_data"));
 
@@ -258,7 +258,7 @@ fn rules_of_users_are_applied_to_what_an_inspection_finds() {
         {"op": "set-attribute", "args": {"path": "/properties/rack", "value": "{node.properties[memory_mb]}"}},
         {"op": "set-attribute", "args": {"path": "/boot_interface", "value": "{node.inspect_interface}-virtual-media"}},
     ]});
-    rule.body = Json::from_map(body.as_object().expect("an object"));
+    rule.body = Json::from_map(body.as_object().expect("an object")).into();
     world.commit(Command::Object(ObjectCommand::Create(Box::new(rule))));
     world.inspect();
     assert_eq!(
@@ -288,14 +288,14 @@ impl World {
         let mut world = Self::new(redfish);
         world.inventory = inventory();
         let mut rule = Object::new(Kind::InspectionRule, NODE.0, WallMs(0));
-        rule.body = deployment::object(json!({ "actions": actions }));
+        rule.body = deployment::object(json!({ "actions": actions })).into();
         world.commit(Command::Object(ObjectCommand::Create(Box::new(rule))));
         world
     }
 
     fn stored(&self, kind: Kind) -> Option<Value> {
         let mut all = self.state.objects().of_node(NODE, kind, None);
-        all.next().map(|first| first.body.to_map().into())
+        all.next().map(|first| first.fields().into())
     }
 }
 

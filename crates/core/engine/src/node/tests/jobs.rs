@@ -193,7 +193,7 @@ fn a_card_keeps_its_history_while_the_bmc_hides_it() {
     let kept = world.state.objects().get(kind, NODE.0).expect("recorded");
     let expected =
         json!({"initial_version": "1", "current_version": "2", "last_version_flashed": "2"});
-    assert_eq!(kept.body.to_map()["nic:1"], expected);
+    assert_eq!(kept.fields()["nic:1"], expected);
 }
 
 #[test]

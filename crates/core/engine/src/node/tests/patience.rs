@@ -225,7 +225,9 @@ fn a_machine_whose_boot_device_cannot_be_set_is_not_started() {
 fn a_declined_persistent_boot_device_is_set_before_each_start() {
     let mut world = World::deployable(|node| {
         node.interfaces.deploy = "ramdisk".into();
-        node.instance_info = Json::parse(r#"{"boot_iso": "http://h/live.iso"}"#).expect("valid");
+        node.instance_info = Json::parse(r#"{"boot_iso": "http://h/live.iso"}"#)
+            .expect("valid")
+            .into();
     });
     world.command_results = [Ok(()), Ok(()), Err(declined("set boot device"))].into();
     let began = world.verb(Verb::Deploy, json!({}));

@@ -332,7 +332,14 @@ fn a_deployment_runs_its_steps_and_undeploy_cleans() {
     world.advance(Duration::from_secs(1));
     assert_eq!(world.state(), ProvisionState::Active);
     assert_eq!(world.record().lessee.as_deref(), Some("p1"));
-    assert!(world.record().instance_info.text().contains("configdrive"));
+    assert!(
+        world
+            .record()
+            .instance_info
+            .summary()
+            .text()
+            .contains("configdrive")
+    );
     assert_eq!(
         world.verb(Verb::Rescue, json!({})),
         Ok(NodeResponse::Accepted)

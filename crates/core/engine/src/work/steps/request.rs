@@ -131,7 +131,7 @@ pub(in crate::work) fn request_changes(
         Flow::Clean | Flow::Service => progress.begin(steps),
     };
     if let (Flow::Deploy, Some(drive)) = (flow, arguments.get("configdrive")) {
-        let mut info = node.instance_info.to_map();
+        let mut info = node.instance_info.summary_map();
         info.insert("configdrive".to_owned(), drive.clone());
         changes.push(NodeChange::InstanceInfo(Json::from_map(&info)));
     }

@@ -65,8 +65,8 @@ fn plan(state: &ClusterState, node: &NodeRecord) -> DeployPlan {
 
 /// Returns the root device hints that the agent uses.
 fn hints(node: &NodeRecord) -> Option<Map<String, Value>> {
-    let mut places = [&node.instance_info, &node.properties].into_iter();
-    places.find_map(|all| match all.summary_map().remove("root_device")? {
+    let mut places = [node.instance_info.summary(), &node.properties].into_iter();
+    places.find_map(|all| match all.to_map().remove("root_device")? {
         Value::Object(hints) if !hints.is_empty() => Some(hints),
         _ => None,
     })
@@ -89,11 +89,16 @@ fn contradicts(disk: &Value, key: &str, hint: &Value) -> bool {
     }
 }
 
+/// A preview works without an inventory, so a damaged one counts as none.
+fn known_inventory(state: &ClusterState, node: &NodeRecord) -> Value {
+    nic::stored_inventory(state, node.id).unwrap_or_default()
+}
+
 /// Whether the hints exclude all disks of the last inspection. That is no proof of a failure: disks
 /// get replaced, and a BMC lists drives where Linux sees their volume.
 fn lacks_root_disk(state: &ClusterState, node: &NodeRecord) -> bool {
     hints(node).is_some_and(|mut hints| {
-        let inventory = nic::stored_inventory(state, node.id);
+        let inventory = known_inventory(state, node);
         let disks = inventory["disks"].as_array().into_iter().flatten();
         // An empty bay matches nothing, but what no disk reports is unknown.
         hints.retain(|key, _| disks.clone().any(|disk| !disk[key].is_null()));
@@ -130,7 +135,7 @@ fn disk(state: &ClusterState, node: &NodeRecord) -> String {
             .map(|(key, value)| format!("{key}={}", text(value)));
         return pairs.collect::<Vec<_>>().join(" ");
     }
-    let inventory = nic::stored_inventory(state, node.id);
+    let inventory = known_inventory(state, node);
     let disks = inventory["disks"].as_array().into_iter().flatten();
     let disks = disks.filter_map(|disk| Some((disk["size"].as_u64()?, disk["model"].as_str())));
     match disks.filter(|(bytes, _)| *bytes >= DISK_BYTES_MIN).min() {

@@ -2,6 +2,7 @@
 
 use super::row::Wanted;
 use baton_model::hardware::Slot;
+use baton_model::json::Json;
 use baton_model::node::capabilities::{capability, set_capability};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
@@ -46,7 +47,9 @@ pub(super) fn differs(state: &ClusterState, node: &NodeRecord, field: &str, valu
         ("resource_class", _) => *value != json!(node.resource_class),
         ("owner", _) => *value != json!(node.owner),
         ("lessee", _) => *value != json!(node.lessee),
-        ("instance_info", _) => value.as_object() != Some(&node.instance_info.to_map()),
+        ("instance_info", _) => value
+            .as_object()
+            .is_none_or(|info| node.instance_info != Json::from_map(info)),
         ("conductor_group", _) => !is_like(value, &json!(node.conductor_group)),
         ("automated_clean", _) => !is_like(value, &json!(node.automated_clean)),
         ("disable_power_off", _) => !is_like(value, &json!(node.disable_power_off)),

@@ -50,7 +50,7 @@ fn macs_in(inventory: &Value) -> BTreeSet<String> {
 
 /// Returns the MAC addresses that the last inspection has found.
 fn inspected_macs(state: &ClusterState, node: &NodeRecord) -> BTreeSet<String> {
-    macs_in(&nic::stored_inventory(state, node.id))
+    macs_in(&nic::stored_inventory(state, node.id).unwrap_or_default())
 }
 
 /// Returns the requests that create the ports of a row, or give them the fields of the row.
@@ -66,7 +66,7 @@ pub(super) fn of_row(
         let mut stored = json!({
             "uuid": port.id.to_string(), "name": port.name, "pxe_enabled": true, "is_smartnic": false,
         });
-        for (key, value) in port.body.to_map() {
+        for (key, value) in port.fields() {
             stored[key] = value;
         }
         let changed = fields

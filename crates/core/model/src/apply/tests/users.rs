@@ -23,7 +23,7 @@ fn edit(node: NodeId, edit: NodeEdit) -> Command {
 
 fn events(log: &Log, node: NodeId) -> Vec<Value> {
     let rows = of_node(&log.state, node).into_iter();
-    rows.map(|row| row.body.to_map()["event"].clone()).collect()
+    rows.map(|row| row.fields()["event"].clone()).collect()
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The problems of the cluster and its conductors.
 
 use super::Problem;
+use super::storage::{self, Finding};
 use baton_model::port::cluster::{
     CLOCK_TOLERANCE_MS, ClusterReport, HostFacts, Impairment, MemberReport,
 };
@@ -16,9 +17,6 @@ const CERTIFICATE_DAYS_MIN: i64 = 30;
 
 /// At this age, a daily backup has failed at least once.
 const OLD_BACKUP_DAYS: u64 = 2;
-
-/// A description and the advice for it.
-type Finding = (String, &'static str);
 
 /// Returns one problem for each cause, with the hosts that it affects.
 pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Problem> {
@@ -74,6 +72,9 @@ pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Prob
         let connection = connection(member, state);
         let found = connection.into_iter().chain(health(member, report));
         for finding in found.chain(host(member, report)) {
+            add(finding, Some(&member.host));
+        }
+        for finding in storage::findings(member, state) {
             add(finding, Some(&member.host));
         }
     }
@@ -244,6 +245,29 @@ mod tests {
         assert_eq!(
             of(-1, u64::MAX),
             "c2: certificate has expired, c2: `backup_directory` cannot be read"
+        );
+    }
+
+    #[test]
+    fn disk_and_quota_are_reported_before_their_limits() {
+        let of = |free_mib: u64, record_mib: u64| {
+            let storage = baton_model::port::cluster::StorageHealth {
+                free_bytes: free_mib << 20,
+                floor_bytes: 64 << 20,
+                record_bytes: record_mib << 20,
+                quota_bytes: 100 << 20,
+                ..Default::default()
+            };
+            found(|health, _| health.storage = Some(storage)).join(", ")
+        };
+        assert_eq!(of(1088, 79), "");
+        assert_eq!(
+            of(1087, 80),
+            "c2: disk nearly full: less than 1 GiB left for records, c2: over 80 % of the quota of 100 MiB is used"
+        );
+        assert_eq!(
+            of(63, 100),
+            "c2: disk full: less than 64 MiB free, c2: quota of 100 MiB reached: requests that add data are refused"
         );
     }
 

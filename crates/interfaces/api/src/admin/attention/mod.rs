@@ -5,6 +5,7 @@
 //! rack and their errors differ only in names and numbers.
 
 mod conductors;
+mod storage;
 
 use super::reported::Reported;
 use super::staleness::reports;

@@ -59,7 +59,7 @@ fn machine(state: &ClusterState, node: Arc<NodeRecord>) -> Machine {
 /// count. A project can edit its own runbooks, and must not be able to choose what an operator runs
 /// on the machines of other projects.
 fn body_of_baseline(runbook: &Object) -> Option<Value> {
-    let body = Value::Object(runbook.body.to_map());
+    let body = Value::Object(runbook.fields());
     let is_marked = !matches!(body["extra"]["baseline"], Value::Null | Value::Bool(false));
     (is_marked && body["owner"].is_null()).then_some(body)
 }
@@ -87,7 +87,7 @@ pub(super) fn compare_node(
 ) -> Result<Comparison, AdminError> {
     let runbook = named(admin, name)?;
     let machine = machine(&admin.ports.state.read(), node);
-    let body = Value::Object(runbook.body.to_map());
+    let body = Value::Object(runbook.fields());
     let report = compare(&runbook, &body, &[machine], 0);
     Ok(if report.matching.count == 1 {
         Comparison::Matching
@@ -121,7 +121,7 @@ fn compare(
             continue;
         }
         let [bios, firmware] = &[bios.as_ref().filter(|_| needs_bios), firmware.as_ref()]
-            .map(|table| Some(table?.body.text()));
+            .map(|table| table?.load_body().ok());
         let table = |one: &BaselineValue| if one.is_firmware { firmware } else { bios };
         let (mut differs, mut is_known) = (false, true);
         for (one, values) in wanted.iter_mut().zip(&mut values) {
@@ -129,7 +129,7 @@ fn compare(
                 is_known = false;
                 continue;
             };
-            let found = one.found_in(table);
+            let found = one.found_in(table.text());
             if found.as_deref().is_some_and(|found| one.matches(found)) {
                 continue;
             }

@@ -36,7 +36,7 @@ fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
             return true;
         };
         let kept = recorded(admin, node, kind)
-            .map(|kept| kept.body.to_map())
+            .and_then(|kept| Some(kept.load_body().ok()?.to_map()))
             .unwrap_or_default();
         found
             .to_map()

@@ -75,7 +75,7 @@ impl Checked {
         caller.check(PROVISION, first)?;
         let mut sample = NodeRecord::new(first.id, first.driver.clone(), WallMs(0));
         sample.properties = first.properties.clone();
-        sample.instance_info = Json::from_map(&deploy::instance_info(&wanted));
+        sample.instance_info = Json::from_map(&deploy::instance_info(&wanted)).into();
         let mut rollout = None;
         if request.detach {
             admin.needs(Feature::Preconditions, "A detached deployment")?;

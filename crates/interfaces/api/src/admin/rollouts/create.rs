@@ -50,7 +50,7 @@ fn model(admin: &Admin, node: &NodeRecord) -> String {
         let state = admin.ports.state.read();
         state.objects().get(Kind::Inventory, node.id.0).cloned()
     };
-    let stored = stored.and_then(|stored| serde_json::from_str(stored.body.summary()).ok());
+    let stored = stored.and_then(|stored| serde_json::from_str(stored.body.summary().text()).ok());
     let StoredInventory { inventory } = stored.unwrap_or_default();
     let vendor = node.properties.to_map().remove("vendor");
     let product = inventory.system_vendor.get("product_name");

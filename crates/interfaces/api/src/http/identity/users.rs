@@ -40,7 +40,8 @@ pub(crate) fn issue(user: &mut Object, role: Role, entropy: &dyn Entropy) -> Str
     user.body = Json::from_map(&Map::from_iter([
         (ROLE.to_owned(), role.as_str().into()),
         (HASH.to_owned(), hash(token.as_bytes()).into()),
-    ]));
+    ]))
+    .into();
     token
 }
 
@@ -49,7 +50,7 @@ fn hash(token: &[u8]) -> String {
 }
 
 fn field(user: &Object, key: &str) -> String {
-    let body = user.body.to_map();
+    let body = user.fields();
     body.get(key)
         .and_then(Value::as_str)
         .unwrap_or_default()

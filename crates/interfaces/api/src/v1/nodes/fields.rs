@@ -105,8 +105,10 @@ pub(crate) static NODES: Resource<Node> = Resource {
         Row::own("inspection_finished_at", 6, |o, n, _| o.opt_time(n.inspection_finished_at)),
         Row::own("instance_info", 1, |o, n, render| match render.access {
             // Every client gets a mask for the config drive, so it is not read from disk.
-            Some(_) => o.raw(n.instance_info.summary()),
-            None => o.json(&n.instance_info),
+            Some(_) => o.json(n.instance_info.summary()),
+            // A patch can replace or remove a damaged drive. `Node::replace` refuses one that keeps
+            // it.
+            None => o.json(n.instance_info.load().as_ref().unwrap_or(n.instance_info.summary())),
         })
             .masked_for(|n, access| may(access, "baremetal:node:update_instance_info", n))
             .stored(Form::Object, |d, v| d.edit(NodeEdit::InstanceInfo(json_of(&v)))).settable().unsortable(),

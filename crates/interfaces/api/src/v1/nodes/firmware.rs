@@ -23,30 +23,33 @@ struct Table {
 }
 
 /// Returns a node's stored settings or components by name.
-fn stored_table(cluster: &Cluster, node: &NodeRecord, kind: Kind) -> Table {
-    let object = cluster.state().objects().get(kind, node.id.0).cloned();
-    object.map_or_else(Table::default, |object| Table {
-        rows: object.body.to_map(),
+fn stored_table(cluster: &Cluster, node: &NodeRecord, kind: Kind) -> Result<Table, ApiError> {
+    let Some(object) = cluster.state().objects().get(kind, node.id.0).cloned() else {
+        return Ok(Table::default());
+    };
+    Ok(Table {
+        rows: object.load_body()?.to_map(),
         created: time(object.created_at),
         updated: object.updated_at.and_then(time),
     })
 }
 
 /// Returns the BIOS settings of a node, merged with their entries in the BIOS registry.
-fn described(cluster: &Cluster, node: &NodeRecord) -> Table {
-    let mut table = stored_table(cluster, node, Kind::Bios);
+fn described(cluster: &Cluster, node: &NodeRecord) -> Result<Table, ApiError> {
+    let mut table = stored_table(cluster, node, Kind::Bios)?;
     let find = |id| {
         let state = cluster.state();
         state.objects().get(Kind::BiosRegistry, id).cloned()
     };
     let registry = node.bios_registry.and_then(find);
-    for (name, row) in registry.iter().flat_map(|registry| registry.body.to_map()) {
+    let registry = registry.map(|registry| registry.load_body()).transpose()?;
+    for (name, row) in registry.unwrap_or_default().to_map() {
         let setting = table.rows.get_mut(&name);
         if let (Some(Value::Object(setting)), Value::Array(row)) = (setting, row) {
             setting.extend(BiosRegistry::FIELDS.map(str::to_owned).into_iter().zip(row));
         }
     }
-    table
+    Ok(table)
 }
 
 /// One setting with these fields. `table` must have a row `name`.
@@ -104,7 +107,7 @@ pub(crate) async fn bios(cluster: Handle, call: Call) -> Result<Reply, ApiError>
         }
     };
     let node = cluster.node(&call).await?;
-    let table = described(&cluster, &node);
+    let table = described(&cluster, &node)?;
     let list: Vec<Value> = table
         .rows
         .keys()
@@ -117,7 +120,7 @@ pub(crate) async fn bios(cluster: Handle, call: Call) -> Result<Reply, ApiError>
 pub(crate) async fn bios_setting(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
     let name = call.segment(1);
-    let table = described(&cluster, &node);
+    let table = described(&cluster, &node)?;
     if !table.rows.contains_key(name) {
         let text = format!("Node {} doesn't have a BIOS setting '{name}'", node.id);
         return Err(ApiError::not_found(text));
@@ -129,7 +132,7 @@ pub(crate) async fn bios_setting(cluster: Handle, call: Call) -> Result<Reply, A
 /// `GET …/firmware`.
 pub(crate) async fn components(cluster: Handle, call: Call) -> Result<Reply, ApiError> {
     let node = cluster.node(&call).await?;
-    let table = stored_table(&cluster, &node, Kind::Firmware);
+    let table = stored_table(&cluster, &node, Kind::Firmware)?;
     let (created, updated) = (&table.created, &table.updated);
 
     let mut fields = vec!["initial_version", "current_version", "last_version_flashed"];

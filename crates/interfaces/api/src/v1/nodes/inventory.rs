@@ -17,5 +17,5 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
             "Node inventory record for node {node} could not be found."
         ))
     })?;
-    Ok(Reply::of(&found.body.to_map()))
+    Ok(Reply::of(&found.load_body()?.to_map()))
 }

@@ -315,6 +315,14 @@ impl Editable for Node {
         call: &Call,
         mut draft: Draft,
     ) -> Result<Option<Change>, ApiError> {
+        for edit in &mut draft.edits {
+            if let NodeEdit::InstanceInfo(info) = edit
+                && self.instance_info.as_offloaded().is_some()
+            {
+                *info = self.complete_instance_info(info.to_map())?;
+                draft.record.instance_info = info.clone().into();
+            }
+        }
         let names = |edit: &NodeEdit| matches!(edit, NodeEdit::Keep(kept) if kept.get(INSTANCE_NAME).is_some());
         let keeps_name =
             draft.record.instance_info == self.instance_info || draft.edits.iter().any(names);

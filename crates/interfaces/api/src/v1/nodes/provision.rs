@@ -157,7 +157,7 @@ fn expand(
         let use_it = "baremetal:runbook:use";
         let of_runbook = || ObjectItem::ownership(&cluster.state(), found.record());
         call.access.check_also(use_it, of_runbook)?;
-        let body = found.body.to_map();
+        let body = found.fields();
         if !runbook::suits(found.record(), node) {
             return Err(ApiError::bad(format!(
                 "Runbook {ident} has not been approved for use on node {}: the node has neither the runbook's name nor one \
@@ -199,7 +199,7 @@ fn expand(
             .flatten()
             .filter_map(Value::as_str)
             .filter_map(|name| state.objects().by_name(Kind::DeployTemplate, name))
-            .filter_map(|template| template.body.to_map().remove("steps"))
+            .filter_map(|template| template.fields().remove("steps"))
             .filter_map(|steps| steps.as_array().cloned())
             .flatten()
             .collect();

@@ -47,7 +47,7 @@ struct PortCandidate<'a> {
 
 impl<'a> PortCandidate<'a> {
     fn of(port: &'a Arc<Object>) -> Self {
-        let body = port.body.to_map();
+        let body = port.fields();
         let text = |key: &str| body.get(key).and_then(Value::as_str);
         Self {
             port,

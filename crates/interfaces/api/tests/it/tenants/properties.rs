@@ -120,7 +120,7 @@ async fn send(site: &Site, machines: &[Machine], request: Request) {
                 .await
         }
         _ => {
-            let mut info = site.record(machine).instance_info.to_map();
+            let mut info = site.record(machine).instance_info.summary_map();
             info.insert("root_gb".to_owned(), named.into());
             site.set(ADMIN, &machine.path, "instance_info", info.into())
                 .await
@@ -143,7 +143,7 @@ fn objects(state: &ClusterState, node: NodeId) -> Vec<&Object> {
 /// Checks that baton would use a resource (an image, network, volume or VIF) for a machine only if
 /// the project that owns the resource wrote the reference to it.
 fn check_references(state: &ClusterState, node: &NodeRecord) -> Result<(), TestCaseError> {
-    let (driver, instance) = (node.driver_info.to_map(), node.instance_info.to_map());
+    let (driver, instance) = (node.driver_info.to_map(), node.instance_info.summary_map());
     let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
     let mut all = vec![(text(instance.get("image_source")), authors::of_image(node))];
     all.extend(NETWORK_KEYS.map(|key| (text(driver.get(key)), authors::of_driver_info(node, key))));
@@ -176,7 +176,7 @@ fn check_references(state: &ClusterState, node: &NodeRecord) -> Result<(), TestC
 /// its VLAN only while the machine's initial project still owns or leases the machine.
 fn check_ports(state: &ClusterState, machines: &[Machine]) -> Result<(), TestCaseError> {
     for port in state.objects().after(Kind::Port, None) {
-        let body = Value::Object(port.body.to_map());
+        let body = Value::Object(port.fields());
         let own = (0..4_u8).find(|number| body["address"] == mac(*number));
         prop_assert_eq!(
             &body["local_link_connection"],

@@ -52,7 +52,7 @@ pub(super) fn before(
 ) -> Versions {
     // HPE hides its network cards while the machine is off, so use the recorded version then.
     let recorded = objects.iter().find(|one| one.kind == Kind::Firmware);
-    let mut recorded = versions(recorded.map(|one| &one.body));
+    let mut recorded = versions(recorded.map(|one| one.json()));
     if let Some((name, version)) = update
         .component
         .as_deref()
