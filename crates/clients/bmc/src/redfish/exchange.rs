@@ -45,6 +45,16 @@ pub(super) struct HttpResponse {
     pub(super) body: Bytes,
 }
 
+impl HttpResponse {
+    /// Returns the `Allow` header in upper case.
+    pub(super) fn allowed_methods(&self) -> Option<String> {
+        let values = self.headers.get_all(hyper::header::ALLOW).iter();
+        let values: Vec<&str> = values.filter_map(|value| value.to_str().ok()).collect();
+        // A list without the method that has just worked is not a list of this resource.
+        Some(values.join(",").to_ascii_uppercase()).filter(|methods| methods.contains("GET"))
+    }
+}
+
 /// The reason why no complete response was received.
 #[derive(Debug)]
 pub(super) enum ExchangeError {

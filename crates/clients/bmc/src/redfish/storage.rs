@@ -11,10 +11,9 @@ mod readiness;
 use super::change::JobRequest;
 use super::conversation::Conversation;
 use super::decode;
-use super::exchange::HttpResponse;
 use super::resource::links;
 use baton_model::machine::{BmcError, Controller, NewVolume, Volume};
-use hyper::{Method, Uri, header};
+use hyper::{Method, Uri};
 use members::{drive, plain, volume, word};
 use serde_json::{Value, json};
 
@@ -39,13 +38,6 @@ impl Member {
     }
 }
 
-fn allowed_methods(response: &HttpResponse) -> Option<String> {
-    let values = response.headers.get_all(header::ALLOW).iter();
-    let values: Vec<&str> = values.filter_map(|value| value.to_str().ok()).collect();
-    // A list without the method that has just worked is not a list of this resource.
-    Some(values.join(",").to_ascii_uppercase()).filter(|methods| methods.contains("GET"))
-}
-
 /// Returns the `@Redfish.OperationApplyTime` to request for changes of this collection: `Immediate`
 /// if the collection supports it, otherwise `OnReset`. Returns `None` if the collection supports
 /// neither.
@@ -62,7 +54,7 @@ impl Conversation<'_> {
         Ok(Member {
             path,
             body: decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?,
-            allow: allowed_methods(&response),
+            allow: response.allowed_methods(),
         })
     }
 

@@ -2,9 +2,14 @@
 //! takes few requests. A new login discards it, because the BMC may have restarted.
 //!
 //! A task that has ended cannot change, but a BMC can put a new task into its slot, and the list
-//! does not show that. A full BMC overwrites its oldest task (DSP2046 TaskService,
-//! `CompletedTaskOverWritePolicy`). A tool that deletes its own task frees the newest slot. So
-//! these two are read each time, and a list whose order does not tell them is always read whole.
+//! does not show that. A slot becomes free in three ways:
+//!
+//! - A client deletes the task. So a task is remembered only if its `Allow` header lacks DELETE.
+//! - A full BMC overwrites its oldest task (DSP2046 TaskService, `CompletedTaskOverWritePolicy`).
+//! - The BMC drops the newest task when its client has read the result.
+//!
+//! So the oldest and the newest task are read each time, and a list whose order does not tell them
+//! is always read whole.
 
 use baton_model::machine::ListedTask;
 use hyper::Uri;

@@ -38,6 +38,9 @@ pub(super) struct Entries {
     pub(super) gap: Option<BmcError>,
 }
 
+/// A task unless it is harmless, and what can be remembered if it has ended.
+type ReadTask = (Option<ListedTask>, Option<EndedTask>);
+
 /// The state of one read of all lists.
 struct Search {
     began: Instant,
@@ -225,11 +228,11 @@ impl Conversation<'_> {
             if search.queued.contains(&id) {
                 continue;
             }
-            let is_link = !is_expanded(&entry);
-            let (task, has_ended) = match known.pop_if(|one| is_link && one.path == path) {
+            let (task, has_ended) = match known.pop_if(|one| one.path == path) {
+                _ if is_expanded(&entry) => (self.listed_task(&path, &entry).0, None),
                 Some(known) => (known.listed.clone(), Some(known)),
-                None => match self.expanded(&path, entry).await {
-                    Ok(Some(resource)) => self.listed_task(&path, &resource),
+                None => match self.read_listed_task(&path).await {
+                    Ok(Some(read)) => read,
                     // A task can be deleted while the list is read.
                     Ok(None) => continue,
                     // Another task may be running.
@@ -241,7 +244,7 @@ impl Conversation<'_> {
                 },
             };
             search.queued.extend(list.is_queue.then_some(id));
-            ended.extend(has_ended.filter(|_| is_link));
+            ended.extend(has_ended);
             found.splice(first..first, task);
         }
         ended.reverse();
@@ -254,15 +257,24 @@ impl Conversation<'_> {
         let Some(known) = known else {
             return Ok(true);
         };
-        let resource = match self.resource(&known.path).await {
-            Err(BmcError::Garbled { .. }) => return Ok(false),
-            result => result?.unwrap_or_default(),
-        };
-        Ok(self.listed_task(&known.path, &resource).1.as_ref() == Some(known))
+        match self.read_listed_task(&known.path).await {
+            Err(BmcError::Garbled { .. }) => Ok(false),
+            read => Ok(read?.is_some_and(|(_, ended)| ended.as_ref() == Some(known))),
+        }
     }
 
-    /// Returns the task unless it is harmless, and what can be remembered if it has ended.
-    fn listed_task(&self, path: &Uri, resource: &Value) -> (Option<ListedTask>, Option<EndedTask>) {
+    /// Reads one task; `None` if it is absent.
+    async fn read_listed_task(&mut self, path: &Uri) -> Result<Option<ReadTask>, BmcError> {
+        let Some((resource, response)) = self.versioned(path).await? else {
+            return Ok(None);
+        };
+        let methods = response.allowed_methods();
+        let keeps_its_slot = methods.is_some_and(|methods| !methods.contains("DELETE"));
+        let (listed, ended) = self.listed_task(path, &resource);
+        Ok(Some((listed, ended.filter(|_| keeps_its_slot))))
+    }
+
+    fn listed_task(&self, path: &Uri, resource: &Value) -> ReadTask {
         let Some(task) = task(resource) else {
             return (None, None);
         };

@@ -202,7 +202,10 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
             // The BMC does not serve this list.
             ("/JobService", _) => json!({"Jobs": link("/Jobs")}),
             ("/Tasks", _) => json!({"Members": Vec::from_iter((0..tasks.len()).map(|id| link(&format!("/Tasks/{id}"))))}),
-            (_, Some(number)) => tasks[number].clone(),
+            (_, Some(number)) => {
+                let allow = tasks[number]["Allow"].as_str().map(|methods| ("Allow", methods));
+                return http_response(200, allow.as_slice(), &tasks[number].to_string());
+            }
             (path, _) if path == system => json!({"PowerState": "On"}),
             _ => return handler(seen),
         })
@@ -223,8 +226,7 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
             server.take_requests().len() - ["/Tasks", "/Jobs"].len(),
         )
     };
-    let task =
-        |state: &str, year: usize| json!({"TaskState": state, "StartTime": year.to_string()});
+    let task = |state: &str, year: usize| json!({"TaskState": state, "StartTime": year.to_string(), "Allow": "GET"});
     let old = Vec::from_iter((2000..2100).map(|year| task("Completed", year)));
     for (slot, expected) in [(100, (1, 3)), (99, (1, 101)), (0, (1, 102))] {
         read(&old).await;
@@ -236,8 +238,14 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
     // In these lists, any slot can be the next one.
     let mut wrapped = old.clone();
     wrapped.rotate_right(50);
-    let timeless = vec![json!({"TaskState": "Completed"}); 100];
-    for mut list in [wrapped, timeless, old[..20].to_vec()] {
+    let timeless = vec![json!({"TaskState": "Completed", "Allow": "GET"}); 100];
+    let [deletable, unknown] = [json!("GET, DELETE"), Value::Null].map(|methods| {
+        let mut list = old.clone();
+        list.iter_mut()
+            .for_each(|one| one["Allow"] = methods.clone());
+        list
+    });
+    for mut list in [wrapped, timeless, old[..20].to_vec(), deletable, unknown] {
         read(&list).await;
         list[10] = task("Running", 2100);
         assert_eq!(read(&list).await, (1, list.len()));

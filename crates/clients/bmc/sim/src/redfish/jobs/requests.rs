@@ -148,7 +148,13 @@ impl Jobs {
         if body["Members"].is_array() {
             self.apply_query(view, request, &mut body);
         }
-        Some(only_get(request, || body))
+        let mut response = only_get(request, || body);
+        // bmcweb names the methods of a route in each response (`Router::handle`).
+        let is_bmcweb = view.core.personality.quirks.updates == UpdateStyle::OpenBmc;
+        if is_bmcweb && rest.starts_with("/TaskService") {
+            response.allow = Some("GET");
+        }
+        Some(response)
     }
 
     fn read(&self, view: View<'_>, rest: &str) -> Option<Value> {
