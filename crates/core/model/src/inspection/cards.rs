@@ -7,7 +7,7 @@ use super::ports::{self, Ports};
 use super::subnet::is_in;
 use crate::host_interface::is_host_interface;
 use crate::machine::FoundPort;
-use crate::object::{Object, PER_NODE_MAX, vif};
+use crate::object::{Kind, Object, PER_NODE_MAX, vif};
 use serde_json::{Map, Value, json};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -137,7 +137,8 @@ impl<'a> Cards<'a> {
         // also empty if the inventory lists no cards, and such an inventory is no proof that all
         // cards were removed.
         if !kept.is_empty() {
-            let used = objects.iter().filter(|port| vif::vif_of(port).is_some());
+            let is_used = |one: &&Arc<Object>| one.kind == Kind::Port && vif::vif_of(one).is_some();
+            let used = objects.iter().filter(is_used);
             let used: Vec<Value> = used.map(|port| json!(port.id)).collect();
             ports.now.retain(|mac, port| {
                 kept.contains(&mac.as_str())
