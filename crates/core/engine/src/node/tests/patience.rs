@@ -272,3 +272,14 @@ fn how_a_failed_step_has_left_the_machine_is_recorded() {
     assert!(world.record().maintenance, "power sync does not read it");
     assert_eq!(world.record().power_state, Some(PowerState::On));
 }
+
+#[test]
+fn a_conductor_that_was_paused_past_the_timeout_looks_at_the_machine_before_it_gives_up() {
+    let mut world = World::new(|_| {});
+    world.power(1, PowerRequest::Off);
+    assert!(world.commands == [OFF] && world.record().is_locked());
+    world.now = world.now + seconds(61);
+    world.advance(seconds(1));
+    assert!(!world.record().is_locked());
+    assert_eq!(world.error(), None);
+}

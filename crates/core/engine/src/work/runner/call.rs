@@ -29,6 +29,10 @@ const CONNECT_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// The shortest time between two polls of a BMC job. Jobs take minutes, and keep their BMC busy.
 const JOB_POLL_MIN: Duration = Duration::from_secs(1);
 
+/// A wait for a power state without any reading in this last time gets this time once more. A
+/// working BMC responds sooner, so the process was probably paused.
+const UNOBSERVED_MAX: Duration = Duration::from_secs(10);
+
 /// Returns the delay before the next power state poll. `waited` is the time that has passed since
 /// the command, and `took` is the duration of the last poll, including its time in the queue.
 ///
@@ -84,6 +88,17 @@ impl Poll {
 
     pub(super) fn is_expired(self, now: Mono) -> bool {
         now >= self.deadline
+    }
+
+    /// Extends the original deadline if the last read has long been due or in flight.
+    fn extend_if_unobserved(&mut self, now: Mono) -> bool {
+        let (PollNext::At(due) | PollNext::InFlight(_, due)) = self.next;
+        let is_unobserved =
+            self.deadline == self.since + self.limit && now.since(due) >= UNOBSERVED_MAX;
+        if is_unobserved {
+            self.deadline = now + UNOBSERVED_MAX;
+        }
+        is_unobserved
     }
 
     pub(super) const fn limit(self) -> Duration {
@@ -284,6 +299,11 @@ impl Work {
         last: Option<PowerReading>,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
+        if let WorkState::AwaitingPower { poll, .. } = &mut self.state
+            && poll.extend_if_unobserved(ctx.now())
+        {
+            return Transition::Wait;
+        }
         let mut error = format!("Failed to set node power state to {state}.");
         match (state, last, &self.retry) {
             // Some BMCs report `PoweringOn` for minutes, until the machine has booted. Ironic
