@@ -11,6 +11,7 @@ check: && tidy deny
     cargo fmt --all --check
     scripts/lint
     cargo clippy --workspace --all-targets --features ssh -- -D warnings
+    scripts/check-file-calls
     cargo clippy -p baton-bmc -p baton-bmc-sim -- -D warnings
 
 # Layering, headers, error pages, golden formats.

@@ -182,11 +182,11 @@ tests:
       - {eval_time: 9m, alertname: BatonStoreTooLarge}
       - eval_time: 25m
         alertname: BatonStoreTooLarge
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "This conductor could not start again, because its disk has no room for the copy that a start makes.", runbook: docs/reference/capacity.md}}]
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: {summary: "This conductor could start again only read-only, because its disk has no room for the copy that a start makes.", runbook: docs/reference/capacity.md}}]
       - {eval_time: 9m, alertname: BatonQuotaFills}
       - eval_time: 25m
         alertname: BatonQuotaFills
-        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "The records take over 80 % of this conductor's quota. At 100 %, requests that add data are refused.", runbook: docs/how-to/disk-faults.md}}]
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "The records take over 70 % of this conductor's quota. At 100 %, requests that add data are refused.", runbook: docs/how-to/disk-faults.md}}]
       - {eval_time: 9m, alertname: BatonDiskDamage}
       - eval_time: 25m
         alertname: BatonDiskDamage

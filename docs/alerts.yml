@@ -197,14 +197,14 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: This conductor could not start again, because its disk has no room for the copy that a start makes.
+          summary: This conductor could start again only read-only, because its disk has no room for the copy that a start makes.
           runbook: docs/reference/capacity.md
       - alert: BatonQuotaFills
-        expr: baton_store_records_bytes / baton_store_quota_bytes > 0.8
+        expr: baton_store_records_bytes / baton_store_quota_bytes > 0.7
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The records take over 80 % of this conductor's quota. At 100 %, requests that add data are refused.
+          summary: The records take over 70 % of this conductor's quota. At 100 %, requests that add data are refused.
           runbook: docs/how-to/disk-faults.md
       - alert: BatonDiskDamage
         expr: increase(baton_store_repairs_total[1d]) > 0

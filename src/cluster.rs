@@ -4,6 +4,11 @@
 //! `certs` creates certificates. The commands of `MembersCommand` use the admin endpoint of any
 //! running conductor.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "is no part of a conductor")
+)]
+
 use crate::clocks;
 use anyhow::{Context as _, bail};
 use baton_cli::MembersCommand;

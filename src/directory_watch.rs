@@ -18,6 +18,10 @@ const PATH_CHARS_MAX: usize = 100;
 
 /// Checks the directories one after another, until the sender of `config` is dropped. So a hung
 /// directory blocks only one thread.
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
 pub(crate) async fn run(cluster: Cluster, config: watch::Receiver<Arc<Config>>) {
     while config.has_changed().is_ok() {
         let directories = directories(&config.borrow());

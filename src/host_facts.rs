@@ -1,6 +1,11 @@
 //! Watches what a conductor keeps outside the records: options, deploy agent, certificates and
 //! backups. The other conductors learn it from its health reports, and `baton status` judges it.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+
 use baton_cluster::Cluster;
 use baton_config::{Config, Raw};
 use baton_model::port::cluster::HostFacts;

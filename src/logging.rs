@@ -2,32 +2,47 @@
 //! configuration with SIGHUP.
 
 use crate::compat;
+use crate::log_queue::LogQueue;
 use anyhow::Context as _;
 use baton_config::Config;
 use baton_config::sections::LogFormat;
 use std::io::{IsTerminal as _, stderr};
+use std::time::Duration;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Registry, fmt, reload};
 
-/// Changes the level of a running log.
-pub(crate) struct LogLevel(reload::Handle<Targets, Registry>);
+/// How long the end of the process waits for the last lines. A full queue needs a fraction of it.
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl LogLevel {
+/// A running log. Dropping it waits for the lines that are not written yet.
+pub(crate) struct Log {
+    filter: reload::Handle<Targets, Registry>,
+    queue: LogQueue,
+}
+
+impl Drop for Log {
+    fn drop(&mut self) {
+        self.queue.flush(LAST_LINES_TIMEOUT);
+    }
+}
+
+impl Log {
     /// Sets the filter, such as `info` or `info,baton_bmc=debug`.
-    pub(crate) fn set(&self, filter: &str) -> anyhow::Result<()> {
-        self.0
+    pub(crate) fn set_level(&self, filter: &str) -> anyhow::Result<()> {
+        self.filter
             .reload(parse(filter)?)
             .context("the logger has stopped")
     }
 }
 
 /// Starts the log.
-pub(crate) fn start(config: &Config) -> anyhow::Result<LogLevel> {
+pub(crate) fn start(config: &Config) -> anyhow::Result<Log> {
     let (filter, handle) = reload::Layer::new(parse(&config.log.level)?);
     let registry = tracing_subscriber::registry().with(filter);
-    let layer = fmt::layer().with_writer(stderr);
+    let queue = LogQueue::start(stderr()).context("could not start the thread of the log")?;
+    let layer = fmt::layer().with_writer(queue.clone());
     match config.log.format {
         LogFormat::Text => registry
             .with(layer.with_ansi(stderr().is_terminal()))
@@ -35,7 +50,10 @@ pub(crate) fn start(config: &Config) -> anyhow::Result<LogLevel> {
         LogFormat::Json => registry.with(layer.json()).try_init(),
     }
     .context("could not start the log")?;
-    Ok(LogLevel(handle))
+    Ok(Log {
+        filter: handle,
+        queue,
+    })
 }
 
 /// Parses a log filter, and reduces the output of openraft unless the filter names that crate.

@@ -15,6 +15,7 @@ mod directory_watch;
 mod examples;
 mod help;
 mod host_facts;
+mod log_queue;
 mod logging;
 mod observe;
 mod prepare;

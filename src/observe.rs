@@ -66,7 +66,7 @@ pub(crate) fn run(args: ObserveArgs) -> anyhow::Result<()> {
     let listen = config.admin.listen;
     TcpListener::bind(listen)
         .with_context(|| format!("could not listen on {listen}; choose another --port"))?;
-    logging::start(&config)?;
+    let _log = logging::start(&config)?;
     let observation = system.block_on(Observation::prepare(args))?;
     let runtimes = Runtimes::start()?;
     let outcome = system.block_on(serve(&config, &observation, &runtimes));

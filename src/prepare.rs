@@ -2,6 +2,11 @@
 //! configuration names. `baton config check` and `baton doctor` run the same code, so that a
 //! configuration which passes them also starts.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs during the start")
+)]
+
 use crate::{clocks, logging};
 use anyhow::Context as _;
 use baton_api::{Certificates, Policy};

@@ -1,6 +1,6 @@
 //! `baton run`: runs one conductor until it gets a stop signal.
 
-use crate::logging::{self, LogLevel};
+use crate::logging::{self, Log};
 use crate::prepare::Misconfigured;
 use crate::runtimes::Runtimes;
 use crate::signals::{ControlSignals, StopSignal};
@@ -12,7 +12,7 @@ use baton_config::{Config, Environment, diff_live};
 use baton_terminal::output;
 use sd_notify::NotifyState;
 use std::mem::ManuallyDrop;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -21,7 +21,14 @@ use std::time::Duration;
 /// the watchdog have no effect, so the interval is long.
 const WATCHDOG_FALLBACK: Duration = Duration::from_secs(24 * 3600);
 
+/// A reload delays the notifications to the watchdog, for which the packaged unit allows 15 s.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Runs one conductor until a signal stops it, or it leaves the cluster.
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs during the start")
+)]
 pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
     // The system is never dropped. Dropping it polls the remaining actors once more outside of any
     // runtime, and an actor that then sets a timer panics.
@@ -31,7 +38,7 @@ pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
     let log = logging::start(&config).context(Misconfigured)?;
     warn(&config);
     let runtimes = Runtimes::start()?;
-    let outcome = system.block_on(serve(config, file, log, signals, &runtimes));
+    let outcome = system.block_on(serve(config, file, &log, signals, &runtimes));
     // All remaining tasks were asked to stop, and none needs to finish.
     runtimes.shut_down();
     outcome
@@ -40,7 +47,7 @@ pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
 async fn serve(
     mut config: Config,
     file: Option<&Path>,
-    log: LogLevel,
+    log: &Log,
     mut signals: ControlSignals,
     runtimes: &Runtimes,
 ) -> anyhow::Result<()> {
@@ -101,7 +108,7 @@ async fn serve(
                 let limit = config.default.drain_shutdown_timeout;
                 drain = Some(Box::pin(drain_to_stop(&process, limit, graceful)));
             }
-            _ = signals.reload.recv() => reload(&mut config, file, &log, &process),
+            _ = signals.reload.recv() => reload(&mut config, file, log, &process).await,
         }
     };
     drop(drain);
@@ -149,10 +156,21 @@ fn warn(config: &Config) {
     }
 }
 
+/// Reads the configuration on another thread, because this one runs the conductor's actors.
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+async fn load_again(file: Option<PathBuf>) -> anyhow::Result<Config> {
+    let load = move || Config::load(file.as_deref(), &Environment::of_process());
+    let loaded = tokio::time::timeout(RELOAD_TIMEOUT, tokio::task::spawn_blocking(load)).await;
+    Ok(loaded.context("its file system does not respond")???)
+}
+
 /// Reloads the configuration atomically: a file with an error, or with a change that needs a
 /// restart, changes nothing.
-fn reload(config: &mut Config, file: Option<&Path>, log: &LogLevel, process: &Process) {
-    let new = match Config::load(file, &Environment::of_process()) {
+async fn reload(config: &mut Config, file: Option<&Path>, log: &Log, process: &Process) {
+    let new = match load_again(file.map(Path::to_owned)).await {
         Ok(new) => new,
         Err(error) => {
             tracing::error!(%error, "did not reload the configuration");
@@ -171,7 +189,7 @@ fn reload(config: &mut Config, file: Option<&Path>, log: &LogLevel, process: &Pr
                     "an option changed"
                 );
             }
-            if let Err(error) = log.set(&live.config.log.level) {
+            if let Err(error) = log.set_level(&live.config.log.level) {
                 tracing::error!(
                     error = format!("{error:#}"),
                     "could not change the log level"

@@ -130,18 +130,20 @@ impl Process {
             runtimes.bmc(),
         );
         let (nodes, runtime) = (conductor.nodes(), io.clone());
-        let deployments = Deployments::open(
-            config,
-            &env,
-            state.clone(),
-            nodes,
-            &EngineRules,
-            services,
-            runtime,
-        );
-        let deployments = deployments
-            .map_err(anyhow::Error::msg)
-            .context(Misconfigured)?;
+        let deployments = if cluster.is_read_only() {
+            let emergency = power_off.clone();
+            io.spawn(
+                cluster
+                    .clone()
+                    .exit_when_writable(move || emergency.clone().prepare_exit()),
+            );
+            None
+        } else {
+            let state = state.clone();
+            Deployments::open(config, &env, state, nodes, &EngineRules, services, runtime)
+                .map_err(anyhow::Error::msg)
+                .context(Misconfigured)?
+        };
         if let Some(deployments) = &deployments {
             deployments.start(cluster.conductor(), member.clone());
             conductor.set_provisioner(Arc::new(deployments.clone()));

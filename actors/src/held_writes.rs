@@ -7,6 +7,11 @@
 //! test can thus suspend the process at exactly this point, let other conductors take over its
 //! nodes, and resume the process. The result of the command is appended to `<file>.ended`.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "only tests have it")
+)]
+
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::machine::{BmcError, Call, CallResponse};

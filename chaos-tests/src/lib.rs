@@ -8,6 +8,11 @@
 //! commits, and the [`invariants`] are checked at the end. The same seed gives the same [`trace`].
 //! `docs/develop/chaos.md` explains the usage.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "is no part of a conductor")
+)]
+
 mod bad_days;
 pub mod blackbox;
 pub mod compute;

@@ -50,12 +50,14 @@ fn raft_config(
     cluster: Uuid,
     timing: Timing,
     compaction: Compaction,
+    may_lead: bool,
 ) -> Result<Arc<Config>, ClusterError> {
     let config = Config {
         cluster_name: cluster.to_string(),
         heartbeat_interval: millis(timing.heartbeat),
         election_timeout_min: millis(timing.election_min),
         election_timeout_max: millis(timing.election_max),
+        enable_elect: may_lead,
         enable_pre_vote: Some(true),
         // A restarted leader does not campaign at once: it waits for a timeout and a pre-vote.
         enable_leader_restore: Some(false),
@@ -133,8 +135,9 @@ pub(crate) async fn assemble(
         clock: clock.clone(),
         entropy: env.entropy,
     };
-    let identity = opened.identity.clone();
-    let config = raft_config(identity.cluster, timing, compaction)?;
+    let (identity, write_error) = (opened.identity.clone(), opened.write_error.clone());
+    let can_write = write_error.is_none();
+    let config = raft_config(identity.cluster, timing, compaction, can_write)?;
     let fatal = FatalSender::new();
     let (log_end, applied_before) = (opened.log_end(), opened.applied());
     let (store, log, state, vault) = Opened::start(opened, fatal.clone())?;
@@ -244,15 +247,12 @@ pub(crate) async fn assemble(
         applied.clone(),
     );
     tasks.spawn(stop.clone().run_until_cancelled_owned(compacting));
-    let storage = Arc::downgrade(&vault);
-    let unreserved = move || Some(storage.upgrade()?.unreserved_bytes());
     let maintaining = maintenance::run(
         raft.clone(),
         store.clone(),
         log.clone(),
         usage.clone(),
         answers.health.clone(),
-        unreserved,
     );
     tasks.spawn(stop.clone().run_until_cancelled_owned(maintaining));
     let cluster = Cluster::new(
@@ -280,12 +280,16 @@ pub(crate) async fn assemble(
             usage,
             quota_bytes,
             vault,
+            write_error,
             vitals,
             leaving: watch::Sender::new(Default::default()),
         },
         waiting_readers,
         waiting_proposals,
     );
+    if !can_write {
+        return Ok(cluster);
+    }
     cluster.start_health_checks();
     let founders = identity.founders.into_iter();
     let founders = founders.map(|(id, founder)| (id, founder.member)).collect();

@@ -178,6 +178,23 @@ impl ClusterError {
         )
     }
 
+    /// Returns the error of the operating system if the disk is full or read-only.
+    pub(crate) fn refused_write(&self) -> Option<&io::Error> {
+        use io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+        match self {
+            Self::Store {
+                source: KvError::Io { source, .. },
+                ..
+            }
+            | Self::DataDir(IdentityError::Io { source, .. }) => matches!(
+                source.kind(),
+                StorageFull | QuotaExceeded | ReadOnlyFilesystem
+            )
+            .then_some(source),
+            _ => None,
+        }
+    }
+
     /// Whether the store could not be opened. In that case the store is unchanged, and another
     /// start might succeed.
     #[must_use]

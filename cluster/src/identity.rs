@@ -18,6 +18,11 @@
 //! one term. When the other members are able to supply the data again, store and identity are moved
 //! aside, and the conductor joins as a new member.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+
 use crate::codec::peer::Founder;
 use crate::kv::safety_copy::sync_dir;
 use crate::raft::types::RaftId;
@@ -193,6 +198,10 @@ impl DataDir {
             .truncate(false)
             .write(true)
             .open(dir.join(LOCK_FILE))
+            .or_else(|error| match error.kind() {
+                io::ErrorKind::ReadOnlyFilesystem => File::open(dir.join(LOCK_FILE)).or(Err(error)),
+                _ => Err(error),
+            })
             .map_err(failed("open the lock file"))?;
         let mut taken = lock.try_lock();
         for _ in 1..LOCK_ATTEMPTS {

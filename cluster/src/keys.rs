@@ -95,6 +95,10 @@ impl Keys {
     ///
     /// # Errors
     /// [`KeyError::File`], [`KeyError::NoKey`] or [`KeyError::Empty`]
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs during the start")
+    )]
     pub fn read(file: Option<&Path>) -> Result<Self, KeyError> {
         let Some(path) = file else {
             return Ok(Self::default());

@@ -27,6 +27,7 @@ pub mod options;
 pub mod peer;
 mod peer_service;
 pub mod raft;
+mod read_only;
 mod repair;
 mod session_tracker;
 mod sessions;

@@ -202,7 +202,7 @@ impl Cluster {
         }
         self.shutdown().await;
         removed?;
-        let aside = inner.vault.set_aside(LEFT, &inner.env)?;
+        let aside = crate::kv::values::blocking(|| inner.vault.set_aside(LEFT, &inner.env))?;
         tracing::info!(data = %aside.display(), "left the cluster; renamed the data directory");
         Ok(())
     }

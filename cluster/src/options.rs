@@ -43,6 +43,10 @@ pub enum Storage {
 }
 
 impl Storage {
+    pub(crate) const fn is_directory(&self) -> bool {
+        matches!(self, Self::Directory(_))
+    }
+
     pub(crate) fn path(&self) -> &Path {
         match self {
             Self::Directory(dir) => dir,

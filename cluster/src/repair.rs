@@ -5,7 +5,7 @@
 
 use crate::codec::peer::{Purpose, Request, Response};
 use crate::kv::Store;
-use crate::kv::values::{Digest, Extent, ValueFile};
+use crate::kv::values::{Digest, Extent, ValueFile, blocking};
 use crate::peer::link::Link;
 use crate::peer_service::PeerService;
 use crate::raft::types::StoredMembership;
@@ -71,13 +71,17 @@ async fn scan(values: &ValueFile) {
         let next_scan = Instant::now() + SCAN_INTERVAL;
         let rate = SCAN_RATE_MIN.max(values.count().div_ceil(SCAN_SECONDS_MAX));
         let (mut last, mut count) = (None, 0_usize);
-        while let Some(extent) = values.next_after(last.as_ref()) {
-            extent.scan();
-            (last, count) = (Some(extent.location.digest), count + 1);
-            drop(extent);
-            if count.is_multiple_of(rate) {
-                sleep(Duration::from_secs(1)).await;
-            }
+        // One change of threads for the values of a second costs less than one for each read.
+        let mut scan_some = || {
+            (0..rate).try_for_each(|_| {
+                let extent = values.next_after(last.as_ref())?;
+                extent.scan();
+                (last, count) = (Some(extent.location.digest), count + 1);
+                Some(())
+            })
+        };
+        while blocking(&mut scan_some).is_some() {
+            sleep(Duration::from_secs(1)).await;
         }
         tracing::debug!(count, "checked all large fields");
         sleep_until(next_scan).await;

@@ -11,6 +11,7 @@ use crate::identity::{Identity, KnownPeers, LEFT_FILE};
 use crate::join::{Discovered, JoinClient};
 use crate::options::{Options, Storage};
 use crate::raft::types::Member;
+use crate::read_only;
 use crate::storage::{LockedStorage, NewIdentity, Opened};
 use baton_model::env::Env;
 use baton_model::ids::ConductorId;
@@ -140,6 +141,10 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClusterError`].
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs during the start")
+    )]
     pub fn start(
         options: Options,
         env: Env,
@@ -175,7 +180,10 @@ impl Cluster {
                 source,
             })?;
             let opened = if identity.is_some() {
-                joiner.reopen(vault, &options, &env).await?
+                match joiner.reopen(vault, &options, &env).await {
+                    Ok(opened) => opened,
+                    Err(error) => return read_only::start_after(error, options, env, sinks).await,
+                }
             } else {
                 let mut newcomer = None;
                 // A conductor that knows of an earlier cluster (`joiner.known`) was a member

@@ -129,8 +129,9 @@ impl ClusterStatus for Cluster {
                     is_calling: processes.silence(*id).is_some_and(|ago| ago < STALE),
                 })
                 .collect(),
-            disk_bytes: Some(self.store().disk_bytes()),
-            unreserved_bytes: self.inner().vault.unreserved_bytes(),
+            disk_bytes: Some(self.store().disk_use().bytes),
+            unreserved_bytes: self.store().disk_use().unreserved_bytes,
+            write_error: self.inner().write_error.clone(),
             intruder: self.intruder(),
             sessions_lost: self.session_book().sessions_lost.load(Ordering::Relaxed),
             heartbeat_ms: self.raft().config().heartbeat_interval,

@@ -8,10 +8,11 @@ use crate::identity::{DataDir, Identity, IdentityError, KnownPeers, Retired};
 use crate::keys::Keys;
 use crate::kv::device::FileDevice;
 use crate::kv::mem::MemDisk;
+use crate::kv::memory_copy::MemoryCopy;
 use crate::kv::safety_copy::SafetyCopy;
 use crate::kv::sled::SledEngine;
 use crate::kv::writer::{FatalSender, Opening};
-use crate::kv::{KvError, Store};
+use crate::kv::{KvError, Store, failed, values};
 use crate::options::{Options, Storage};
 use crate::raft::types::{LogId, Member, Membership, RaftId, StoredMembership};
 use crate::raft::{log_store, records};
@@ -64,6 +65,8 @@ pub(crate) struct Opened {
     pub(crate) state: records::LoadedState,
     opening: Opening,
     pub(crate) vault: Arc<LockedStorage>,
+    /// Why it was opened with [`LockedStorage::open_read_only`].
+    pub(crate) write_error: Option<Box<str>>,
 }
 
 impl LockedStorage {
@@ -92,11 +95,11 @@ impl LockedStorage {
         matches!(self.backend, StorageBackend::Memory(_))
     }
 
-    /// Returns the free disk space that the next start needs.
-    pub(crate) fn unreserved_bytes(&self) -> u64 {
+    /// Reserves the disk space for a start, and returns whether that has worked. This blocks.
+    pub(crate) fn reserve_start(&self) -> bool {
         match &self.backend {
-            StorageBackend::Directory(data) => SafetyCopy::of(&data.store()).unreserved_bytes(),
-            StorageBackend::Memory(_) => 0,
+            StorageBackend::Directory(data) => SafetyCopy::of(&data.store()).reserve_all(),
+            StorageBackend::Memory(_) => true,
         }
     }
 
@@ -181,6 +184,10 @@ impl LockedStorage {
 
     /// Creates a store for a member that has not started yet. `content` writes large fields to the
     /// store as it reads them; if it fails, the store is removed. This function blocks.
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs during the start")
+    )]
     pub(crate) fn make<T>(
         &self,
         host_name: &str,
@@ -286,6 +293,42 @@ impl LockedStorage {
         self.identify(known, newcomer, host_name, env, opening, log, state)
     }
 
+    /// Loads the storage without a write to its disk. This function blocks.
+    pub(crate) fn open_read_only(
+        self,
+        cause: Box<str>,
+        random: u64,
+    ) -> Result<Opened, ClusterError> {
+        let (StorageBackend::Directory(data), Some(identity)) = (&self.backend, self.identity()?)
+        else {
+            return Err(ClusterError::NotAMember);
+        };
+        let files = SafetyCopy::of(&data.store());
+        // The failed start may have left a part of its copy, which takes the last free space.
+        drop(files.begin());
+        let read = || {
+            let copy = MemoryCopy::of(&files.intact_store(), random)
+                .map_err(failed("be copied into memory"))?;
+            let device = Box::new(FileDevice::open_read_only(&data.values())?);
+            let opening = Opening::new(
+                Box::new(SledEngine::open(&copy.dir)?),
+                device,
+                self.keys.clone(),
+            );
+            let (opening, log, state) = load(opening, Some(&identity))?;
+            Ok((opening.into_read_only(), log, state))
+        };
+        let (opening, log, state) = read().map_err(|error| self.failed(error))?;
+        Ok(Opened {
+            identity,
+            log,
+            state,
+            opening,
+            vault: Arc::new(self),
+            write_error: Some(cause),
+        })
+    }
+
     /// Reads the store. Opening can modify the store, so a safety copy is made first. After a
     /// failure, restores the copy and tries once more. A transient fault thus does no harm: damage
     /// is reported only if both attempts fail on the same unmodified files.
@@ -313,9 +356,13 @@ impl LockedStorage {
         }
     }
 
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs during the start")
+    )]
     fn read_once(&self, known: Option<&Identity>) -> Result<Loaded, KvError> {
         let keys = self.keys.clone();
-        let mut opening = match &self.backend {
+        let opening = match &self.backend {
             StorageBackend::Directory(data) => {
                 let found = data.store().try_exists().map_err(|source| KvError::Io {
                     attempt: "be looked for",
@@ -334,16 +381,7 @@ impl LockedStorage {
                 Opening::new(Box::new(disk.attach()), disk.device(), keys)
             }
         };
-        let log = log_store::load(&mut opening)?;
-        let state = records::load(&mut opening)?;
-        if let Some(identity) = known
-            && log.anchor != Some(identity.anchor)
-        {
-            return Err(KvError::damaged(
-                "it is not the store that this conductor's identity was made with",
-            ));
-        }
-        Ok((opening, log, state))
+        load(opening, known)
     }
 
     #[expect(
@@ -381,6 +419,7 @@ impl LockedStorage {
             state,
             opening,
             vault: Arc::new(self),
+            write_error: None,
         })
     }
 
@@ -400,6 +439,17 @@ impl LockedStorage {
             source => ClusterError::Store { dir, source },
         }
     }
+}
+
+fn load(mut opening: Opening, known: Option<&Identity>) -> Result<Loaded, KvError> {
+    let log = log_store::load(&mut opening)?;
+    let state = records::load(&mut opening)?;
+    if known.is_some_and(|identity| log.anchor != Some(identity.anchor)) {
+        return Err(KvError::damaged(
+            "it is not the store that this conductor's identity was made with",
+        ));
+    }
+    Ok((opening, log, state))
 }
 
 fn write_base(opening: &mut Opening, base: &Base) -> Result<(), KvError> {
@@ -488,7 +538,10 @@ impl Retirement {
     pub(crate) fn retire(&self, retired: Retired, reason: String, for_good: bool) {
         // If this member is shutting down, the storage is already closed and the retirement is not
         // recorded. In that case the peers refuse the member again at its next start.
-        let stored = self.vault.upgrade().map(|vault| vault.retire(retired));
+        let stored = self
+            .vault
+            .upgrade()
+            .map(|vault| values::blocking(|| vault.retire(retired)));
         if let Some(Err(error)) = stored {
             tracing::error!(%error, "could not record that this conductor must not use its data again");
         }

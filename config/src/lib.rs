@@ -13,6 +13,11 @@
 //! crate reads environment variables. Invariant: in a [`Config`] that [`Config::load`] returned,
 //! every value is within its bounds.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "its callers are checked")
+)]
+
 mod compat;
 mod config;
 mod contradictions;

@@ -5,80 +5,92 @@ use crate::tls::CertificateError;
 use std::fmt;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
 
-/// Minimum interval between two reads of the files, so that a burst of connections causes one.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval between two reads of the files.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-type Load<T> = Box<dyn Fn() -> Result<T, CertificateError> + Send + Sync>;
-
-/// A value that is built from files, and built again when their content changes.
+/// A value that is built from files, and built again when their content changes. A thread of its
+/// own reads the files, so a mount that hangs delays no connection.
 pub struct Reloading<T> {
     files: Vec<PathBuf>,
-    load: Load<T>,
-    value: Mutex<T>,
-    state: Mutex<State>,
+    value: Arc<Mutex<T>>,
 }
 
-struct State {
-    /// The fingerprint of the files from which `value` was built.
+struct Watcher {
+    files: Vec<PathBuf>,
+    /// The fingerprint of the files from which the value was built.
     loaded: u64,
     /// The fingerprint at the last check.
     seen: u64,
-    checked_at: Instant,
 }
 
-impl<T: Clone> Reloading<T> {
-    /// Builds the first value with `load`, which reads `files`.
+impl Watcher {
+    fn new(files: Vec<PathBuf>) -> Self {
+        let loaded = fingerprint(&files);
+        let seen = loaded;
+        Self {
+            files,
+            loaded,
+            seen,
+        }
+    }
+
+    /// Returns the result of `load` if the files have changed, and each error only once.
+    fn check<T, E>(&mut self, load: impl Fn() -> Result<T, E>) -> Option<Result<T, E>> {
+        let found = fingerprint(&self.files);
+        let is_new = std::mem::replace(&mut self.seen, found) != found;
+        let result = (found != self.loaded).then(load)?;
+        if result.is_ok() {
+            self.loaded = found;
+        }
+        (is_new || result.is_ok()).then_some(result)
+    }
+}
+
+impl<T: Clone + Send + 'static> Reloading<T> {
+    /// Builds the first value with `load`, which reads `files`. `report` gets the result of each
+    /// reload.
     ///
     /// # Errors
-    /// That of `load`.
+    /// That of `load`, or if no thread can be started.
     pub fn new(
         files: Vec<PathBuf>,
-        now: Instant,
-        load: impl Fn() -> Result<T, CertificateError> + Send + Sync + 'static,
+        load: impl Fn() -> Result<T, CertificateError> + Send + 'static,
+        report: impl Fn(Result<(), CertificateError>) + Send + 'static,
     ) -> Result<Self, CertificateError> {
-        // Taken before `load`, so that the next check finds a change that happens in between.
-        let loaded = fingerprint(&files);
-        let value = Mutex::new(load()?);
-        let state = State {
-            loaded,
-            seen: loaded,
-            checked_at: now,
+        // Before `load`, so that the next check finds a change that happens in between.
+        let mut watcher = Watcher::new(files.clone());
+        let value = Arc::new(Mutex::new(load()?));
+        let shared = Arc::downgrade(&value);
+        let watch = move || {
+            loop {
+                thread::park_timeout(CHECK_INTERVAL);
+                let Some(value) = shared.upgrade() else {
+                    return;
+                };
+                let replace = |new| *value.lock().unwrap_or_else(PoisonError::into_inner) = new;
+                if let Some(result) = watcher.check(&load) {
+                    report(result.map(replace));
+                }
+            }
         };
-        Ok(Self {
-            files,
-            load: Box::new(load),
-            value,
-            state: Mutex::new(state),
-        })
+        let started = thread::Builder::new()
+            .name("baton-certs".to_owned())
+            .spawn(watch);
+        started.map_err(|error| CertificateError::unusable(&files[0], error))?;
+        Ok(Self { files, value })
     }
 
     /// Returns the value for a new connection. If the files have changed but are unusable, for
-    /// example because only one of them is written yet, that is the previous value. `report` gets
-    /// the result of a reload, and each error only once.
-    pub fn current(&self, now: Instant, report: impl FnOnce(Result<(), CertificateError>)) -> T {
-        let value = || self.value.lock().unwrap_or_else(PoisonError::into_inner);
-        // If the storage of the files stalls, only the one caller that reads them waits.
-        if let Ok(mut state) = self.state.try_lock()
-            && now.saturating_duration_since(state.checked_at) >= CHECK_INTERVAL
-        {
-            let found = fingerprint(&self.files);
-            if found != state.loaded {
-                match (self.load)() {
-                    Ok(renewed) => {
-                        *value() = renewed;
-                        state.loaded = found;
-                        report(Ok(()));
-                    }
-                    Err(error) if found != state.seen => report(Err(error)),
-                    Err(_) => {}
-                }
-            }
-            (state.seen, state.checked_at) = (found, now);
-        }
-        value().clone()
+    /// example because only one of them is written yet, that is the previous value.
+    pub fn current(&self) -> T {
+        self.value
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -106,7 +118,6 @@ mod tests {
     use std::time::SystemTime;
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "any instant will do")]
     fn a_complete_change_is_loaded_and_half_of_one_is_reported_once() {
         let dir = tempfile::tempdir().unwrap();
         let files = ["chain", "key"].map(|name| dir.path().join(name));
@@ -118,29 +129,19 @@ mod tests {
         let [chain, key] = files.clone();
         write(&chain, "a");
         write(&key, "a");
-        let mut now = Instant::now();
-        let pair = Reloading::new(files.to_vec(), now, move || {
-            match files.each_ref().map(|file| fs::read_to_string(file).ok()) {
-                [Some(chain), Some(key)] if chain == key => Ok(chain),
-                _ => Err(CertificateError::unusable(&files[0], "another key")),
-            }
-        });
-        let pair = pair.unwrap();
-        let mut check = |after: Duration, value: &str, is_loaded: Option<bool>| {
-            now += after;
-            let mut reported = None;
-            let current = pair.current(now, |result| reported = Some(result.is_ok()));
-            assert_eq!((current.as_str(), reported), (value, is_loaded));
+        let mut watcher = Watcher::new(files.to_vec());
+        let load = || match files.each_ref().map(|file| fs::read_to_string(file).ok()) {
+            [Some(chain), Some(key)] if chain == key => Ok(chain),
+            _ => Err("another key"),
         };
-        check(CHECK_INTERVAL, "a", None);
+        assert_eq!(watcher.check(load), None);
         write(&chain, "b");
-        check(CHECK_INTERVAL, "a", Some(false));
-        check(CHECK_INTERVAL, "a", None);
+        assert_eq!(watcher.check(load), Some(Err("another key")));
+        assert_eq!(watcher.check(load), None);
         fs::remove_file(&key).unwrap();
-        check(CHECK_INTERVAL, "a", Some(false));
+        assert_eq!(watcher.check(load), Some(Err("another key")));
         write(&key, "b");
-        check(Duration::ZERO, "a", None);
-        check(CHECK_INTERVAL, "b", Some(true));
-        check(CHECK_INTERVAL, "b", None);
+        assert_eq!(watcher.check(load), Some(Ok("b".to_owned())));
+        assert_eq!(watcher.check(load), None);
     }
 }

@@ -253,13 +253,13 @@ fn drains(rack: &mut Rack) {
 }
 
 /// A disk of its own for a conductor, small enough to be filled.
-struct SmallDisk(PathBuf, u64);
+pub(crate) struct SmallDisk(PathBuf, u64);
 
-/// Too small for a conductor to reserve all the space for its next start.
-const SMALL_MIB: u64 = 48;
+/// Room for a new store, its reserve and the floor of free space.
+pub(crate) const SMALL_MIB: u64 = 160;
 
 impl SmallDisk {
-    fn mount(at: PathBuf, mib: u64) -> Self {
+    pub(crate) fn mount(at: PathBuf, mib: u64) -> Self {
         std::fs::create_dir_all(&at).expect("made");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", &format!("size={mib}m")]);
@@ -288,7 +288,21 @@ impl SmallDisk {
         }
     }
 
-    fn make_room(&self) {
+    /// Also takes the space that a stopped conductor has reserved for its next start.
+    pub(crate) fn fill_with_reserve(&self) {
+        drop(std::fs::remove_dir_all(self.0.join("store.copying")));
+        self.fill();
+    }
+
+    pub(crate) fn remount(&self, mode: &str) {
+        succeeds(
+            Command::new("mount")
+                .arg(format!("-oremount,{mode}"))
+                .arg(&self.0),
+        );
+    }
+
+    pub(crate) fn make_room(&self) {
         std::fs::remove_file(self.filler()).expect("removed");
     }
 }
@@ -325,19 +339,19 @@ fn full_disks_end_conductors_and_cost_nothing() {
     rack.settle();
     rack.write(3);
 
-    // Fill all three disks at once. The conductors fail to start while the disks are full. After
+    // Fill all three disks at once. The conductors are read-only while the disks are full. After
     // space is freed, no data is missing.
     let ids: Vec<_> = (1..=3).map(|number| rack.at(number).id()).collect();
-    for disk in &disks {
-        disk.fill();
-    }
-    for number in 1..=3 {
+    for (number, disk) in (1..).zip(&disks) {
         rack.at_mut(number).kill();
-        let log = rack.at_mut(number).start_and_fail();
-        assert!(log.contains("nothing was changed"), "{log}");
+        disk.fill_with_reserve();
+        rack.at_mut(number).start();
+        let line = rack.at(number).logged("conductor_read_only");
+        assert!(line.contains("nothing was changed"), "{line}");
     }
-    for disk in &disks {
+    for (number, disk) in (1..).zip(&disks) {
         disk.make_room();
+        rack.at_mut(number).wait_for_end();
     }
     rack.start_all();
     rack.write(1);
@@ -354,6 +368,7 @@ fn a_conductor_starts_again_on_a_disk_that_has_filled_up() {
     let mut rack = Rack::configure(dir.path(), &[Endpoint::loopback()], None);
     rack.start_all();
     rack.write(1);
+    assert!(rack.at(1).enroll("spare"));
     let reserve = disk.0.join("store.copying/reserve");
     let wait_for_reserve = |bytes: u64| {
         eventually("the reserved space", || {
@@ -366,7 +381,12 @@ fn a_conductor_starts_again_on_a_disk_that_has_filled_up() {
     rack.at_mut(1).kill();
     disk.fill();
     rack.start_all();
-    rack.write(1);
+    let status = |method, path, body| rack.at(1).api(method, path, &body).expect("a response").0;
+    assert_eq!(status("POST", "/v1/chassis", serde_json::json!({})), 507);
+    assert_eq!(
+        status("DELETE", "/v1/nodes/spare", serde_json::Value::Null),
+        204
+    );
     // Room for the data file, which the start has extended, but not for the full reservation.
     succeeds(Command::new("truncate").arg("-s-16M").arg(disk.filler()));
     wait_for_reserve(0);

@@ -282,6 +282,12 @@ impl Dev {
         send_signal(self.extra.last().expect("one was").1.id(), signal).unwrap();
     }
 
+    /// Waits until the process that was restarted last has exited.
+    pub(crate) fn await_restarted_exit(&mut self) {
+        let (_, child) = self.extra.last_mut().expect("one was");
+        eventually("its exit", || child.try_wait().unwrap());
+    }
+
     /// Returns the logs of all conductors so far, including the restarted ones.
     pub(crate) fn logs(&self) -> String {
         let mut files: Vec<PathBuf> = (1..=9)

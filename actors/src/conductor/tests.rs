@@ -30,6 +30,7 @@ use uuid::Uuid;
 mod emergency;
 mod life;
 mod passwords;
+mod preload;
 mod relatives;
 
 /// How long a conductor's session (its right to manage nodes) lasts without a renewal.

@@ -22,6 +22,10 @@ pub(super) struct PendingFile {
 impl PendingFile {
     /// Adds the content of the file to `pending`. An unreadable file does not prevent the start,
     /// because the cluster may need this conductor's vote.
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs during the start")
+    )]
     pub(super) fn load(directory: &Path, pending: &PendingOffs) -> Self {
         let path = directory.join(NAME);
         match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
@@ -48,6 +52,10 @@ impl PendingFile {
     }
 }
 
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
 fn write(directory: &Path, offs: &[PendingOff]) -> io::Result<()> {
     let path = directory.join(NAME);
     if !offs.is_empty() {

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::{OnceCell, oneshot};
+use tokio::sync::{OnceCell, RwLock, oneshot};
 
 /// The shortest wait for a majority: several elections with the default timers.
 const MAJORITY_TIMEOUT_MIN: Duration = Duration::from_secs(5);
@@ -59,15 +59,14 @@ impl EmergencySetup {
         }
     }
 
-    /// Starts the background tasks. `runtime` should not be that of the API, whose threads write
-    /// the audit log, and so can hang with the disk.
+    /// Starts the background tasks on `runtime`.
     pub fn start(
         self,
         conductor: &Conductor,
         cluster: Arc<dyn ClusterStatus>,
         vitals: &Vitals,
         runtime: &Handle,
-    ) -> Arc<dyn LocalPowerOff> {
+    ) -> Arc<Emergency> {
         let shared = conductor.shared.clone();
         let commits = recovery::commit_pending(shared.clone(), self.file.clone());
         runtime.spawn(vitals.keep("the commit of emergency power-offs", commits));
@@ -82,14 +81,30 @@ impl EmergencySetup {
             setup: self,
             shared,
             runtime: runtime.clone(),
+            running: Arc::default(),
         })
     }
 }
 
-struct Emergency {
+/// Carries out emergency power-offs without a majority.
+pub struct Emergency {
     setup: EmergencySetup,
     shared: Arc<Shared>,
     runtime: Handle,
+    /// Each running request has a read lock.
+    running: Arc<RwLock<()>>,
+}
+
+impl Emergency {
+    /// Stores the power-offs that a full disk did not take. Returns whether the process can exit
+    /// without interrupting or forgetting one. If so, no further request begins.
+    pub async fn prepare_exit(self: Arc<Self>) -> bool {
+        let Ok(idle) = self.running.try_write() else {
+            return false;
+        };
+        let saved = self.setup.file.save(&self.shared.lease.pending_offs).await;
+        saved.map(|()| std::mem::forget(idle)).is_ok()
+    }
 }
 
 impl LocalPowerOff for Emergency {
@@ -123,7 +138,11 @@ impl LocalPowerOff for Emergency {
             file: self.setup.file.clone(),
             records,
         };
-        self.runtime.spawn(run.all(accepted));
+        let running = self.running.clone();
+        self.runtime.spawn(async move {
+            let _running = running.read().await;
+            run.all(accepted).await;
+        });
         results
     }
 }

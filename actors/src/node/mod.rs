@@ -9,6 +9,7 @@ mod console;
 pub(crate) mod effects;
 mod events;
 mod messages;
+mod preload;
 mod relatives;
 
 pub use messages::{HandleRequest, Poke, Retire};
@@ -59,6 +60,7 @@ pub struct NodeActor {
     next_caller: CallerId,
     console: Option<Box<Console>>,
     stream: Option<Box<StreamTask>>,
+    preload: Option<Box<preload::Preload>>,
     /// The freshness of the node's power state (how it is monitored, and when it was last
     /// confirmed), as last published to `Shared`.
     published_freshness: Option<(Watch, Option<Mono>)>,
@@ -86,6 +88,7 @@ impl NodeActor {
             published_freshness: None,
             console: None,
             stream: None,
+            preload: None,
             id: record.id,
             core: NodeCore::new(record, context, first, random),
             timer: None,
@@ -107,6 +110,9 @@ impl NodeActor {
             _ => self.core.record().clone(),
         };
         let written = work_inputs(&self.shared, &settings, &record);
+        let Some(input) = self.preload(input, &record, &written, ctx) else {
+            return;
+        };
         let context = context(&self.shared, &settings, &written, &record);
         let (readings, former) = (self.core.sensor_snapshot(), self.core.record().clone());
         let coverage = self.core.coverage();

@@ -10,6 +10,7 @@
 
 mod barrier;
 mod local_records;
+mod project_share;
 mod proposals;
 mod quota;
 mod sessions;
@@ -43,6 +44,7 @@ use crate::watch;
 use baton_model::command::{Command, Proposal, ProposalId, Refusal, Reply};
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, StartCount};
+use baton_model::node::edit::Refused;
 use baton_model::planted::planted;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ChangeError, ProposeError, Proposer};
@@ -108,6 +110,8 @@ pub(crate) struct Inner {
     pub(crate) usage: Arc<Usage>,
     pub(crate) quota_bytes: u64,
     pub(crate) vault: Arc<LockedStorage>,
+    /// Why this member is read-only; see [`crate::read_only`].
+    pub(crate) write_error: Option<Box<str>>,
     pub(crate) vitals: Vitals,
     /// Whether an operator wants this conductor to leave the cluster.
     pub(crate) leaving: watch::Sender<Leaving>,
@@ -293,7 +297,8 @@ impl Cluster {
     }
 
     fn leader_id(&self) -> Option<RaftId> {
-        self.0.raft.metrics().borrow_watched().current_leader
+        let leader = self.0.raft.metrics().borrow_watched().current_leader;
+        leader.filter(|_| self.0.write_error.is_none())
     }
 
     // --- Requests to the leader ------------------------------------------------------------------
@@ -319,7 +324,10 @@ impl Cluster {
     ) -> Result<Response, Failure> {
         let deadline = Instant::now() + timeout;
         let mut maybe_applied = false;
-        let mut last = "there is no leader".to_owned();
+        let mut last = match self.0.write_error {
+            Some(_) => "this conductor is read-only, because its disk takes no writes".to_owned(),
+            None => "there is no leader".to_owned(),
+        };
         let mut hint = None;
         loop {
             if let Some(leader) = hint.take().or_else(|| self.leader_id()) {
@@ -678,5 +686,9 @@ impl Proposer for Cluster {
             return Box::pin(std::future::ready(Ok(())));
         }
         Box::pin(self.linearizable())
+    }
+
+    fn check_share(&self, project: &str, command: Option<&Command>) -> Result<(), Refused> {
+        project_share::check(&self.0, project, command)
     }
 }

@@ -35,18 +35,27 @@ pub(super) enum Limit {
 }
 
 impl Inner {
-    /// One full disk is no limit as long as the other voters are a majority.
     pub(super) fn limit_reached(&self) -> Option<Limit> {
         if self.usage.bytes() >= self.quota_bytes {
             return Some(Limit::Quota(self.quota_bytes));
         }
-        let full = self.service.health.full_disks(self.local.id);
-        if full.is_empty() {
-            return None;
-        }
+        (self.disk_room() == 0).then_some(Limit::Disks)
+    }
+
+    /// Returns the free space above the floor that a majority of the voters has. So one full disk
+    /// of three is no limit.
+    pub(super) fn disk_room(&self) -> u64 {
         let membership = self.raft.metrics().borrow().membership_config.clone();
-        let with_space = membership.voter_ids().filter(|id| !full.contains(id));
-        (with_space.count() * 2 <= membership.voter_ids().count()).then_some(Limit::Disks)
+        let peers = membership
+            .voter_ids()
+            .map(|id| (id != self.local.id).then_some(id));
+        let mut rooms = Vec::from_iter(peers.map(|peer| self.service.health.disk_room(peer)));
+        rooms.sort_unstable();
+        rooms
+            .iter()
+            .nth_back(rooms.len() / 2)
+            .copied()
+            .unwrap_or(u64::MAX)
     }
 }
 
@@ -65,7 +74,7 @@ pub(super) fn check(
     let bytes = record
         .as_ref()
         .map_or(0, |record| encoded_len(&split(record).0));
-    if (limit.is_none() && bytes < RECORD_BYTES_MAX) || !adds_data(command, record.as_ref()) {
+    if (limit.is_none() && bytes < RECORD_BYTES_MAX) || !adds_data(view, command) {
         return Ok(bytes);
     }
     Err(match limit {
@@ -105,8 +114,9 @@ fn target(command: &Command) -> Option<Change> {
     })
 }
 
-fn adds_data(command: &Command, target: Option<&Stored>) -> bool {
-    match (command, target) {
+pub(super) fn adds_data(view: &StateView, command: &Command) -> bool {
+    let record = target(command).and_then(|key| view.read().stored(key));
+    match (command, &record) {
         (
             Command::NodeCreate(_)
             | Command::NodeDiscover(_)

@@ -159,16 +159,26 @@ impl Health {
         update(&mut self.state().storage);
     }
 
-    /// Returns the members whose free space is below their floor. `own` is this member.
-    pub(crate) fn full_disks(&self, own: RaftId) -> Vec<RaftId> {
+    /// Returns the free space above the floor of another member, or of this one for `None`. A
+    /// member that reports nothing counts as having any room.
+    pub(crate) fn disk_room(&self, peer: Option<RaftId>) -> u64 {
         let state = self.state();
-        let is_full = |peer: &Peer| Some(peer.report.as_ref()?.storage.as_ref()?.is_disk_full());
-        let others = state
-            .peers
-            .iter()
-            .filter(|(_, peer)| is_full(peer) == Some(true));
-        let own = self.storage(&state).is_disk_full().then_some(own);
-        others.map(|(id, _)| *id).chain(own).collect()
+        let reported = |id| {
+            Some(
+                state
+                    .peers
+                    .get(&id)?
+                    .report
+                    .as_ref()?
+                    .storage
+                    .as_ref()?
+                    .room_bytes(),
+            )
+        };
+        match peer {
+            Some(id) => reported(id).unwrap_or(u64::MAX),
+            None => self.storage(&state).room_bytes(),
+        }
     }
 
     pub(crate) fn report(&self) -> HealthReport {

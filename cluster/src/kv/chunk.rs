@@ -7,7 +7,7 @@
 //! with the number of chunks. Chunks have no checksums of their own, because the joined value is a
 //! frame of `crate::codec`, which has a checksum.
 
-use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
+use super::{DiskUse, Durability, Engine, KvError, Op, Tree, Visit};
 use std::collections::BTreeMap;
 
 /// Maximum chunk size: 8 KiB including the two-byte chunk count. sled keeps about a thousand pages
@@ -176,8 +176,8 @@ impl<E: Engine> Engine for Chunked<E> {
         self.engine.maintain(live_bytes)
     }
 
-    fn gauge(&self) -> Gauge {
-        self.engine.gauge()
+    fn disk_use(&self) -> DiskUse {
+        self.engine.disk_use()
     }
 }
 

@@ -1,5 +1,10 @@
 //! What [`super::values`] needs from a disk, and its implementation with a file.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+
 use super::{KvError, failed};
 use rustix::fs::{Advice, FallocateFlags};
 use std::fs::{File, OpenOptions};
@@ -48,6 +53,17 @@ impl FileDevice {
                 .open(path)
                 .map_err(failed("open its value file"))?,
         })
+    }
+
+    /// Opens the file so that every change fails. A store from before 0.4.0 has no such file.
+    pub(crate) fn open_read_only(path: &Path) -> Result<Self, KvError> {
+        let path = if path.exists() {
+            path
+        } else {
+            Path::new("/dev/null")
+        };
+        let file = File::open(path).map_err(failed("open its value file"))?;
+        Ok(Self { file })
     }
 }
 

@@ -7,6 +7,11 @@
 //!
 //! The file has a CRC-32, a length, the [`Position`], and the operations.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on the store's thread")
+)]
+
 use super::{Op, Tree};
 use bytes::{Buf as _, BufMut as _};
 use std::fs::{File, OpenOptions};

@@ -2,7 +2,7 @@
 //! writes.
 
 use super::device::Device;
-use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit};
+use super::{DiskUse, Durability, Engine, KvError, Op, Tree, Visit};
 use crate::identity::Identity;
 use std::collections::BTreeMap;
 use std::io;
@@ -242,16 +242,16 @@ impl Engine for MemEngine {
         Ok(false)
     }
 
-    fn gauge(&self) -> Gauge {
-        let disk = self.disk.clone();
-        Arc::new(move || {
-            let content = disk.content();
-            let sizes = content
-                .current
-                .iter()
-                .map(|((_, key), value)| key.len() + value.len());
-            sizes.sum::<usize>() as u64
-        })
+    fn disk_use(&self) -> DiskUse {
+        let content = self.disk.content();
+        let sizes = content
+            .current
+            .iter()
+            .map(|((_, key), value)| key.len() + value.len());
+        DiskUse {
+            bytes: sizes.sum::<usize>() as u64,
+            unreserved_bytes: 0,
+        }
     }
 }
 

@@ -12,6 +12,7 @@ pub mod device;
 mod free_list;
 mod journal;
 pub mod mem;
+pub(crate) mod memory_copy;
 pub(crate) mod safety_copy;
 mod sealed;
 pub mod sled;
@@ -24,7 +25,6 @@ pub use writer::{Fatal, Store};
 
 use crate::keys::KeyError;
 use std::io;
-use std::sync::Arc;
 
 /// One of the two trees of a store.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -186,13 +186,18 @@ pub trait Engine: Send {
     /// As [`Engine::write`].
     fn maintain(&mut self, live_bytes: u64) -> Result<bool, KvError>;
 
-    /// Returns a function that measures the disk usage in bytes. The function can be called from
-    /// any thread.
-    fn gauge(&self) -> Gauge;
+    /// Measures the files.
+    fn disk_use(&self) -> DiskUse;
 }
 
-/// See [`Engine::gauge`].
-pub type Gauge = Arc<dyn Fn() -> u64 + Send + Sync>;
+/// The disk space of a store.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct DiskUse {
+    /// What its files take.
+    pub bytes: u64,
+    /// The free space that the next start needs.
+    pub unreserved_bytes: u64,
+}
 
 impl Engine for Box<dyn Engine> {
     fn load(&mut self, tree: Tree, visit: &mut Visit<'_>) -> Result<(), KvError> {
@@ -207,7 +212,7 @@ impl Engine for Box<dyn Engine> {
         (**self).maintain(live_bytes)
     }
 
-    fn gauge(&self) -> Gauge {
-        (**self).gauge()
+    fn disk_use(&self) -> DiskUse {
+        (**self).disk_use()
     }
 }

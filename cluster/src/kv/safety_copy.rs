@@ -11,6 +11,11 @@
 //! - `<data>/store.before/`: the complete copy, which remains until the store has been read
 //! - `<data>/store.compact`: an empty file, which requests a compaction
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on the store's thread")
+)]
+
 use super::device::{STAT_BLOCK, available_bytes};
 use super::{KvError, failed};
 use rustix::fs::FallocateFlags;
@@ -141,7 +146,7 @@ impl SafetyCopy {
     }
 
     /// Returns the free space that a start needs in addition.
-    pub(crate) fn unreserved_bytes(&self) -> u64 {
+    pub(super) fn unreserved_bytes(&self) -> u64 {
         self.needed_bytes().saturating_sub(self.reserved_bytes())
     }
 
@@ -157,6 +162,23 @@ impl SafetyCopy {
         if bytes <= reserved || bytes + START_BYTES / 2 > room {
             return Ok(());
         }
+        self.allocate(bytes)
+    }
+
+    /// Reserves all the space for a start, and returns whether the disk has taken that.
+    pub(crate) fn reserve_all(&self) -> bool {
+        let is_refused = |error: io::Error| error.kind() != io::ErrorKind::Unsupported;
+        available_bytes(&self.store) >= self.unreserved_bytes()
+            && !self.allocate(self.needed_bytes()).is_err_and(is_refused)
+    }
+
+    /// Returns the directory that has the data, without restoring a copy.
+    pub(crate) fn intact_store(&self) -> PathBuf {
+        let before = Some(beside(&self.store, "before")).filter(|copy| copy.exists());
+        before.unwrap_or_else(|| self.store.clone())
+    }
+
+    fn allocate(&self, bytes: u64) -> io::Result<()> {
         let dir = beside(&self.store, "copying");
         fs::create_dir_all(&dir)?;
         let file = OpenOptions::new()

@@ -1,6 +1,6 @@
 //! Encrypts the values that are written to a storage engine, and decrypts them when loading.
 
-use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit, batches};
+use super::{DiskUse, Durability, Engine, KvError, Op, Tree, Visit, batches};
 use crate::keys::{KeyError, Keys};
 
 /// An engine whose values are encrypted, if encryption keys are configured.
@@ -81,7 +81,7 @@ impl<E: Engine> Engine for Sealed<E> {
         self.engine.maintain(live_bytes)
     }
 
-    fn gauge(&self) -> Gauge {
-        self.engine.gauge()
+    fn disk_use(&self) -> DiskUse {
+        self.engine.disk_use()
     }
 }

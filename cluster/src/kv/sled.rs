@@ -25,19 +25,23 @@
 //!   the counter is also written to the `MARK` file, without syncing that file. If a store opens
 //!   with a lower counter than `MARK` has, the store has lost acknowledged writes.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on the store's thread")
+)]
+
 mod compaction;
 
 use super::device::STAT_BLOCK;
 use super::journal::{Journal, Position};
-use super::safety_copy::sync_dir;
-use super::{Durability, Engine, Gauge, KvError, Op, Tree, Visit, failed};
+use super::safety_copy::{SafetyCopy, sync_dir};
+use super::{DiskUse, Durability, Engine, KvError, Op, Tree, Visit, failed};
 use rustix::fs::Dir;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -485,25 +489,22 @@ impl Engine for SledEngine {
         self.compact(live_bytes)
     }
 
-    fn gauge(&self) -> Gauge {
-        let dir = self.dir.clone();
+    fn disk_use(&self) -> DiskUse {
         // Count allocated blocks, not file lengths: sled extends the file for a segment before
         // writing it.
-        Arc::new(move || {
-            fs::read_dir(&dir)
-                .into_iter()
-                .flatten()
-                .filter_map(Result::ok)
-                .filter_map(|entry| entry.metadata().ok())
-                .map(|metadata| metadata.blocks() * STAT_BLOCK)
-                .sum()
-        })
+        let files = fs::read_dir(&self.dir).into_iter().flatten();
+        let blocks = files.filter_map(|file| Some(file.ok()?.metadata().ok()?.blocks()));
+        DiskUse {
+            bytes: blocks.sum::<u64>() * STAT_BLOCK,
+            unreserved_bytes: SafetyCopy::of(&self.dir).unreserved_bytes(),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
     #[test]

@@ -16,7 +16,7 @@ use super::free_list::FreeList;
 use super::{KvError, failed};
 use crate::keys::{self, Keys};
 use baton_model::causes::with_causes;
-use baton_model::large::StoredText;
+use baton_model::large::{Preloading, StoredText};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -102,6 +102,8 @@ struct Index {
     pending: Vec<Weak<Extent>>,
     /// The extents that are damaged, or were so recently, by offset.
     damaged: BTreeMap<u64, Weak<Extent>>,
+    /// The texts that callers of [`StoredText::preload`] hold, or have held.
+    preloaded: BTreeMap<Digest, Weak<str>>,
     /// The bytes that were added since [`ValueFile::take_added_bytes`].
     added_bytes: usize,
     /// Unused ranges that still have their disk blocks.
@@ -111,12 +113,18 @@ struct Index {
     is_stopped: bool,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+impl Index {
+    fn preloaded(&self, digest: &Digest) -> Option<Arc<str>> {
+        self.preloaded.get(digest)?.upgrade()
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Raft and the session share a thread, so another one takes them over while `work` blocks.
-fn blocking<T>(work: impl FnOnce() -> T) -> T {
+pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
         _ => work(),
@@ -284,6 +292,10 @@ impl ValueFile {
 
     /// Gives some unused blocks back to the file system. Returns whether there can be more.
     pub(super) fn discard_some(&self) -> bool {
+        // A weak pointer keeps the memory of its text.
+        lock(&self.index)
+            .preloaded
+            .retain(|_, text| text.strong_count() > 0);
         for _ in 0..DISCARDS_MAX {
             let Some(range) = lock(&self.index).released.pop() else {
                 return false;
@@ -378,9 +390,9 @@ impl Extent {
         None
     }
 
-    /// Checks the copy on the disk itself, and not the one in the page cache.
+    /// Checks the copy on the disk itself, and not the one in the page cache. This blocks.
     pub(crate) fn scan(&self) {
-        blocking(|| self.file.device.evict(self.location.blocks()));
+        self.file.device.evict(self.location.blocks());
         self.check();
     }
 
@@ -414,6 +426,12 @@ impl Extent {
 
 impl StoredText for Extent {
     fn read(&self) -> Option<String> {
+        if let Some(text) = lock(&self.file.index).preloaded(self.digest()) {
+            return Some(text.to_string());
+        }
+        if *lock(&self.state) == State::Unavailable {
+            return None;
+        }
         self.check().or_else(|| {
             let timeout = *self.file.repair_timeout.get()?;
             let is_waiting = |state: &mut State| *state == State::Damaged;
@@ -425,6 +443,26 @@ impl StoredText for Extent {
             });
             self.try_read().ok()
         })
+    }
+
+    fn preload(self: Arc<Self>) -> Preloading {
+        let is_simulated = self.file.repair_timeout.get().is_none();
+        let load = move || {
+            let text = self.read()?;
+            let mut index = lock(&self.file.index);
+            // Nodes with equal fields share one text.
+            let text = index
+                .preloaded(self.digest())
+                .unwrap_or_else(|| text.into());
+            index
+                .preloaded
+                .insert(*self.digest(), Arc::downgrade(&text));
+            Some(text)
+        };
+        if is_simulated {
+            return Box::pin(std::future::ready(load()));
+        }
+        Box::pin(async { tokio::task::spawn_blocking(load).await.ok()? })
     }
 
     fn size(&self) -> usize {

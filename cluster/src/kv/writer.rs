@@ -10,16 +10,16 @@ use super::device::Device;
 use super::mem::MemDisk;
 use super::sealed::Sealed;
 use super::sync_timer::SyncTimer;
-use super::values::{Extent, ValueFile};
-use super::{Chunked, Durability, Engine, Gauge, KvError, Op, Tree, Visit};
+use super::values::{Extent, ValueFile, lock};
+use super::{Chunked, DiskUse, Durability, Engine, KvError, Op, Tree, Visit};
 use crate::budget::{ByteBudget, Reservation};
 use crate::keys::Keys;
 use crate::watch;
 use baton_model::causes::with_causes;
 use baton_model::planted::planted;
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -38,7 +38,7 @@ const QUEUE_BYTES_MAX: u32 = 16 << 20;
 const GROUP_BYTES_MAX: usize = 4 << 20;
 
 /// How long the reader of a damaged value waits for a copy. That takes one round trip, unless a
-/// member hangs. The reader can be a node actor, which blocks others meanwhile.
+/// member hangs. The reader can be `apply`, which delays all changes meanwhile.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Called once with the outcome of a durable write.
@@ -140,9 +140,15 @@ struct Shared {
     budget: ByteBudget,
     timer: Arc<SyncTimer>,
     fatal: FatalSender,
-    gauge: Gauge,
     values: Arc<ValueFile>,
-    free_bytes: Arc<AtomicU64>,
+    space: Arc<Space>,
+}
+
+/// What the writer has measured, so that no other thread has to ask the disk.
+#[derive(Default)]
+struct Space {
+    free_bytes: AtomicU64,
+    used: Mutex<DiskUse>,
 }
 
 type Owned = Sealed<Chunked<Box<dyn Engine>>>;
@@ -151,6 +157,7 @@ type Owned = Sealed<Chunked<Box<dyn Engine>>>;
 pub struct Opening {
     engine: Owned,
     pub(crate) values: Arc<ValueFile>,
+    is_read_only: bool,
 }
 
 impl Opening {
@@ -160,6 +167,17 @@ impl Opening {
         Self {
             engine: Sealed::new(Chunked::new(engine), keys.clone()),
             values: ValueFile::new(device, keys),
+            is_read_only: false,
+        }
+    }
+
+    /// Closes the engine. The store then discards all writes, and new values stay in memory.
+    pub(crate) fn into_read_only(self) -> Self {
+        let empty: Box<dyn Engine> = Box::new(MemDisk::default().attach());
+        Self {
+            engine: Sealed::new(Chunked::new(empty), Keys::default()),
+            values: self.values,
+            is_read_only: true,
         }
     }
 
@@ -232,20 +250,19 @@ impl Opening {
 
     fn split(self, fatal: FatalSender) -> (Store, Worker) {
         let (queue, jobs) = mpsc::channel(QUEUE_MAX);
-        let free_bytes = Arc::new(AtomicU64::new(self.values.device.available_bytes()));
         let shared = Shared {
             queue,
             budget: ByteBudget::new(QUEUE_BYTES_MAX),
             timer: Arc::default(),
             fatal: fatal.clone(),
-            gauge: self.engine.gauge(),
             values: self.values.clone(),
-            free_bytes: free_bytes.clone(),
+            space: Arc::default(),
         };
         let worker = Worker {
             engine: self.engine,
             values: self.values,
-            free_bytes,
+            is_read_only: self.is_read_only,
+            space: shared.space.clone(),
             replaced: Vec::new(),
             jobs,
             next: None,
@@ -255,6 +272,8 @@ impl Opening {
             failed: false,
             closed: false,
         };
+        worker.measure_free_space();
+        worker.measure_files();
         (Store(Arc::new(shared)), worker)
     }
 }
@@ -379,16 +398,14 @@ impl Store {
         self.0.timer.age()
     }
 
-    /// Returns the disk usage in bytes. This blocks briefly, because it lists a directory of a few
-    /// files.
-    #[must_use]
-    pub fn disk_bytes(&self) -> u64 {
-        (self.0.gauge)() + self.0.values.device.disk_bytes()
+    /// Returns the disk space of the trees and the value file, as of the last [`Self::maintain`].
+    pub(crate) fn disk_use(&self) -> DiskUse {
+        *lock(&self.0.space.used)
     }
 
     /// Returns the free space of the disk, as the writer has measured it after its last write.
     pub(crate) fn free_bytes(&self) -> u64 {
-        self.0.free_bytes.load(Relaxed)
+        self.0.space.free_bytes.load(Relaxed)
     }
 
     /// Waits until everything queued so far has been written, though not necessarily synced.
@@ -418,7 +435,7 @@ impl Store {
 struct Worker {
     engine: Owned,
     values: Arc<ValueFile>,
-    free_bytes: Arc<AtomicU64>,
+    space: Arc<Space>,
     /// The extents that records would refer to again if the unsynced writes were lost.
     replaced: Vec<Arc<Extent>>,
     /// Dropped after `engine`, which tells `Store::close` that the engine is closed.
@@ -428,6 +445,7 @@ struct Worker {
     unsynced_bytes: usize,
     timer: Arc<SyncTimer>,
     fatal: FatalSender,
+    is_read_only: bool,
     failed: bool,
     closed: bool,
 }
@@ -530,12 +548,13 @@ impl Worker {
     fn commit(&mut self, mut group: Group) {
         let outcome = if self.failed {
             Err(stopped().to_string())
+        } else if self.is_read_only {
+            Ok(())
         } else {
             self.write(&mut group).map_err(|error| with_causes(&error))
         };
         self.timer.stop(group.syncs());
-        self.free_bytes
-            .store(self.values.device.available_bytes(), Relaxed);
+        self.measure_free_space();
         if let Err(error) = &outcome {
             self.failed = true;
             self.fatal.report(error.clone());
@@ -564,11 +583,22 @@ impl Worker {
         }
         if let Some((live_bytes, has_more)) = group.maintain.take() {
             let has_extents = self.values.discard_some();
-            has_more
-                .send(self.engine.maintain(live_bytes)? || has_extents)
-                .ok();
+            let has_steps = self.engine.maintain(live_bytes)?;
+            self.measure_files();
+            has_more.send(has_steps || has_extents).ok();
         }
         Ok(())
+    }
+
+    fn measure_free_space(&self) {
+        let free_bytes = self.values.device.available_bytes();
+        self.space.free_bytes.store(free_bytes, Relaxed);
+    }
+
+    fn measure_files(&self) {
+        let mut used = self.engine.disk_use();
+        used.bytes += self.values.device.disk_bytes();
+        *lock(&self.space.used) = used;
     }
 }
 

@@ -4,6 +4,11 @@
 //! Anyone with `ca.key`, the authority's private key, can create a conductor certificate for that
 //! cluster. Only this module needs `ca.key`, so a conductor's process must not read it.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "is no part of a conductor")
+)]
+
 use baton_model::ids::WallMs;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,

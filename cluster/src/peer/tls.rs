@@ -41,7 +41,6 @@ const REFUSAL_EVERY: Duration = Duration::from_secs(60);
 /// The TLS configuration of this conductor, as a client and as a server. New connections use
 /// renewed files; open ones stay as they are.
 pub struct Tls {
-    certificate: PathBuf,
     current: Reloading<(TlsConnector, TlsAcceptor)>,
     /// When the refusal of this conductor's certificate was last logged.
     own_refused: Mutex<Option<Instant>>,
@@ -56,21 +55,10 @@ impl Tls {
     /// [`CertificateError`].
     pub fn load(files: &TlsFiles) -> Result<Self, CertificateError> {
         let paths = [&files.certificate, &files.key, &files.authority].map(PathBuf::clone);
-        let (files, now) = (files.clone(), Instant::now().into_std());
+        let (files, file) = (files.clone(), files.certificate.display().to_string());
         let is_running = AtomicBool::new(false);
-        Ok(Self {
-            certificate: files.certificate.clone(),
-            current: Reloading::new(paths.into(), now, move || {
-                read(&files, is_running.swap(true, Ordering::Relaxed))
-            })?,
-            own_refused: Mutex::default(),
-            other_refused: Mutex::default(),
-        })
-    }
-
-    fn current(&self) -> (TlsConnector, TlsAcceptor) {
-        let file = self.certificate.display();
-        let report = |reload: Result<(), CertificateError>| match reload {
+        let load = move || read(&files, is_running.swap(true, Ordering::Relaxed));
+        let report = move |reload: Result<(), CertificateError>| match reload {
             Ok(()) => tracing::info!(%file, "loaded the renewed certificates of [cluster]"),
             Err(error) => tracing::warn!(
                 %file,
@@ -78,7 +66,15 @@ impl Tls {
                 "could not load the renewed certificates of [cluster]; still using the old ones"
             ),
         };
-        self.current.current(Instant::now().into_std(), report)
+        Ok(Self {
+            current: Reloading::new(paths.into(), load, report)?,
+            own_refused: Mutex::default(),
+            other_refused: Mutex::default(),
+        })
+    }
+
+    fn current(&self) -> (TlsConnector, TlsAcceptor) {
+        self.current.current()
     }
 
     /// Logs a handshake that has failed because of a certificate. Other failures, such as those of
@@ -138,6 +134,10 @@ impl Tls {
 
 /// With `is_renewal`, a certificate that the other conductors would refuse is an error, so that it
 /// does not replace one that works.
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "has a thread of its own")
+)]
 fn read(
     files: &TlsFiles,
     is_renewal: bool,

@@ -22,14 +22,12 @@ const PAUSE: Duration = Duration::from_millis(5);
 const MIGRATION_FACTOR: u64 = 4;
 
 /// Runs until Raft or the store stops. It uses Raft only to reach the state machine.
-/// `unreserved_bytes` returns the free space that the next start needs.
 pub(crate) async fn run(
     raft: Raft,
     store: Store,
     log: LogStore,
     usage: Arc<Usage>,
     health: Arc<Health>,
-    unreserved_bytes: impl Fn() -> Option<u64>,
 ) -> Option<()> {
     let maintain = async {
         loop {
@@ -38,7 +36,7 @@ pub(crate) async fn run(
                 .await
                 .ok()?;
             if !has_more {
-                let floor_bytes = unreserved_bytes()? + FREE_BYTES_MIN;
+                let floor_bytes = store.disk_use().unreserved_bytes + FREE_BYTES_MIN;
                 health.update_storage(|storage| storage.floor_bytes = floor_bytes);
             }
             sleep(if has_more { PAUSE } else { CHECK_EVERY }).await;
@@ -48,15 +46,11 @@ pub(crate) async fn run(
     tokio::select! {
         biased;
         stopped = maintain => stopped,
-        stopped = migrate(&raft, &store, &unreserved_bytes) => stopped,
+        stopped = migrate(&raft, &store) => stopped,
     }
 }
 
-async fn migrate(
-    raft: &Raft,
-    store: &Store,
-    unreserved_bytes: impl Fn() -> Option<u64>,
-) -> Option<()> {
+async fn migrate(raft: &Raft, store: &Store) -> Option<()> {
     let mut has_warned = false;
     loop {
         sleep(CHECK_EVERY).await;
@@ -66,8 +60,8 @@ async fn migrate(
         if bytes == 0 {
             continue;
         }
-        let needed_bytes = MIGRATION_FACTOR * bytes + unreserved_bytes()?;
-        if store.values().device.available_bytes() >= needed_bytes {
+        let needed_bytes = MIGRATION_FACTOR * bytes + store.disk_use().unreserved_bytes;
+        if store.free_bytes() >= needed_bytes {
             let step = || raft.with_state_machine(|machine| Box::pin(machine.migrate_some()));
             while step().await.ok()?.ok()? {
                 sleep(PAUSE).await;

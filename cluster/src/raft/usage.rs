@@ -12,6 +12,24 @@ const RECORD_OVERHEAD: usize = 128;
 /// disk, while they are only about a sixth of what a usual node counts.
 const OFFLOADED_DIVISOR: usize = 64;
 
+/// What records count towards the quota, and what they take on disk.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct RecordSize {
+    pub(crate) quota_bytes: u64,
+    pub(crate) disk_bytes: u64,
+}
+
+impl RecordSize {
+    pub(crate) fn of(record: &Stored) -> Self {
+        let (resident, offloaded) = split(record);
+        let resident = encoded_len(&resident) + RECORD_OVERHEAD;
+        Self {
+            quota_bytes: (resident + offloaded / OFFLOADED_DIVISOR) as u64,
+            disk_bytes: (resident + offloaded) as u64,
+        }
+    }
+}
+
 /// The size of each record.
 #[derive(Default)]
 pub(super) struct RecordSizes {
@@ -30,9 +48,7 @@ impl RecordSizes {
         let (old, new) = match record {
             None | Some(Stored::Reply(_)) => (self.sizes.remove(&key), 0),
             Some(record) => {
-                let (resident, offloaded) = split(record);
-                let new = encoded_len(&resident) + RECORD_OVERHEAD + offloaded / OFFLOADED_DIVISOR;
-                let new = u32::try_from(new).unwrap_or(u32::MAX);
+                let new = u32::try_from(RecordSize::of(record).quota_bytes).unwrap_or(u32::MAX);
                 (self.sizes.insert(key, new), new as usize)
             }
         };

@@ -54,14 +54,14 @@ fn a_compaction_keeps_the_writes_between_its_steps() {
             );
         }
     }
-    let (before, mut steps) = (engine.gauge()(), 0);
+    let (before, mut steps) = (engine.disk_use().bytes, 0);
     while engine.maintain(100_000).unwrap() {
         steps += 1;
         let changes = (steps..3100).step_by(7).map(|key| (key, key % 3 * steps));
         write(&mut engine, &mut expected, changes);
         assert!(after_a_kill(&store) == expected, "step {steps}");
     }
-    let after = engine.gauge()();
+    let after = engine.disk_use().bytes;
     assert!(
         steps > 4 && after < before / 4,
         "{steps} steps, from {before} to {after} bytes"

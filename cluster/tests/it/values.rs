@@ -570,6 +570,73 @@ async fn only_full_disks_of_a_majority_refuse_new_data() {
     founders.stop_all().await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_project_leaves_a_part_of_the_quota_and_of_the_disk_to_the_others() {
+    use baton_model::port::cluster::Proposer as _;
+    let disk = MemDisk::default();
+    let options = Options {
+        quota_bytes: 1 << 20,
+        ..alone(Storage::Memory(disk.clone()))
+    };
+    let cluster = start(options, 1).await.unwrap();
+    for number in 1..=4 {
+        create(&cluster, number, number).await;
+        edit(&cluster, number, NodeEdit::Lessee(Some("green".into()))).await;
+    }
+    // The floor and the reserve for operators take 128 MiB.
+    disk.set_available_bytes((128 << 20) + 40_000);
+    sleep(IDLE).await;
+    let refusal = cluster.check_share("green", None).unwrap_err();
+    assert!(format!("{refusal:?}").contains("share of the disk space"));
+    cluster.check_share("red", None).unwrap();
+    disk.set_available_bytes(u64::MAX);
+    sleep(IDLE).await;
+
+    let mut numbers = 100..;
+    let mut fill = async |project: &str| {
+        for (count, number) in numbers.by_ref().enumerate() {
+            let mut runbook = Object::new(Kind::Runbook, id(number).0, WallMs(1));
+            let body = format!(r#"{{"owner":"{project}","extra":{{"a":"{:10300}"}}}}"#, "");
+            runbook.body = Json::parse(&body).unwrap().into();
+            let command = Command::Object(ObjectCommand::Create(runbook.into()));
+            if cluster.check_share(project, Some(&command)).is_err() {
+                return count;
+            }
+            commit(&cluster, command).await;
+        }
+        unreachable!()
+    };
+    // Each runbook takes a hundredth of the quota.
+    let counts = [fill("red").await, fill("blue").await, fill("red").await];
+    assert!(matches!(counts, [70..=73, 13..=15, 0]), "{counts:?}");
+    for project in 0..10 {
+        fill(&format!("project-{project}")).await;
+    }
+    create(&cluster, 5, 5).await;
+    let (kind, id) = (Kind::Runbook, id(100).0);
+    let deletion = Command::Object(ObjectCommand::Delete { kind, id });
+    cluster.check_share("red", Some(&deletion)).unwrap();
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_preloaded_field_is_not_read_again_while_it_is_held() {
+    let disk = MemDisk::default();
+    let storage = Storage::Memory(disk.clone());
+    let cluster = open(&storage, "").await.unwrap();
+    create(&cluster, 1, 1).await;
+    cluster.shutdown().await;
+    let cluster = open(&storage, "").await.unwrap();
+    let held = info(&cluster, 1).preload().unwrap().await;
+    let reads = disk.value_reads();
+    assert_drive(&cluster, 1, 1);
+    assert_eq!(disk.value_reads(), reads);
+    drop(held);
+    assert_drive(&cluster, 1, 1);
+    assert_eq!(disk.value_reads(), reads + 1);
+    cluster.shutdown().await;
+}
+
 /// Returns a backup of feature level 1.
 fn old_backup(nodes: u64) -> Vec<u8> {
     let node = |number| encode_stored(&Stored::Node(record(number, number).into())).unwrap();

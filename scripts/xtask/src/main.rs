@@ -2,6 +2,11 @@
 //!
 //! `tidy` checks rules that the compiler and clippy do not cover. `docs` writes the files that are
 //! generated from code.
+
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "is no part of a conductor")
+)]
 #![expect(clippy::print_stdout, reason = "the findings are the output")]
 
 #[cfg(test)]

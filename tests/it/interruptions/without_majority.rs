@@ -3,6 +3,7 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 use super::{ENDLESS, Node};
+use crate::faults::{SMALL_MIB, SmallDisk};
 use crate::support::{BATON, Dev, Running, eventually, exchange, get};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -259,5 +260,60 @@ fn neither_a_silent_child_nor_a_refused_login_keeps_a_machine_on() {
     dev.signal(2, Signal::CONT);
     dev.signal(3, Signal::CONT);
     await_recovery(&dev, 2);
+    dev.stop();
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_conductor_that_cannot_write_switches_machines_off_and_keeps_them_off_when_it_can_again() {
+    let data = tempfile::tempdir().expect("a directory");
+    let disk = SmallDisk::mount(data.path().join("conductor-1/data"), SMALL_MIB);
+    let arguments = ["--sync-interval=1", "--conductors=1"];
+    let mut dev = Dev::start_configured(6, data.path(), &arguments, &[NO_PAUSE]);
+    for node in nodes(&dev) {
+        node.reaches("available");
+    }
+    for node in &nodes(&dev)[..3] {
+        node.switch("power on", "power on");
+    }
+    dev.kill(1);
+    let is_full_in_round = [true, true, false];
+    for (round, is_full) in is_full_in_round.into_iter().enumerate() {
+        if round > 0 {
+            dev.signal_restarted(Signal::KILL);
+            dev.await_restarted_exit();
+        }
+        let cause = if is_full {
+            disk.fill_with_reserve();
+            "No space left"
+        } else {
+            disk.remount("ro");
+            "Read-only file system"
+        };
+        restart(&mut dev, 1);
+        let status = String::from_utf8(dev.baton(1, &["status"]).stdout).expect("text");
+        assert!(
+            status.contains("conductor is read-only") && status.contains(cause),
+            "{status}"
+        );
+        // As the only voter it could elect itself, and would then lose what it acknowledges.
+        assert_eq!(exchange(dev.api(1), "POST", "/v1/chassis", "{}"), None);
+        let backup = dev.baton(1, &["cluster", "backup", "--stale", "/dev/stdout"]);
+        assert!(backup.status.success(), "{backup:?}");
+        assert!(nodes(&dev)[round].is_on());
+        output(off(&dev, NAMES[round]), 0);
+        assert!(!nodes(&dev)[round].is_on());
+
+        let before = edges(&dev, 3);
+        if is_full {
+            disk.make_room();
+        } else {
+            disk.remount("rw");
+        }
+        dev.await_restarted_exit();
+        restart(&mut dev, 1);
+        await_recovery(&dev, round + 1);
+        assert_eq!(edges(&dev, 3), before);
+    }
     dev.stop();
 }

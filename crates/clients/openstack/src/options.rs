@@ -119,6 +119,10 @@ impl ComputeOptions {
     ///
     /// # Errors
     /// One of the files cannot be used.
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs during the start")
+    )]
     pub fn tls(&self) -> Result<ClientConfig, OptionsError> {
         let section = self.login.section;
         let wrong = |option| {

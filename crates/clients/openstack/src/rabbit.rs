@@ -188,6 +188,10 @@ fn queue_arguments(options: &RabbitSection) -> FieldTable {
     table
 }
 
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs during the start")
+)]
 fn tls_of(options: &RabbitSection) -> Result<ClientConfig, CertificateError> {
     let trust = tls::client(options.ssl_ca_file.as_deref(), false)?;
     let Some(certificate) = &options.ssl_cert_file else {

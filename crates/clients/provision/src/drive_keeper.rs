@@ -136,7 +136,7 @@ async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Box<str>> {
     let permit = threads.acquire_owned().await;
-    let done = background::run(move || {
+    let done = background::compute(move || {
         let _permit = permit;
         work()
     });

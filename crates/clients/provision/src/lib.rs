@@ -12,6 +12,7 @@ pub mod boot;
 pub mod conductor;
 pub mod config_drive;
 pub mod drive_keeper;
+mod file_calls;
 mod flight;
 pub mod image;
 mod iso;

@@ -1,5 +1,6 @@
 //! Stores the logs of deploy agents under Ironic's file names: `<node>[_<instance>]_<time>.tar.gz`.
 
+use crate::file_calls;
 use crate::objects::{self, Container, ServiceLogin};
 use baton_config::Config;
 use baton_config::sections::LogsBackend;
@@ -9,13 +10,16 @@ use bytes::Bytes;
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
 /// Maximum number of log archives in the local directory. Each has 0.1 to 5 MiB.
 const FILES_MAX: usize = 1000;
+
+/// The node stays locked during the write. A disk takes the archives of a whole rack in this time.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The storage for logs: a local directory, and optionally an object store.
 pub(crate) struct Logs {
@@ -73,38 +77,40 @@ impl Logs {
                 }
             }
         }
-        self.write(&name, &archive)
-            .map_err(|error| error.to_string())
-    }
-
-    /// Writes one archive to the local directory, and removes the oldest archives beyond
-    /// `FILES_MAX`.
-    fn write(&self, name: &str, archive: &[u8]) -> io::Result<PathBuf> {
-        fs::create_dir_all(&self.path)?;
-        let path = self.path.join(name);
-        // Only the file's owner can read it, because logs can contain user data.
-        let mut options = fs::OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        options.open(&path)?.write_all(archive)?;
-        self.remove_oldest()?;
-        Ok(path)
-    }
-
-    fn remove_oldest(&self) -> io::Result<()> {
-        let mut files = Vec::new();
-        for entry in fs::read_dir(&self.path)? {
-            let entry = entry?;
-            if entry.file_name().to_string_lossy().ends_with(".tar.gz") {
-                files.push((entry.metadata()?.modified()?, entry.path()));
-            }
+        let directory = self.path.clone();
+        let written = file_calls::AGENT_LOGS.run(move || write(&directory, &name, &archive));
+        match tokio::time::timeout(WRITE_TIMEOUT, written).await {
+            Ok(written) => written.map_err(|error| error.to_string()),
+            Err(_) => Err(format!("{} does not respond", self.path.display())),
         }
-        files.sort();
-        let over = files.len().saturating_sub(FILES_MAX);
-        for (_, path) in files.into_iter().take(over) {
-            fs::remove_file(path)?;
-        }
-        Ok(())
     }
+}
+
+/// Writes one archive, and removes the oldest archives beyond `FILES_MAX`.
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+fn write(directory: &Path, name: &str, archive: &[u8]) -> io::Result<PathBuf> {
+    fs::create_dir_all(directory)?;
+    let path = directory.join(name);
+    // Only the file's owner can read it, because logs can contain user data.
+    let mut options = fs::OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    options.open(&path)?.write_all(archive)?;
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().ends_with(".tar.gz") {
+            files.push((entry.metadata()?.modified()?, entry.path()));
+        }
+    }
+    files.sort();
+    let over = files.len().saturating_sub(FILES_MAX);
+    for (_, oldest) in files.into_iter().take(over) {
+        fs::remove_file(oldest)?;
+    }
+    Ok(path)
 }
 
 #[cfg(test)]

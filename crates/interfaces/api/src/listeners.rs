@@ -213,7 +213,8 @@ where
             // disconnects.
             let task = tokio::spawn(async move {
                 let response = pending.await;
-                log.after(line, &response);
+                let written = log.after(line, &response);
+                written.await;
                 response
             });
             match task.await {
@@ -307,12 +308,21 @@ impl Listeners {
             let stop = watch::Sender::new(false);
             let audit = match &config.log.audit_file {
                 Some(path) => {
-                    let log =
-                        AuditLog::open(path, config.log.audit_reads, Arc::clone(&ports.env.clock));
-                    let path = path.clone();
-                    Some(Arc::new(
-                        log.map_err(|source| ListenError::Audit { path, source })?,
-                    ))
+                    let clock = Arc::clone(&ports.env.clock);
+                    match AuditLog::open(path, config.log.audit_reads, clock).await {
+                        Ok(log) => Some(Arc::new(log)),
+                        // The emergency power-off must work, and it is in the ordinary log too.
+                        Err(error) if ports.cluster.report().write_error.is_some() => {
+                            tracing::error!(%error, "this read-only conductor has no audit log");
+                            None
+                        }
+                        Err(source) => {
+                            return Err(ListenError::Audit {
+                                path: path.clone(),
+                                source,
+                            });
+                        }
+                    }
                 }
                 None => None,
             };

@@ -1,6 +1,11 @@
 //! The commands that send requests to the admin endpoint of a running conductor. The `baton`
 //! program combines them with the commands that run a conductor.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "is no part of a conductor")
+)]
+
 mod args;
 mod baseline;
 mod batch;

@@ -5,6 +5,11 @@
 //! the `baton dev` process. A conductor that dies is not restarted automatically: `baton dev`
 //! prints the command with which the user can restart it.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "is no part of a conductor")
+)]
+
 mod api;
 mod compat;
 mod conductors;

@@ -3,6 +3,11 @@
 //! Every step first looks at what is there. So a second run keeps keys, passwords and the
 //! operator's edits, and completes a run that was interrupted.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "is no part of a conductor")
+)]
+
 mod backup;
 mod configuration;
 mod credentials;

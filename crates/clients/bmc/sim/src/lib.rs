@@ -17,6 +17,11 @@
 //! The simulator uses the production codecs. To catch bugs that baton's client and the simulator
 //! could share, the tests also use the third-party clients `ipmitool`, freeipmi and `sushy`.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "is no part of a conductor")
+)]
+
 pub mod account;
 pub mod activity;
 pub mod bmc;

@@ -5,6 +5,11 @@
 //! if available), or is an image that the operator made for Ironic. Such an image can also be on a
 //! web server.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs during the start")
+)]
+
 use super::BootFile;
 use super::fat::{self, Entry};
 use baton_config::Config;

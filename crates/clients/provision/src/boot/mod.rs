@@ -241,8 +241,8 @@ impl BootPreparer {
         };
         let mut file = self.file(kernel).await?.reader(0);
         let mut head = [0; 1024];
-        let read = tokio::task::spawn_blocking(move || file.read_exact(&mut head).map(|()| head));
-        let head = read.await.ok().and_then(Result::ok).unwrap_or(head);
+        let read = crate::file_calls::IMAGES.run(move || file.read_exact(&mut head).map(|()| head));
+        let head = read.await.unwrap_or(head);
         let has = |at: usize, magic| head.get(at..).is_some_and(|rest| rest.starts_with(magic));
         match KERNELS.into_iter().find(|(_, at, magic)| has(*at, magic)) {
             Some((kernel, ..)) if kernel != machine => Err(BootError::Architecture {

@@ -41,6 +41,10 @@ pub(super) async fn maintain(inner: Weak<Inner>, directory: PathBuf) {
     }
 }
 
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
 fn update(inner: &Inner, directory: &Path, known: Option<Written>) -> io::Result<Written> {
     let mut written = known.map_or_else(|| list(directory), Ok)?;
     let (state, is_open) = (inner.records.state.copy(), inner.records.boots_unknown());
@@ -66,6 +70,10 @@ fn update(inner: &Inner, directory: &Path, known: Option<Written>) -> io::Result
 }
 
 /// Returns the addresses for which an earlier process has written a file.
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
 fn list(directory: &Path) -> io::Result<Written> {
     let mut found = Written::from([(ANY.to_owned(), None)]);
     for entry in fs::read_dir(directory)? {

@@ -5,6 +5,7 @@
 
 use super::{Image, Images};
 use crate::background;
+use crate::file_calls;
 use crate::signing::digest_of;
 use crate::store::{Coding, Draft, Label};
 use baton_model::ids::ConductorId;
@@ -17,7 +18,7 @@ use sha2::Sha256;
 use std::io::{self, Read, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::spawn_blocking;
+use tokio::sync::mpsc;
 
 /// The size of one response. Only one is on its way at a time, so on a link of 1 Gbit/s it delays
 /// Raft's heartbeats by at most 8 ms.
@@ -79,26 +80,40 @@ impl Images {
         let label = label.ok_or_else(lost)?;
         let _slot = self.download_slots.acquire().await;
         let store = Arc::clone(&self.store);
-        let mut draft = flatten(spawn_blocking(move || store.draft()).await)?;
-        let mut offset = 0;
-        // The store limits the size of a draft.
-        loop {
-            let key = key.into();
-            let piece = match peers
-                .request(from, FileRequest::Read { key, offset })
-                .await?
-            {
-                FileResponse::Bytes(piece) if piece.is_empty() => break,
-                FileResponse::Bytes(piece) => piece,
-                FileResponse::Failed(reason) => return Err(reason.into()),
-                _ => return Err(lost()),
-            };
-            offset += piece.len() as u64;
-            let write = move || draft.write_all(&piece).map(|()| draft);
-            draft = flatten(spawn_blocking(write).await)?;
-        }
-        let keep = move || verify(&draft, &label).and_then(|()| draft.keep(label));
-        flatten(background::run(keep).await).map(Image::new)
+        let (sender, mut pieces) = mpsc::channel::<Vec<u8>>(1);
+        // The draft stays on one thread, because even dropping it is a file call. The store limits
+        // its size. An empty piece is the last one.
+        let write = background::run(move || {
+            let mut draft = store.draft()?;
+            loop {
+                match pieces.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)? {
+                    piece if piece.is_empty() => break,
+                    piece => draft.write_all(&piece)?,
+                }
+            }
+            verify(&draft, &label).and_then(|()| draft.keep(label))
+        });
+        let read = async {
+            let mut offset = 0;
+            loop {
+                let key = key.into();
+                let piece = match peers
+                    .request(from, FileRequest::Read { key, offset })
+                    .await?
+                {
+                    FileResponse::Bytes(piece) => piece,
+                    FileResponse::Failed(reason) => return Err(reason.into()),
+                    _ => return Err(lost()),
+                };
+                let is_last = piece.is_empty();
+                offset += piece.len() as u64;
+                if sender.send(piece).await.is_err() || is_last {
+                    return Ok(());
+                }
+            }
+        };
+        let write = async { write.await.flatten().map_err(|error| error.to_string()) };
+        Ok(Image::new(tokio::try_join!(read, write)?.1))
     }
 
     /// Responds to [`FileRequest::Name`].
@@ -116,17 +131,14 @@ impl Images {
                 .read_to_end(&mut piece)
                 .map(|_| piece)
         };
-        flatten(spawn_blocking(read).await)
+        file_calls::IMAGES
+            .run(read)
+            .await
+            .map_err(|error| error.to_string())
     }
 }
 
 const MISSING: &str = "the image has left the store of the other conductor";
-
-/// Combines the error of a thread with that of its work.
-fn flatten<T>(done: Result<io::Result<T>, impl ToString>) -> Result<T, String> {
-    let done = done.map_err(|error| error.to_string())?;
-    done.map_err(|error| error.to_string())
-}
 
 /// Compares the content of a copy with the size and the SHA-256 of the original.
 fn verify(draft: &Draft, label: &Label) -> io::Result<()> {

@@ -1,6 +1,11 @@
 //! Opens images in the conductor's file system. Only files whose real path is below an allowed path
 //! are accepted.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+
 use crate::store::is_store_file;
 use rustix::fs::{Mode, OFlags};
 use std::fs::{self, File};

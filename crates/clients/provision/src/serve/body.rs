@@ -1,12 +1,12 @@
 //! [`Served`]: a response body that is streamed from a reader and reports its progress.
 
+use crate::file_calls;
+use baton_model::port::BoxFuture;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
-use std::future::Future as _;
 use std::io::{self, Read};
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use tokio::task::JoinHandle;
 
 /// Size of one read. Each connection holds one such buffer.
 const PIECE_BYTES: usize = 256 << 10;
@@ -27,7 +27,7 @@ pub struct Served {
 enum State {
     Idle(Source),
     /// A read is in progress on a blocking thread.
-    Reading(JoinHandle<(Source, io::Result<Bytes>)>),
+    Reading(BoxFuture<'static, io::Result<(Source, Bytes)>>),
     Over,
 }
 
@@ -77,22 +77,19 @@ impl Body for Served {
                 State::Idle(mut source) => {
                     let left = usize::try_from(self.left).unwrap_or(usize::MAX);
                     let wanted = PIECE_BYTES.min(left);
-                    self.state = State::Reading(tokio::task::spawn_blocking(move || {
+                    self.state = State::Reading(Box::pin(file_calls::IMAGES.run(move || {
                         let mut piece = vec![0; wanted];
-                        let read = source.read(&mut piece).map(|count| {
-                            piece.truncate(count);
-                            piece.into()
-                        });
-                        (source, read)
-                    }));
+                        let count = source.read(&mut piece)?;
+                        piece.truncate(count);
+                        Ok((source, piece.into()))
+                    })));
                 }
                 State::Reading(mut reading) => {
-                    let Poll::Ready(read) = Pin::new(&mut reading).poll(cx) else {
+                    let Poll::Ready(read) = reading.as_mut().poll(cx) else {
                         self.state = State::Reading(reading);
                         return Poll::Pending;
                     };
-                    let (source, piece) = read.map_err(io::Error::other)?;
-                    let piece = piece?;
+                    let (source, piece) = read?;
                     if piece.is_empty() {
                         return Poll::Ready(Some(Err(io::ErrorKind::UnexpectedEof.into())));
                     }

@@ -2,9 +2,11 @@
 //! machines, so its URL contains no access key.
 
 use super::Served;
+use crate::file_calls;
 use baton_config::sections::PxeSection;
 use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response};
+use std::fs::File;
 use std::io;
 use std::path::PathBuf;
 
@@ -37,10 +39,15 @@ impl HttpLoader {
         opened.ok()
     }
 
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+    )]
     async fn open(&self) -> io::Result<Response<Served>> {
-        let file = tokio::fs::File::open(&self.file).await?;
-        let bytes = file.metadata().await?.len();
-        let mut response = Response::new(Served::new(Box::new(file.into_std().await), bytes));
+        let path = self.file.clone();
+        let open = move || File::open(path).and_then(|file| Ok((file.metadata()?.len(), file)));
+        let (bytes, file) = file_calls::IMAGES.run(open).await?;
+        let mut response = Response::new(Served::new(Box::new(file), bytes));
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/efi"));
         headers.insert(CONTENT_LENGTH, bytes.into());

@@ -13,6 +13,11 @@
 //! The directory can be on a mount that hangs. So lookups, which run on the threads of Raft and
 //! HTTP, make no system call, and wait for none.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+
 mod draft;
 mod label;
 mod reader;
@@ -28,7 +33,7 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak, mpsc};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// The extension of files that are being written.
@@ -38,6 +43,9 @@ const LOCK: &str = "lock";
 
 /// The records would have to grow by 200 MiB/s to use up the reserve in this time.
 const CLEAN_UP_EVERY: Duration = Duration::from_secs(10);
+
+/// How long a start waits for the directory. A local disk needs milliseconds.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The location and limits of the store.
 #[derive(Clone, Debug)]
@@ -74,7 +82,8 @@ pub struct Store {
     files: Mutex<Files>,
     /// Held while the directory is changed. It has the time of the last clean-up.
     directory: Mutex<u64>,
-    _lock: File,
+    /// The lock file once the directory has been read, or why that has failed.
+    opened: OnceLock<Result<File, String>>,
 }
 
 #[derive(Default)]
@@ -115,11 +124,36 @@ impl Stored {
 }
 
 impl Store {
-    /// Opens the directory, creating it if necessary.
+    /// Opens the directory, creating it if necessary. If its mount hangs, the store is empty until
+    /// the mount responds, and new files wait for that.
     ///
     /// # Errors
     /// The directory cannot be used, or another process has locked it.
     pub fn open(options: StoreOptions, clock: Arc<dyn Clock>) -> io::Result<Arc<Self>> {
+        let store = Arc::new(Self {
+            options,
+            directory: Mutex::new(clock.wall().0),
+            clock,
+            files: Mutex::default(),
+            opened: OnceLock::new(),
+        });
+        let (loading, (done, loaded)) = (Arc::clone(&store), mpsc::channel());
+        std::thread::Builder::new().spawn(move || {
+            let load = || loading.load().map_err(|error| error.to_string());
+            let error = loading.opened.get_or_init(load).as_ref().err().cloned();
+            // The lock must end when the caller drops the store.
+            drop(loading);
+            drop(done.send(error));
+        })?;
+        match loaded.recv_timeout(OPEN_TIMEOUT) {
+            Ok(Some(error)) => Err(io::Error::other(error)),
+            Ok(None) | Err(_) => Ok(store),
+        }
+    }
+
+    /// Reads the directory, and returns its lock file.
+    fn load(&self) -> io::Result<File> {
+        let options = &self.options;
         fs::create_dir_all(&options.path)?;
         let lock = File::create(options.path.join(LOCK))?;
         lock.try_lock().map_err(|error| {
@@ -155,13 +189,8 @@ impl Store {
             });
         }
         files.evicted.drain(..).for_each(|old| remove(&old.path));
-        Ok(Arc::new(Self {
-            options,
-            directory: Mutex::new(clock.wall().0),
-            clock,
-            files: Mutex::new(files),
-            _lock: lock,
-        }))
+        *self.lock() = files;
+        Ok(lock)
     }
 
     /// Returns the file with this key and marks it as recently used.
@@ -173,6 +202,9 @@ impl Store {
 
     /// Starts a new file, after evicting expired ones.
     pub(crate) fn draft(self: &Arc<Self>) -> io::Result<Draft> {
+        if let Err(error) = self.opened.wait() {
+            return Err(io::Error::other(error.clone()));
+        }
         self.clean_up();
         Draft::begin(Arc::clone(self))
     }

@@ -5,7 +5,7 @@
 
 mod value;
 
-pub use value::{Large, StoredText};
+pub use value::{Large, Preloading, StoredText};
 
 use crate::command::Command;
 use crate::host_interface::is_host_interface;

@@ -5,13 +5,20 @@ use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 use std::fmt;
+use std::pin::Pin;
 use std::sync::Arc;
+
+/// The future of [`StoredText::preload`].
+pub type Preloading = Pin<Box<dyn Future<Output = Option<Arc<str>>> + Send>>;
 
 /// A text on disk.
 pub trait StoredText: Send + Sync {
     /// Reads the text. If it is damaged, this waits for a few seconds while the store gets a copy
     /// from another conductor. `None` if there is none.
     fn read(&self) -> Option<String>;
+
+    /// Like [`Self::read`], but on another thread. While the result is held, `read` does not block.
+    fn preload(self: Arc<Self>) -> Preloading;
 
     /// Returns its length in bytes.
     fn size(&self) -> usize;
@@ -60,6 +67,12 @@ impl Large {
             Some(text) => text.read().map(Json::from_stored),
             None => Some(self.summary.clone()),
         }
+    }
+
+    /// See [`StoredText::preload`]. `None` if the whole object is in memory.
+    #[must_use]
+    pub fn preload(&self) -> Option<Preloading> {
+        Some(Arc::clone(self.text.as_deref()?).preload())
     }
 
     /// What is in memory: the whole object, or at least [`super::summary`]. Conductors differ in

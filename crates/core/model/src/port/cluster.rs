@@ -9,6 +9,7 @@ use crate::command::{Command, Reply, Session};
 use crate::ids::NodeId;
 use crate::ids::{ConductorId, Incarnation, LogIndex};
 use crate::large::Content;
+use crate::node::edit::Refused;
 use crate::notification::Notification;
 use crate::state::Change;
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,14 @@ pub trait Proposer: Send + Sync {
     /// Waits until everything that was committed before the call is applied here (a linearizable
     /// read barrier).
     fn barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>>;
+
+    /// Checks that `project` has room for `command`, or without one, for work that adds data.
+    ///
+    /// # Errors
+    /// 507 if data would be added, and the project has used its share of the quota or the disks.
+    fn check_share(&self, _project: &str, _command: Option<&Command>) -> Result<(), Refused> {
+        Ok(())
+    }
 }
 
 /// Is told, in log order, which records each applied Raft log entry has changed. Implementations
@@ -152,10 +161,16 @@ pub struct StorageHealth {
 }
 
 impl StorageHealth {
-    /// Whether the free space is below the floor.
+    /// Returns the free space above the floor.
+    #[must_use]
+    pub const fn room_bytes(&self) -> u64 {
+        self.free_bytes.saturating_sub(self.floor_bytes)
+    }
+
+    /// Whether the free space has fallen to the floor.
     #[must_use]
     pub const fn is_disk_full(&self) -> bool {
-        self.free_bytes < self.floor_bytes
+        self.room_bytes() == 0
     }
 }
 
@@ -235,6 +250,8 @@ pub struct ClusterReport {
     /// The free disk space that its next start needs, beyond what it has reserved.
     #[serde(skip)]
     pub unreserved_bytes: u64,
+    /// Why this member is read-only, and so takes no part in the cluster.
+    pub write_error: Option<Box<str>>,
     /// A conductor of another cluster that treats this conductor as a member of that cluster.
     pub intruder: Option<Intruder>,
     /// The number of sessions that this process has lost.

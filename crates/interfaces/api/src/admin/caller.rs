@@ -217,13 +217,13 @@ impl Caller {
     }
 
     /// Writes the result of a power-off without a majority to the audit log.
-    pub(super) fn audit_local_off(&self, node: NodeId, status: StatusCode) {
+    pub(super) async fn audit_local_off(&self, node: NodeId, status: StatusCode) {
         let mut line = AuditLog::line(self.peer, &Method::POST, "/admin/v1/bulk/emergency-off");
         line.insert("node".to_owned(), node.to_string().into());
-        self.audit(line, &Value::Null, status.into_response());
+        self.audit(line, &Value::Null, status.into_response()).await;
     }
 
-    fn audit(
+    async fn audit(
         &self,
         line: Map<String, Value>,
         body: &Value,
@@ -235,7 +235,8 @@ impl Caller {
             identity: self.identity.clone(),
             body: body.unwrap_or_default(),
         });
-        log.after(line, &response);
+        let written = log.after(line, &response);
+        written.await;
     }
 
     async fn serve(
@@ -282,7 +283,8 @@ impl Caller {
             path.replace("{node}", &ident).replace("{port}", &ident)
         );
         let response = (status, [(request_id::HEADER, id)]).into_response();
-        self.audit(AuditLog::line(self.peer, &method, &path), &body, response);
+        self.audit(AuditLog::line(self.peer, &method, &path), &body, response)
+            .await;
         result
     }
 

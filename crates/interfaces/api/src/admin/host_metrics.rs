@@ -1,5 +1,10 @@
 //! Metrics for the conductor's host: certificate expiry, free disk space, memory and open files.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+
 use super::scrape::on_scrape;
 use baton_config::Config;
 use baton_config::resources;

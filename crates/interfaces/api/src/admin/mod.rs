@@ -375,7 +375,10 @@ impl AdminApi {
 async fn metrics(State(admin): AdminState) -> Response {
     let (mut text, mut of_cluster) = (String::new(), Registry::default());
     cluster_metrics::register(&mut of_cluster, &admin).await;
-    // The sensor metrics grow with the fleet.
+    // The sensor metrics grow with the fleet, and the host's metrics read files. If such a read
+    // hangs, further scrapes wait without a thread.
+    static SCRAPE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+    let _scrape = SCRAPE.lock().await;
     let written = blocking(|| {
         let registry = admin.registry.lock();
         encode_registry(&mut text, &registry.unwrap_or_else(PoisonError::into_inner))?;

@@ -30,6 +30,7 @@ use baton_model::ids::NodeId;
 use baton_model::machine::{self, BmcCommand, CallResponse, PowerAction};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::Rewiring;
+use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::Proposer;
 use baton_model::port::compute::Notifier;
@@ -52,6 +53,9 @@ use uuid::Uuid;
 /// another change succeeded, so this many conflicts in a row indicate a client that changes one
 /// record incessantly.
 const ATTEMPTS_MAX: u32 = 16;
+
+/// Provision requests up to this size do not count as adding data, as at the quota.
+const SMALL_ARGUMENTS_BYTES_MAX: usize = 16 << 10;
 
 /// Maximum of lists that are built at a time. A long one takes a thread and up to 32 MiB.
 const LISTS_MAX: usize = 8;
@@ -190,7 +194,7 @@ impl Cluster {
     /// node's lock. `what` names the resource in the error if all attempts fail.
     pub(crate) async fn change<F>(
         &self,
-        user: Option<&str>,
+        call: Option<&Call>,
         what: String,
         decide: F,
     ) -> Result<(), ApiError>
@@ -213,6 +217,10 @@ impl Cluster {
                 self.locks.until_free(&change.nodes, deadline).await?;
                 continue;
             }
+            if let Some(project) = call.and_then(|call| call.access.tenant()) {
+                self.proposer.check_share(project, Some(&change.command))?;
+            }
+            let user = call.and_then(|call| call.user.as_deref());
             let command = attribution::command(&self.state, user, change.command);
             let reply = if self.is_dry_run {
                 apply::dry_run(self.copy(), self.env.clock.wall(), command)
@@ -243,11 +251,11 @@ impl Cluster {
     /// Proposes a fixed change, one that was not computed from the current state.
     pub(crate) async fn propose(
         &self,
-        user: Option<&str>,
+        call: Option<&Call>,
         what: String,
         change: &Change,
     ) -> Result<(), ApiError> {
-        self.change(user, what, || Ok(Some(change.clone()))).await
+        self.change(call, what, || Ok(Some(change.clone()))).await
     }
 
     /// Edits the node that the first segment of the path names. `decide` computes the edits from
@@ -257,7 +265,7 @@ impl Cluster {
         F: Fn(&NodeRecord) -> Result<Vec<NodeEdit>, ApiError> + Send + Sync,
     {
         let id = self.node(call).await?.id;
-        self.change(call.user.as_deref(), format!("node {id}"), || {
+        self.change(Some(call), format!("node {id}"), || {
             let node = self.state().node(id).cloned();
             let node = node.ok_or_else(|| Refused::no_such_node(id))?;
             self.check_guard(call, &node)?;
@@ -359,6 +367,12 @@ impl Cluster {
         request: NodeRequest,
     ) -> Result<NodeResponse, ApiError> {
         self.check(node, &request)?;
+        if let Some(project) = call.access.tenant()
+            && let NodeRequest::Provision { verb, arguments } = &request
+            && (*verb == Verb::Inspect || arguments.len() > SMALL_ARGUMENTS_BYTES_MAX)
+        {
+            self.proposer.check_share(project, None)?;
+        }
         if self.is_dry_run {
             return Ok(NodeResponse::Accepted);
         }

@@ -7,13 +7,11 @@ use rustls::ServerConfig;
 use rustls::version::{TLS12, TLS13};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
 /// The certificate of a listener.
 #[derive(Debug)]
 pub struct Certificate {
-    chain: PathBuf,
     config: Reloading<Arc<ServerConfig>>,
 }
 
@@ -33,19 +31,8 @@ impl Certificate {
         minimum: TlsMinimum,
     ) -> Result<Self, CertificateError> {
         let files = vec![chain.clone(), key.clone()];
-        Ok(Self {
-            chain: chain.clone(),
-            config: Reloading::new(files, Instant::now().into_std(), move || {
-                read(&chain, &key, minimum)
-            })?,
-        })
-    }
-
-    /// Returns an acceptor with the current certificate. If renewed files are unusable, the
-    /// previous certificate stays in use.
-    pub(crate) fn acceptor(&self) -> TlsAcceptor {
-        let file = self.chain.display();
-        let report = |reload: Result<(), CertificateError>| match reload {
+        let file = chain.display().to_string();
+        let report = move |reload: Result<(), CertificateError>| match reload {
             Ok(()) => tracing::info!(%file, "loaded a renewed certificate"),
             Err(error) => tracing::warn!(
                 %file,
@@ -53,10 +40,21 @@ impl Certificate {
                 "could not load the renewed certificate; still using the old one"
             ),
         };
-        TlsAcceptor::from(self.config.current(Instant::now().into_std(), report))
+        let config = Reloading::new(files, move || read(&chain, &key, minimum), report)?;
+        Ok(Self { config })
+    }
+
+    /// Returns an acceptor with the current certificate. If renewed files are unusable, the
+    /// previous certificate stays in use.
+    pub(crate) fn acceptor(&self) -> TlsAcceptor {
+        TlsAcceptor::from(self.config.current())
     }
 }
 
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "has a thread of its own")
+)]
 fn read(
     chain: &Path,
     key: &Path,

@@ -62,7 +62,7 @@ pub(crate) async fn delete<T: Editable>(
     let item = item(cluster, call, resource).await?;
     let what = format!("{} {}", resource.word, item.ident());
     cluster
-        .propose(call.user.as_deref(), what, &item.delete(cluster, call))
+        .propose(Some(call), what, &item.delete(cluster, call))
         .await?;
     Ok(Reply::done(None))
 }
@@ -99,7 +99,7 @@ pub(crate) async fn insert<T: Editable>(
         return Ok(None);
     }
     let what = format!("{} {ident}", resource.word);
-    cluster.propose(call.user.as_deref(), what, &change).await?;
+    cluster.propose(Some(call), what, &change).await?;
     Ok(Some(ident))
 }
 
@@ -202,20 +202,16 @@ pub(crate) async fn apply_patch<T: Editable>(
     }
     let ident = item(cluster, call, resource).await?.ident();
     cluster
-        .change(
-            call.user.as_deref(),
-            format!("{} {ident}", resource.word),
-            || {
-                let old = find(cluster, call, resource, &ident)?;
-                let draft = patched(cluster, call, resource, &old, &patch)?;
-                let mut change = old.replace(cluster, call, draft)?;
-                if let Some(change) = &mut change {
-                    check_nodes(cluster, call, resource, change)?;
-                    authorize(cluster, call, change)?;
-                }
-                Ok(change)
-            },
-        )
+        .change(Some(call), format!("{} {ident}", resource.word), || {
+            let old = find(cluster, call, resource, &ident)?;
+            let draft = patched(cluster, call, resource, &old, &patch)?;
+            let mut change = old.replace(cluster, call, draft)?;
+            if let Some(change) = &mut change {
+                check_nodes(cluster, call, resource, change)?;
+                authorize(cluster, call, change)?;
+            }
+            Ok(change)
+        })
         .await?;
     let new = find(cluster, call, resource, &ident)?;
     new.publish(cluster, call, &patch).await?;

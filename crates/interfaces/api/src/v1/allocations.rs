@@ -158,27 +158,23 @@ pub(crate) async fn create(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let criteria = allocation::AllocationCriteria::of(&draft.body);
     let object = draft.finish();
     cluster
-        .change(
-            call.user.as_deref(),
-            format!("allocation {}", object.id),
-            || {
-                // The search is repeated if other allocations took all of the found nodes.
-                let (choices, failure) = match backfill {
-                    Some(_) => (Vec::new(), Box::from("")),
-                    None => search(&cluster, &call, &object, &criteria),
-                };
-                let allocate = Allocate {
-                    object: object.clone(),
-                    choices,
-                    backfill,
-                    failure,
-                };
-                Ok(Some(Change {
-                    nodes: Vec::new(),
-                    command: Command::Object(ObjectCommand::Allocate(Box::new(allocate))),
-                }))
-            },
-        )
+        .change(Some(&call), format!("allocation {}", object.id), || {
+            // The search is repeated if other allocations took all of the found nodes.
+            let (choices, failure) = match backfill {
+                Some(_) => (Vec::new(), Box::from("")),
+                None => search(&cluster, &call, &object, &criteria),
+            };
+            let allocate = Allocate {
+                object: object.clone(),
+                choices,
+                backfill,
+                failure,
+            };
+            Ok(Some(Change {
+                nodes: Vec::new(),
+                command: Command::Object(ObjectCommand::Allocate(Box::new(allocate))),
+            }))
+        })
         .await?;
     let made = if backfill.is_some() {
         let state = cluster.state();
@@ -288,11 +284,7 @@ pub(crate) async fn delete(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let allocation = of_node(&cluster, &call).await?;
     let what = format!("allocation {}", allocation.id);
     cluster
-        .propose(
-            call.user.as_deref(),
-            what,
-            &allocation.delete(&cluster, &call),
-        )
+        .propose(Some(&call), what, &allocation.delete(&cluster, &call))
         .await?;
     Ok(Reply::done(None))
 }

@@ -125,7 +125,7 @@ pub(crate) async fn delete_all(cluster: Handle, call: Call) -> Result<Reply, Api
     for rule in all {
         let what = format!("inspection rule {}", rule.id);
         match cluster
-            .propose(call.user.as_deref(), what, &rule.delete(&cluster, &call))
+            .propose(Some(&call), what, &rule.delete(&cluster, &call))
             .await
         {
             // Somebody else deleted it meanwhile.

@@ -98,7 +98,7 @@ fn traits_of(body: &Map<String, Value>) -> Vec<Box<str>> {
 async fn store(cluster: &Cluster, call: &Call, edit: TraitEdit<'_>) -> Result<Reply, ApiError> {
     let id = item(cluster, call, &RUNBOOKS).await?.ident();
     cluster
-        .change(call.user.as_deref(), format!("runbook {id}"), || {
+        .change(Some(call), format!("runbook {id}"), || {
             let old = find(cluster, call, &RUNBOOKS, &id)?;
             let mut draft = old.draft();
             let mut traits = traits_of(&draft.body);

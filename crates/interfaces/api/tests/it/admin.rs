@@ -170,6 +170,7 @@ impl ClusterStatus for SingleMemberCluster {
             }],
             disk_bytes: Some(4096),
             unreserved_bytes: 0,
+            write_error: None,
             sessions_lost: 0,
             heartbeat_ms: 80,
             intruder: None,

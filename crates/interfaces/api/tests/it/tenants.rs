@@ -640,3 +640,30 @@ async fn switch_info_distinguishes_switches_with_a_placeholder_as_id() {
         assert_eq!(user, is_same.then_some(running.id), "{id} {name:?}");
     }
 }
+
+#[tokio::test]
+async fn the_share_of_a_project_limits_its_members_and_nobody_else() {
+    const FULL: &str = "admin,manager,member,reader@full";
+    let site = Site::new().await;
+    let node = site.machine(1, "owner", "full").await;
+    site.advance(&node, &[Verb::Manage, Verb::Done]);
+    let allocation = json!({"resource_class": "none"});
+    site.post(FULL, "allocations", allocation.clone())
+        .await
+        .expect(507);
+    site.post(RED, "allocations", allocation).await.expect(201);
+    site.post(FULL, "nodes", json!({"driver": "fake-hardware"}))
+        .await
+        .expect(507);
+    site.provision(FULL, &node, json!({"target": "inspect"}))
+        .await
+        .expect(507);
+    for (who, status) in [(FULL, 507), (NOVA, 200), (ADMIN, 200)] {
+        site.set(who, &node.path, "instance_info/a", json!(who))
+            .await
+            .expect(status);
+    }
+    site.provision(FULL, &node, json!({"target": "provide"}))
+        .await
+        .expect(202);
+}

@@ -169,6 +169,13 @@ impl Cluster {
 }
 
 impl Proposer for Cluster {
+    /// The project `full` has no room.
+    fn check_share(&self, project: &str, _: Option<&Command>) -> Result<(), Refused> {
+        (project != "full")
+            .then_some(())
+            .ok_or_else(|| Refused::new(507, "no room"))
+    }
+
     fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>> {
         let injected_error = self.injected_error.lock().expect("not poisoned").clone();
         Box::pin(async move {

@@ -37,6 +37,16 @@ pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Prob
             }),
         }
     };
+    if let Some(error) = &report.write_error {
+        let own = report.members.iter().find(|member| member.id == report.me);
+        let help = "Make room on that disk, or repair it; the conductor then restarts by itself. Until then, use another conductor. If none works, this one can still run `baton power off --emergency --without-majority`.";
+        add(
+            (format!("conductor is read-only: {error}"), help),
+            own.map(|own| &*own.host),
+        );
+        // It knows nothing about the other conductors.
+        return problems;
+    }
     if let Some(intruder) = &report.intruder {
         let what = format!(
             "conductor of another cluster, {}, which treats this conductor as a member: both clusters may control the same machines",
@@ -217,6 +227,7 @@ mod tests {
             members: vec![member(1), second],
             disk_bytes: None,
             unreserved_bytes: 0,
+            write_error: None,
             intruder: None,
             sessions_lost: 0,
             heartbeat_ms: 80,

@@ -8,8 +8,8 @@ use baton_model::state::ClusterState;
 /// it never causes a report. The alert `BatonDiskFills` fires a little earlier.
 const DISK_MARGIN_BYTES: u64 = 1 << 30;
 
-/// As in the alert `BatonQuotaFills`.
-const QUOTA_PERCENT_MAX: u64 = 80;
+/// As in the alert `BatonQuotaFills`. A project that has all records is refused from 72 %.
+const QUOTA_PERCENT_MAX: u64 = 70;
 
 /// A description and the advice for it.
 pub(super) type Finding = (String, &'static str);
@@ -36,9 +36,9 @@ pub(super) fn findings(member: &MemberReport, state: &ClusterState) -> Vec<Findi
 fn disk(storage: &StorageHealth) -> Option<Finding> {
     let floor_mib = storage.floor_bytes >> 20;
     if storage.is_disk_full() {
-        let help = "Make room on the disk of its data directory, or the conductor may not start again. While the other voters are no majority, baton refuses requests that add data.";
+        let help = "Make room on the disk of its data directory, or the conductor may have to give up its nodes. While the other voters are no majority, baton refuses requests that add data.";
         Some((format!("disk full: less than {floor_mib} MiB free"), help))
-    } else if storage.free_bytes - storage.floor_bytes < DISK_MARGIN_BYTES {
+    } else if storage.room_bytes() < DISK_MARGIN_BYTES {
         let help = "Make room on the disk of its data directory, before baton has to refuse requests that add data.";
         Some((
             "disk nearly full: less than 1 GiB left for records".to_owned(),

@@ -93,12 +93,17 @@ pub(super) fn start(
         async move {
             let audit = |status| caller.audit_local_off(node, status);
             let Some(result) = result else {
-                audit(StatusCode::FORBIDDEN);
+                audit(StatusCode::FORBIDDEN).await;
                 return Err(format!("\"{SET_POWER}\" is disallowed by policy").into());
             };
-            let warning = result.await.inspect_err(|_| audit(StatusCode::CONFLICT))?;
-            audit(StatusCode::OK);
-            let warning = warning.map_or_else(String::new, |text| format!(", but {text}"));
+            let result = result.await;
+            audit(
+                result
+                    .as_ref()
+                    .map_or(StatusCode::CONFLICT, |_| StatusCode::OK),
+            )
+            .await;
+            let warning = result?.map_or_else(String::new, |text| format!(", but {text}"));
             runner.report(&format!("off without a majority{warning}"));
             Ok(())
         }

@@ -12,9 +12,10 @@ use axum::http::StatusCode;
 use baton_admin_types::Role;
 use sha2::{Digest as _, Sha256};
 use std::collections::HashMap;
+use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
@@ -51,6 +52,8 @@ pub(crate) struct Users {
     file: PathBuf,
     key: [u64; 4],
     known: Mutex<UserCache>,
+    /// Held during a read of the file, so that a mount that hangs blocks only one thread.
+    reader: Arc<tokio::sync::Mutex<()>>,
     checks: Arc<Semaphore>,
     waiting: Mutex<HashMap<Option<IpAddr>, Arc<Semaphore>>>,
 }
@@ -66,7 +69,7 @@ struct User {
 #[derive(Default)]
 struct UserCache {
     users: HashMap<String, User>,
-    read: Option<(SystemTime, u64)>,
+    read: Option<Stamp>,
     checked_at: Option<Instant>,
     /// For the digest of each pair, whether the password is correct. The cell is empty while the
     /// pair is being checked.
@@ -79,6 +82,7 @@ impl Users {
             file,
             key,
             known: Mutex::default(),
+            reader: Arc::default(),
             checks: Arc::new(Semaphore::new(CHECKS_AT_ONCE)),
             waiting: Mutex::default(),
         }
@@ -93,9 +97,9 @@ impl Users {
         from: Option<IpAddr>,
     ) -> Result<Option<Identity>, ApiError> {
         let pair = self.digest(user, password);
+        self.refresh().await?;
         let (verdict, known) = {
-            let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-            self.refresh(&mut known)?;
+            let mut known = self.known();
             if known.pairs.len() >= PAIRS_MAX {
                 known
                     .pairs
@@ -168,16 +172,24 @@ impl Users {
         hasher.finalize().into()
     }
 
-    /// Reads the file again if it has changed.
-    fn refresh(&self, known: &mut UserCache) -> Result<(), ApiError> {
-        let now = Instant::now();
-        if known
-            .checked_at
-            .is_some_and(|looked| now.duration_since(looked) < FILE_CHECK_INTERVAL)
-        {
-            return Ok(());
-        }
-        let unreadable = |error: std::io::Error| {
+    fn known(&self) -> MutexGuard<'_, UserCache> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reads the file again if it has changed. While its file system hangs, the known users stay.
+    async fn refresh(&self) -> Result<(), ApiError> {
+        let has_users = self.known().read.is_some();
+        let limit = if has_users {
+            FILE_CHECK_INTERVAL
+        } else {
+            QUEUE_TIMEOUT
+        };
+        let result = match timeout(limit, self.check_file()).await {
+            Err(_) if has_users => Ok(()),
+            Err(elapsed) => Err(elapsed.into()),
+            Ok(result) => result,
+        };
+        result.map_err(|error| {
             tracing::error!(
                 file = %self.file.display(), %error,
                 "could not read the file with the API users; no user can log in. Check `http_basic_auth_user_file`"
@@ -186,19 +198,45 @@ impl Users {
                 StatusCode::INTERNAL_SERVER_ERROR,
                 "Problem reading auth user file",
             )
-        };
-        let stamp = std::fs::metadata(&self.file)
-            .and_then(|meta| Ok((meta.modified()?, meta.len())))
-            .map_err(unreadable)?;
-        if known.read != Some(stamp) {
-            let text = baton_config::text_file::read(&self.file).map_err(unreadable)?;
-            known.users = parse(&text);
+        })
+    }
+
+    async fn check_file(&self) -> io::Result<()> {
+        let turn = self.reader.clone().lock_owned().await;
+        let (now, file, former) = (Instant::now(), self.file.clone(), self.known().read);
+        if self
+            .known()
+            .checked_at
+            .is_some_and(|at| now - at < FILE_CHECK_INTERVAL)
+        {
+            return Ok(());
+        }
+        let read = tokio::task::spawn_blocking(move || (read_if_changed(&file, former), turn));
+        let (changed, _turn) = read.await?;
+        let mut known = self.known();
+        if let Some((stamp, text)) = changed? {
+            (known.users, known.read) = (parse(&text), Some(stamp));
             known.pairs.clear();
-            known.read = Some(stamp);
         }
         known.checked_at = Some(now);
         Ok(())
     }
+}
+
+/// The modification time and the size of the file.
+type Stamp = (SystemTime, u64);
+
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+fn read_if_changed(file: &Path, former: Option<Stamp>) -> io::Result<Option<(Stamp, String)>> {
+    let metadata = std::fs::metadata(file)?;
+    let stamp = (metadata.modified()?, metadata.len());
+    if former == Some(stamp) {
+        return Ok(None);
+    }
+    Ok(Some((stamp, baton_config::text_file::read(file)?)))
 }
 
 /// Returns the key for the per-address limit. For IPv6 the key is the /64 prefix, because one host

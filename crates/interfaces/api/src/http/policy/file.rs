@@ -3,6 +3,11 @@
 //! A rule that baton does not use or cannot evaluate would give a false sense of protection, so
 //! baton refuses to start with such a rule.
 
+#![cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs during the start")
+)]
+
 use super::language::{Check, DEPTH_MAX, Operand, Rules, constant, parse};
 use super::rules::{
     ACTIONS, CALLER_ATTRIBUTES, OWN_PREFIXES, RESOURCE_ATTRIBUTES, SERVICE_PROJECT, SHARED, SPLIT,

@@ -395,6 +395,13 @@ impl Access {
         }
     }
 
+    /// Returns the project whose share of the quota limits the caller; `None` for operators and
+    /// services.
+    pub(crate) fn tenant(&self) -> Option<&str> {
+        let is_tenant = self.is_limited && !self.is_compute && !self.is_service();
+        self.project_of_caller().filter(|_| is_tenant)
+    }
+
     /// Returns the project that the caller's token is scoped to.
     pub(crate) fn project_of_caller(&self) -> Option<&str> {
         let (person, _) = self.person.as_ref()?;

@@ -216,14 +216,10 @@ pub(crate) async fn attach(cluster: Handle, call: Call) -> Result<Reply, ApiErro
                 .or_else(|| chosen(Kind::Portgroup, "portgroup_uuid"));
             let physical = physical_networks(&cluster, &call, &node, vif).await?;
             cluster
-                .change(
-                    call.user.as_deref(),
-                    format!("ports of node {}", node.id),
-                    || {
-                        let port = free_port(&cluster.state(), &node, vif, wanted, &physical)?;
-                        Ok(Some(bound(&port, Some(vif))))
-                    },
-                )
+                .change(Some(&call), format!("ports of node {}", node.id), || {
+                    let port = free_port(&cluster.state(), &node, vif, wanted, &physical)?;
+                    Ok(Some(bound(&port, Some(vif))))
+                })
                 .await?;
             if let Err(error) = rewire(&cluster, &call, &node, Rewiring::Attach).await {
                 // Rolls back the attach. `remove` unbinds the VIF before it changes the port
@@ -275,10 +271,6 @@ async fn remove(
     detach()?;
     rewire(cluster, call, node, Rewiring::Detach(vif.into())).await?;
     cluster
-        .change(
-            call.user.as_deref(),
-            format!("ports of node {}", node.id),
-            detach,
-        )
+        .change(Some(call), format!("ports of node {}", node.id), detach)
         .await
 }

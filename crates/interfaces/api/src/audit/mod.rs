@@ -1,9 +1,12 @@
 //! The audit log: who requested which change, from where, and with what result. One line of JSON
 //! for each call, including refused calls.
 //!
-//! Each line has the hash of the previous line, so a changed, added or removed line is detected
-//! ([`check`]). Reads are logged only with `[log] audit_reads`. Calls of deploy agents and of
-//! monitoring are never logged.
+//! Reads are logged only with `[log] audit_reads`. Calls of deploy agents and of monitoring are
+//! never logged. A thread of its own writes the lines, because the file system can hang.
+
+mod file;
+
+pub use file::check;
 
 use crate::http::identity::{Identity, Peer, is_public};
 use crate::http::out::time;
@@ -13,20 +16,25 @@ use axum::response::Response;
 use baton_model::env::Clock;
 use baton_model::mask::{Audience, MASK, mask};
 use bytes::Bytes;
-use data_encoding::HEXLOWER;
+use file::LogFile;
 use hyper::{Method, Request};
 use serde_json::{Map, Value, json};
-use sha2::{Digest as _, Sha256};
-use std::fs::{File, OpenOptions};
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
 
-/// The file is rotated at this size. A line has about 400 bytes, so 64 MiB are 160,000 calls.
-const FILE_BYTES_MAX: u64 = 64 << 20;
-/// Number of rotated files that are kept besides the current one. At 64 MiB each, they take half a
-/// gigabyte.
-const OLD_FILES_MAX: u32 = 8;
+/// The lines that can wait for the file: some 50 MiB, and enough for an emergency stop of 10,000
+/// machines.
+const WAITING_MAX: usize = 32_768;
+/// How long a response waits for its line. After one such wait in vain, no response waits until the
+/// file takes a line again. So an emergency stop loses this time only once.
+const WRITE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a start waits for the file. A local disk reads a full one in a second.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of characters of a request body that are logged. A body with a config drive has millions.
 const BODY_CHARS_MAX: usize = 2000;
 /// The field of a request body that contains console input. It is masked, because the input can be
@@ -40,9 +48,6 @@ const MONITORING: &[&str] = &[
     "/metrics",
     "/metrics/machines",
 ];
-/// The `previous` hash of the very first line.
-const FIRST: &str = "none";
-
 /// The caller and body of a request. The API that handled the request puts this into the response's
 /// extensions.
 #[derive(Clone)]
@@ -53,44 +58,49 @@ pub(crate) struct AuditedCall {
 
 /// The log of one conductor.
 pub(crate) struct AuditLog {
-    path: PathBuf,
     includes_reads: bool,
     clock: Arc<dyn Clock>,
-    end: Mutex<LogTail>,
-}
-
-struct LogTail {
-    file: File,
-    bytes: u64,
-    hash: String,
+    /// The writer drops the sender beside a line when it has written the line.
+    lines: mpsc::Sender<(Map<String, Value>, oneshot::Sender<()>)>,
+    is_stalled: Arc<AtomicBool>,
 }
 
 impl AuditLog {
-    /// Opens the log for appending, and continues its hash chain.
-    pub(crate) fn open(
+    /// Opens the log. If its file system hangs, that goes on in the background.
+    pub(crate) async fn open(
         path: &Path,
         includes_reads: bool,
         clock: Arc<dyn Clock>,
     ) -> io::Result<Self> {
-        let file = append(path)?;
-        let mut written = std::fs::read(path)?;
-        // Drop the last line if a crash has left it incomplete.
-        let whole = written.iter().rposition(|byte| *byte == b'\n');
-        written.truncate(whole.map_or(0, |end| end + 1));
-        let bytes = written.len() as u64;
-        file.set_len(bytes)?;
-        let hash = written.rsplit(|byte| *byte == b'\n').find_map(|line| {
-            let line: Value = serde_json::from_slice(line).ok()?;
-            line["hash"].as_str().map(str::to_owned)
-        });
-        let hash = hash.unwrap_or_else(|| FIRST.to_owned());
-        let end = Mutex::new(LogTail { file, bytes, hash });
-        Ok(Self {
-            path: path.to_owned(),
+        let (lines, mut waiting) = mpsc::channel(WAITING_MAX);
+        let log = Self {
             includes_reads,
             clock,
-            end,
-        })
+            lines,
+            is_stalled: Arc::default(),
+        };
+        let (path, is_stalled) = (path.to_owned(), log.is_stalled.clone());
+        let (failure, failed) = oneshot::channel();
+        let write = move || {
+            let mut file = LogFile::open(&path)
+                .map_err(|error| failure.send(error))
+                .ok();
+            while let Some((line, _written)) = waiting.blocking_recv() {
+                let opened = file.take().map_or_else(|| LogFile::open(&path), Ok);
+                if let Err(error) = opened.and_then(|opened| file.insert(opened).write(line)) {
+                    let file = path.display();
+                    tracing::error!(%error, %file, "could not write to the audit log; a call is missing in it");
+                }
+                is_stalled.store(false, Relaxed);
+            }
+        };
+        std::thread::Builder::new()
+            .name("baton-audit".to_owned())
+            .spawn(write)?;
+        match timeout(OPEN_TIMEOUT, failed).await {
+            Ok(Ok(error)) => Err(error),
+            _ => Ok(log),
+        }
     }
 
     /// Captures the fields of a request before it is handled; `None` if the request is not audited.
@@ -121,7 +131,11 @@ impl AuditLog {
 
     /// Completes `line` (from `before`) with the response, and writes it. A failed write, such as
     /// on a full disk, is logged as an error and does not fail the request.
-    pub(crate) fn after(&self, mut line: Map<String, Value>, response: &Response) {
+    pub(crate) fn after(
+        &self,
+        mut line: Map<String, Value>,
+        response: &Response,
+    ) -> impl Future<Output = ()> + use<'_> {
         let mut set = |key: &str, value: Value| line.insert(key.to_owned(), value);
         set("at", json!(time(self.clock.wall())));
         set("status", response.status().as_u16().into());
@@ -132,57 +146,16 @@ impl AuditLog {
             set("project", json!(audited.identity.project()));
             set("body", body(&audited.body));
         }
-        let mut end = self.end.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Err(error) = self.write(&mut end, line) {
-            let file = self.path.display();
-            tracing::error!(%error, %file, "could not write to the audit log; a call is missing in it");
+        let (sender, written) = oneshot::channel();
+        if self.lines.try_send((line, sender)).is_err() {
+            tracing::error!("the audit log does not respond; a call is missing in it");
         }
-    }
-
-    fn write(&self, end: &mut LogTail, mut line: Map<String, Value>) -> io::Result<()> {
-        if end.bytes >= FILE_BYTES_MAX {
-            let old = |number: u32| {
-                let mut name = self.path.clone().into_os_string();
-                name.push(format!(".{number}"));
-                PathBuf::from(name)
-            };
-            // The file may have been moved away already.
-            if self.path.exists() {
-                for number in (1..OLD_FILES_MAX).rev() {
-                    if old(number).exists() {
-                        std::fs::rename(old(number), old(number + 1))?;
-                    }
-                }
-                std::fs::rename(&self.path, old(1))?;
+        async {
+            if !self.is_stalled.load(Relaxed) && timeout(WRITE_TIMEOUT, written).await.is_err() {
+                self.is_stalled.store(true, Relaxed);
             }
-            (end.file, end.bytes) = (append(&self.path)?, 0);
         }
-        line.insert("previous".to_owned(), end.hash.as_str().into());
-        let hash = hash_of(&line);
-        line.insert("hash".to_owned(), hash.as_str().into());
-        let mut text = Value::Object(line).to_string();
-        text.push('\n');
-        if let Err(error) = end.file.write_all(text.as_bytes()) {
-            // Removes the partial line, so that the next line starts cleanly.
-            end.file.set_len(end.bytes)?;
-            return Err(error);
-        }
-        end.bytes += text.len() as u64;
-        end.hash = hash;
-        Ok(())
     }
-}
-
-fn append(path: &Path) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.create(true).append(true).open(path)
-}
-
-/// Hashes a line. The JSON keys are sorted, so the same content always gives the same text.
-fn hash_of(line: &Map<String, Value>) -> String {
-    let text = Value::Object(line.clone()).to_string();
-    HEXLOWER.encode(&Sha256::digest(text.as_bytes()))
 }
 
 /// Returns the text of a body, truncated and with secrets masked.
@@ -211,36 +184,6 @@ fn body(bytes: &[u8]) -> Value {
     text.into()
 }
 
-/// Verifies the files of an audit log, given oldest first. Returns the number of calls in them.
-///
-/// # Errors
-/// The position where a line was changed, added or removed.
-pub fn check(files: &[PathBuf]) -> Result<u64, String> {
-    let (mut calls, mut last) = (0, None::<String>);
-    for path in files {
-        let failed = |error: io::Error| format!("{}: {error}", path.display());
-        let lines = BufReader::new(File::open(path).map_err(failed)?).lines();
-        for (number, text) in lines.enumerate() {
-            let position = format!("{}:{}", path.display(), number + 1);
-            let text = text.map_err(failed)?;
-            let line = serde_json::from_str::<Map<String, Value>>(&text);
-            let mut line = line.map_err(|_| format!("{position}: not an audit log entry"))?;
-            let hash = line.remove("hash");
-            if hash != Some(hash_of(&line).into()) {
-                return Err(format!("{position}: this line was changed"));
-            }
-            if last.is_some_and(|last| line.get("previous") != Some(&last.into())) {
-                return Err(format!(
-                    "{position}: lines before this one were removed or added"
-                ));
-            }
-            last = hash.as_ref().and_then(Value::as_str).map(str::to_owned);
-            calls += 1;
-        }
-    }
-    Ok(calls)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -248,6 +191,7 @@ mod tests {
     use axum::response::IntoResponse as _;
     use baton_model::env::Mono;
     use baton_model::ids::WallMs;
+    use std::io::Write as _;
 
     struct FixedClock;
 
@@ -260,7 +204,7 @@ mod tests {
         }
     }
 
-    fn call(log: &AuditLog, path: &str, body: &str) {
+    async fn call(log: &AuditLog, path: &str, body: &str) {
         let request = Request::patch(path).body(()).expect("a request");
         let line = log.before(&request).expect("it changes something");
         let mut response = StatusCode::FORBIDDEN.into_response();
@@ -268,26 +212,34 @@ mod tests {
             identity: Identity::Admin(Some("ann".into())),
             body: Bytes::copy_from_slice(body.as_bytes()),
         });
-        log.after(line, &response);
+        log.after(line, &response).await;
     }
 
-    #[test]
-    fn whatever_is_done_to_the_log_is_noticed() {
+    #[tokio::test]
+    async fn whatever_is_done_to_the_log_is_noticed() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("audit.log");
-        let open = || AuditLog::open(&path, false, Arc::new(FixedClock)).expect("a log");
+        let open = async || {
+            AuditLog::open(&path, false, Arc::new(FixedClock))
+                .await
+                .expect("a log")
+        };
         let secret = r#"[{"op":"add","path":"/driver_info/ipmi_password","value":"s3cret"}]"#;
-        call(&open(), "/v1/nodes/a", secret);
-        let mut file = append(&path).expect("the log");
+        call(&open().await, "/v1/nodes/a", secret).await;
+        let mut file = std::fs::File::options()
+            .append(true)
+            .open(&path)
+            .expect("the log");
         file.write_all("{\"from\": \"half a line…".as_bytes())
             .expect("written");
-        let log = open();
-        call(&log, "/v1/nodes/b", "");
+        let log = open().await;
+        call(&log, "/v1/nodes/b", "").await;
         call(
             &log,
             "/v1/nodes/c",
             r#"{"deploy": {"user_data": "password: s3cret"}}"#,
-        );
+        )
+        .await;
         assert_eq!(check(std::slice::from_ref(&path)), Ok(3));
         let text = std::fs::read_to_string(&path).expect("text");
         assert!(
@@ -307,30 +259,35 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_log_that_was_moved_away_is_begun_anew_and_older_ones_stay() {
+    #[tokio::test]
+    async fn a_log_that_was_moved_away_is_begun_anew_and_older_ones_stay() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("audit.log");
-        let log = AuditLog::open(&path, false, Arc::new(FixedClock)).expect("a log");
+        let mut full = vec![b'x'; usize::try_from(file::FILE_BYTES_MAX).expect("it fits")];
+        full.extend(b"\n{\"hash\": \"none\"}\n");
+        std::fs::write(&path, full).expect("written");
+        let log = AuditLog::open(&path, false, Arc::new(FixedClock))
+            .await
+            .expect("a log");
         let old = dir.path().join("audit.log.1");
         std::fs::write(&old, "kept").expect("written");
         std::fs::remove_file(&path).expect("removed");
-        log.end.lock().expect("the end").bytes = FILE_BYTES_MAX;
-        call(&log, "/v1/nodes/a", &"[".repeat(200));
+        call(&log, "/v1/nodes/a", &"[".repeat(200)).await;
         call(
             &log,
             "/v1/nodes/a",
             &format!("{}{}", "[".repeat(127), "]".repeat(127)),
-        );
+        )
+        .await;
         assert_eq!(check(&[path]), Ok(2));
         assert_eq!(std::fs::read(&old).expect("kept"), b"kept");
     }
 
-    #[test]
-    fn reads_are_in_it_if_wanted_and_calls_of_machines_never() {
+    #[tokio::test]
+    async fn reads_are_in_it_if_wanted_and_calls_of_machines_never() {
         let dir = tempfile::tempdir().expect("a folder");
         for reads in [false, true] {
-            let log = AuditLog::open(&dir.path().join("log"), reads, Arc::new(FixedClock));
+            let log = AuditLog::open(&dir.path().join("log"), reads, Arc::new(FixedClock)).await;
             let log = log.expect("a log");
             for (method, path, is_logged) in [
                 ("GET", "/v1/nodes", reads),

@@ -1,0 +1,75 @@
+//! A member whose disk takes no writes (ADR 64). It has its records, for the emergency power-off
+//! and for backups. It could store neither a vote nor a log entry, so it has no connection to other
+//! members, and never leads.
+
+use crate::assemble::assemble;
+use crate::error::ClusterError;
+use crate::handle::Cluster;
+use crate::options::Options;
+use crate::peer::isolated::Isolated;
+use crate::storage::{LockedStorage, blocking};
+use baton_model::causes::with_causes;
+use baton_model::env::Env;
+use baton_model::port::cluster::ChangeSink;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How often the disk is tried. While it is full, an attempt only asks for the free space.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Starts a read-only member if `error` of the normal start is a refused write. Otherwise, or if
+/// the store cannot be read either, returns `error`.
+pub(crate) async fn start_after(
+    error: ClusterError,
+    mut options: Options,
+    env: Env,
+    sinks: Vec<Arc<dyn ChangeSink>>,
+) -> Result<Cluster, ClusterError> {
+    let Some(cause) = error
+        .refused_write()
+        .filter(|_| options.storage.is_directory())
+    else {
+        return Err(error);
+    };
+    let cause = format!(
+        "cannot write to {}: {cause}",
+        options.storage.path().display()
+    );
+    let (vault, random) = (LockedStorage::lock(&options).await?, env.entropy.next_u64());
+    let opened = match blocking(move || vault.open_read_only(cause.into(), random)).await {
+        Ok(opened) => opened,
+        Err(second) => {
+            tracing::error!(error = with_causes(&second), "could not start read-only");
+            return Err(error);
+        }
+    };
+    tracing::error!(
+        event = "conductor_read_only",
+        error = with_causes(&error),
+        "this conductor is read-only until its disk takes writes; it can only make an emergency power-off"
+    );
+    options.transport = Arc::new(Isolated);
+    assemble(options, env, sinks, Box::new(Isolated), opened).await
+}
+
+impl Cluster {
+    /// Whether this member runs without its cluster, because it could not write at its start.
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.inner().write_error.is_some()
+    }
+
+    /// Has a read-only process exit as soon as the disk has room for a normal start, and `may_exit`
+    /// agrees.
+    pub async fn exit_when_writable<F: Future<Output = bool>>(self, may_exit: impl Fn() -> F) {
+        loop {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            let vault = self.inner().vault.clone();
+            let can_start = tokio::task::spawn_blocking(move || vault.reserve_start());
+            if can_start.await.unwrap_or(false) && may_exit().await {
+                let reason = "the data directory takes writes again";
+                return self.inner().fatal.report(reason.to_owned());
+            }
+        }
+    }
+}
