@@ -2,6 +2,7 @@
 //! injected faults).
 
 use super::Plan;
+use super::nemesis::hangs_directories;
 use super::network::{FILES_PORT, HUB, address};
 use super::services::COMPUTE_PORT;
 use std::fmt::Write as _;
@@ -16,11 +17,21 @@ pub(super) const SYNC_S: u64 = 5;
 /// during a boot, because the node then waits until the time is up.
 const CALLBACK_S: u64 = 40;
 
+/// Returns the directory in which file calls can hang; see `faults.c`.
+fn mount(number: usize, plan: &Plan) -> String {
+    format!("{}/c{number}/mount", plan.dir.display())
+}
+
 /// Returns the configuration that provisioning needs, in three parts: options in `[DEFAULT]`,
 /// options in `[conductor]`, and further sections.
 fn for_flows(number: usize, plan: &Plan) -> [String; 3] {
+    let own = mount(number, plan);
+    let listen = format!("[deploy]\nlisten = \"{}:{FILES_PORT}\"\n", address(number));
+    // Outside the member's small data disk, because the image store requires 2 GiB of free space.
+    let images = format!("[pxe]\ninstance_master_path = \"{own}/images\"\n");
     if plan.flow_machines == 0 {
-        return Default::default();
+        let sections = hangs_directories(plan).then(|| listen + &images);
+        return [String::new(), String::new(), sections.unwrap_or_default()];
     }
     let files = plan.files();
     let files = files.display();
@@ -42,21 +53,15 @@ fn for_flows(number: usize, plan: &Plan) -> [String; 3] {
         "{timeouts}file_url_allowed_paths = [\"{files}\"]\nbootloader = \"{files}/bootloader\"\n\
          deploy_kernel = \"file://{files}/kernel\"\ndeploy_ramdisk = \"file://{files}/ramdisk\"\n"
     );
-    let own = plan.dir.join(format!("c{number}"));
-    let own = own.display();
     // `min_command_interval` is 0: with the usual 5 s between two IPMI commands, one deployment
     // would take most of a round.
-    //
-    // `instance_master_path` is outside the member's small data disk, because the image store
-    // requires 2 GiB of free space.
     let sections = format!(
-        "[deploy]\nlisten = \"{}:{FILES_PORT}\"\nfast_track = {}\n\
+        "{listen}fast_track = {}\n\
          [agent]\nrequire_tls = false\ndeploy_logs_local_path = \"{own}/agent-logs\"\n\
-         [pxe]\ninstance_master_path = \"{own}/images\"\n\
+         {images}\
          [ipmi]\nmin_command_interval = 0\n\
          [neutron]\nprovisioning_network = \"provisioning\"\ncleaning_network = \"cleaning\"\n\
          allow_disabling_power_off = true\n",
-        address(number),
         plan.fast_track,
     );
     [interfaces.to_owned(), conductor, sections]
@@ -77,6 +82,11 @@ pub(super) fn text(number: usize, plan: &Plan, data: &Path, certificates: &Path)
     } else {
         "snapshot_logs = 200\nsnapshot_logs_kept = 50\n"
     };
+    let own = mount(number, plan);
+    // Other rounds also run versions that lack the option.
+    let backups =
+        hangs_directories(plan).then(|| format!("backup_directory = \"{own}/backups\"\n"));
+    let backups = backups.unwrap_or_default();
     let tls = certificates.display();
     format!(
         "[DEFAULT]\nhost = \"c{number}\"\n\
@@ -84,12 +94,12 @@ pub(super) fn text(number: usize, plan: &Plan, data: &Path, certificates: &Path)
          [conductor]\nsync_power_state_interval = {SYNC_S}\nautomated_clean = false\nrack = \"rack-{number}\"\n\
          {conductor}{sections}\
          [cluster]\nconductor_id = {number}\ndata_dir = \"{data}\"\nlisten = \"{listen}:6387\"\n\
-         peers = [{peers}]\njoin = [{join}]\n{snapshots}\
+         peers = [{peers}]\njoin = [{join}]\n{snapshots}{backups}\
          ca_file = \"{tls}/ca.pem\"\ncert_file = \"{tls}/c{number}.pem\"\nkey_file = \"{tls}/c{number}.key\"\n\
          [admin]\ntoken = \"{token}\"\n\
          [nova]\nauth_type = \"password\"\nauth_url = \"http://{HUB}:{COMPUTE_PORT}/identity\"\nusername = \"baton\"\n\
          password = \"password\"\nproject_name = \"service\"\ntimeout = 2\n\
-         [log]\nlevel = \"info\"\n",
+         [log]\nlevel = \"info\"\naudit_file = \"{own}/audit.log\"\n",
         data = data.display(),
         listen = address(number),
         token = super::http::TOKEN,

@@ -4,10 +4,13 @@
  *
  *   fsync   every fsync and fdatasync fails with EIO
  *   hang    every fsync and fdatasync blocks until the file is gone
+ *   stall   every file call on the log, and below a directory named `mount`, blocks until the file is gone
  *   clock   the wall clock is off by as many seconds as the file says; the monotonic clock is not
  *
  * $BATON_FAULTS_CALL makes one file call fail: "eio 17" the 17th one below $BATON_FAULTS_DATA, counted from the start of the
  * process; "enospc 17" that one for want of room, and "kill 17" ends the process right before it.
+ *
+ * A pread that covers the text "<bad block>" fails with EIO.
  *
  * Built by the tests with `cc -shared -fPIC`. */
 #define _GNU_SOURCE
@@ -65,12 +68,14 @@ static int fails(void) {
 }
 
 static int fails_on_path(const char *path) {
+    while (strstr(path, "/mount/") != NULL && is_on("stall")) usleep(10000);
     if (fails_at == 0) return 0;
     return strncmp(path, data, strlen(data)) == 0 && fails();
 }
 
 static int fails_on_file(int fd) {
-    if (fails_at == 0 || atomic_load(&calls) >= fails_at) return 0;
+    while (fd == STDERR_FILENO && is_on("stall")) usleep(10000);
+    if (atomic_load(&calls) >= fails_at && !is_on("stall")) return 0;
     char link[64], path[4096];
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     ssize_t length = readlink(link, path, sizeof path - 1);
@@ -106,12 +111,21 @@ ON_PATH(int, -1, lstat64, (const char *path, struct stat64 *found), path, path, 
 
 ON_FILE(ssize_t, read, (int fd, void *to, size_t size), fd, to, size)
 ON_FILE(ssize_t, write, (int fd, const void *from, size_t size), fd, from, size)
-ON_FILE(ssize_t, pread64, (int fd, void *to, size_t size, off64_t at), fd, to, size, at)
 ON_FILE(ssize_t, pwrite64, (int fd, const void *from, size_t size, off64_t at), fd, from, size, at)
 ON_FILE(int, ftruncate64, (int fd, off64_t size), fd, size)
 ON_FILE(int, fallocate64, (int fd, int mode, off64_t at, off64_t size), fd, mode, at, size)
 ON_FILE(int, sync_file_range, (int fd, off64_t at, off64_t size, unsigned how), fd, at, size, how)
 ON_FILE(int, flock, (int fd, int how), fd, how)
+
+ssize_t pread64(int fd, void *to, size_t size, off64_t at) {
+    static ssize_t (*real)(int, void *, size_t, off64_t);
+    static const char mark[] = "<bad block>";
+    FIND("pread64");
+    ssize_t count = fails_on_file(fd) ? -1 : real(fd, to, size, at);
+    if (count <= 0 || memmem(to, count, mark, strlen(mark)) == NULL) return count;
+    errno = EIO;
+    return -1;
+}
 
 int statx(int dir, const char *restrict path, int flags, unsigned mask, struct statx *restrict found) {
     static int (*real)(int, const char *restrict, int, unsigned, struct statx *restrict);

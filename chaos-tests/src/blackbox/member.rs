@@ -21,9 +21,9 @@ const START_AGAIN_MS: Ms = 1000;
 pub(super) const HOLD: &str = "hold";
 /// The exit code after which the runbook's systemd unit does not restart the process.
 pub(super) const NEEDS_OPERATOR: i32 = 78;
-/// The size of a member's disk. It is large enough for the database after hundreds of writes, and
-/// small enough for a test to fill quickly.
-pub(super) const DISK_MIB: u64 = 96;
+/// The size of a member's disk. It is large enough for the database after hundreds of writes with
+/// its floor of free space, and small enough for a test to fill quickly.
+pub(super) const DISK_MIB: u64 = 192;
 /// The timeout of the harness's own requests.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -75,7 +75,7 @@ impl Member {
         faults: PathBuf,
         plant: Option<String>,
     ) -> anyhow::Result<Self> {
-        for part in ["data", "faults"] {
+        for part in ["data", "faults", "mount/backups"] {
             std::fs::create_dir_all(dir.join(part))
                 .with_context(|| format!("could not make {}", dir.join(part).display()))?;
         }
@@ -338,6 +338,17 @@ impl Member {
         http::request(self.at(1), method, path, body, Duration::from_secs(15)).await
     }
 
+    /// Runs `baton cluster backup` on the member's host, and returns the backup.
+    pub(super) async fn backup(&self) -> anyhow::Result<Vec<u8>> {
+        let (mut command, file) = (self.command(&self.process().program), self.beside("backup"));
+        drop(std::fs::remove_file(&file));
+        command
+            .args(["cluster", "backup", "--config"])
+            .args([&self.config(), &file]);
+        shell::finish(command, "").await?;
+        Ok(std::fs::read(file)?)
+    }
+
     /// Runs `baton status` on the member's host, and returns the problems that it lists.
     pub(super) async fn attention(&self) -> anyhow::Result<Vec<String>> {
         let mut command = self.command(&self.process().program);
@@ -347,7 +358,9 @@ impl Member {
         let status: Value = serde_json::from_str(&shell::finish(command, "").await?)?;
         let problems = status["attention"].as_array().context("no `attention`")?;
         let what = |problem: &Value| problem["what"].as_str().unwrap_or_default().to_owned();
-        Ok(problems.iter().map(what).collect())
+        // The small disks are always reported, which would explain no fault.
+        let is_new = |what: &String| !what.starts_with("disk nearly full");
+        Ok(problems.iter().map(what).filter(is_new).collect())
     }
 }
 

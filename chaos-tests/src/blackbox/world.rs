@@ -48,6 +48,7 @@ pub(super) struct Records {
     /// The events in which a member ended by itself.
     pub(super) exits: Vec<Event>,
     pub(super) probes: Vec<Probe>,
+    pub(super) value_checks: Vec<ValueCheck>,
     /// The times in which power corrections were on hold and no probe was sent.
     pub(super) holds: Vec<Range<Ms>>,
     pub(super) samples: Vec<Sample>,
@@ -66,6 +67,14 @@ impl Records {
         let found = all.find(|one| (one.start..=one.end).contains(&at));
         found.map_or("no fault", |one| one.name)
     }
+}
+
+/// The result of reading damaged large fields from one member.
+pub(super) struct ValueCheck {
+    pub(super) start: Ms,
+    pub(super) member: usize,
+    /// The nodes whose fields the member has not repaired in time.
+    pub(super) missing: Vec<String>,
 }
 
 /// A power request during a fault, repeated until it was accepted.

@@ -25,7 +25,9 @@ const LONG: &[&str] = &["--trouble-s", "120"];
 /// which has three members.
 const ONCE: &[&str] = &["--flow-machines", "0", "--once", "--only"];
 /// The last release with the bugs that the grey failures are meant to find.
-const FAULTY_RELEASE: &str = "../released/fcc05a3/baton";
+const RELEASE_0_3: &str = "../released/fcc05a3/baton";
+/// The same for the storage faults.
+const RELEASE_0_4: &str = "../released/ba382df/baton";
 
 /// Runs a round with `program`, a path from the directory of the harness. Returns its summary.
 fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Value {
@@ -68,11 +70,11 @@ fn play_once(name: &str, faults: &str, options: &[&str]) {
     assert_eq!(round["incomplete_faults"], json!([]));
 }
 
-/// Asserts that with the faulty release, each of `faults` violates each of `checks`.
-fn detects(name: &str, faults: &str, checks: &[&str]) {
+/// Asserts that with `release`, each of `faults` violates each of `checks`.
+fn detects(release: &str, name: &str, faults: &str, checks: &[&str]) {
     // With a delay, that release may not even form a cluster on a loaded host.
     let options = [faults, "--round-trip-ms", "0"];
-    let round = run(FAULTY_RELEASE, name, 1, &[ONCE, &options]);
+    let round = run(release, name, 1, &[ONCE, &options]);
     let violations = round["violations"].as_array().expect("a list");
     for fault in faults.split(',') {
         for check in checks {
@@ -189,11 +191,53 @@ fn real_processes_more_grey_failures_with_a_memory_limit() {
 #[test]
 #[ignore = "needs root, history"]
 fn real_processes_checks_fire_for_a_closed_port() {
-    detects("fire-port", "closed follower port", &["obeyed", "reported"]);
+    detects(
+        RELEASE_0_3,
+        "fire-port",
+        "closed follower port",
+        &["obeyed", "reported"],
+    );
 }
 
 #[test]
 #[ignore = "needs root, history"]
 fn real_processes_checks_fire_for_wrong_clocks() {
-    detects("fire-clocks", "clock ahead,clock behind", &["held"]);
+    detects(
+        RELEASE_0_3,
+        "fire-clocks",
+        "clock ahead,clock behind",
+        &["held"],
+    );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn real_processes_storage_faults() {
+    play_once(
+        "storage",
+        "damaged values,hung directories,faulty join",
+        &[],
+    );
+}
+
+#[test]
+#[ignore = "needs root, history"]
+fn real_processes_checks_fire_for_damaged_values() {
+    detects(
+        RELEASE_0_4,
+        "fire-values",
+        "damaged values",
+        &["repaired", "survived"],
+    );
+}
+
+#[test]
+#[ignore = "needs root, history"]
+fn real_processes_checks_fire_for_hung_directories() {
+    detects(
+        RELEASE_0_4,
+        "fire-directories",
+        "hung directories",
+        &["obeyed"],
+    );
 }

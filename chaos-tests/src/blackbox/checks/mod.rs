@@ -16,6 +16,7 @@ mod notified;
 mod obeyed;
 mod one_owner;
 mod ran;
+mod repaired;
 mod reported;
 mod stays_on;
 mod survived;
@@ -56,6 +57,7 @@ pub(super) const CHECKS: &[(&str, Check)] = &[
     ("reported", |_, records, _| reported::check(records)),
     ("held", |_, records, _| held::check(records)),
     ("survived", |_, records, _| survived::check(records)),
+    ("repaired", |_, records, _| repaired::check(records)),
     ("healed", |_, _, last| last.unhealed.clone()),
     ("ran", |world, records, _| ran::check(world, records)),
     ("cleaned", |_, records, _| {

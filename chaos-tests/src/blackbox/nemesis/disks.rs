@@ -66,6 +66,11 @@ impl Injector<'_> {
             for number in members {
                 let member = self.world.member(*number);
                 member.kill().await?;
+                // As after a second restart: without its reserve, the member starts read-only.
+                if self.rng.chance(50) {
+                    drop(std::fs::remove_dir_all(member.data().join("store.copying")));
+                    fill(&member.data())?;
+                }
                 member.start(&StartFaults::default())?;
             }
         }

@@ -11,6 +11,7 @@ mod load;
 mod members;
 mod neutron;
 mod processes;
+mod storage;
 
 pub(super) use load::EDITED_NODE;
 
@@ -66,6 +67,9 @@ enum Grey {
     ClockBehind,
     LargeValues,
     MemoryLimit,
+    DamagedValues,
+    HungDirectories,
+    FaultyJoin,
 }
 
 /// The members that a grey failure hits.
@@ -167,7 +171,31 @@ const FAULTS: &[(u64, Fault, &str)] = &[
         Fault::Grey(Grey::MemoryLimit, Target::All),
         "memory limit",
     ),
+    (
+        0,
+        Fault::Grey(Grey::DamagedValues, Target::All),
+        "damaged values",
+    ),
+    (
+        0,
+        Fault::Grey(Grey::HungDirectories, Target::All),
+        "hung directories",
+    ),
+    (0, Fault::Grey(Grey::FaultyJoin, Target::All), "faulty join"),
 ];
+
+/// Whether the plan has a fault for which the members need all their directories.
+pub(super) fn hangs_directories(plan: &Plan) -> bool {
+    let mut planned = FAULTS
+        .iter()
+        .filter(|(.., name)| plan.only.iter().any(|one| one == name));
+    planned.any(|(_, fault, _)| {
+        matches!(
+            fault,
+            Fault::Grey(Grey::HungDirectories | Grey::FaultyJoin, _)
+        )
+    })
+}
 
 /// The names of all faults.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
@@ -302,7 +330,7 @@ impl Injector<'_> {
     }
 
     async fn inject_grey(&mut self, grey: Grey, target: Target) -> anyhow::Result<Injected> {
-        if target != Target::All && self.world.members.len() < 3 {
+        if (target != Target::All || grey == Grey::FaultyJoin) && self.world.members.len() < 3 {
             return Ok(Injected::No("it needs three members".to_owned()));
         }
         let sample = watch::sample(self.world, self.victim).await;
@@ -324,6 +352,9 @@ impl Injector<'_> {
             Grey::ClockBehind => self.clock_in_hold(-2 * clocks::HOLD_S).await,
             Grey::LargeValues => self.large_values(1, GREY_MS).await,
             Grey::MemoryLimit => self.memory_limit().await,
+            Grey::DamagedValues => self.damaged_values(&members).await,
+            Grey::HungDirectories => self.hung_directories().await,
+            Grey::FaultyJoin => self.faulty_join(&members).await,
         }
     }
 
@@ -347,7 +378,7 @@ impl Injector<'_> {
 pub(super) async fn end(world: &World) -> anyhow::Result<()> {
     network::heal(world.members.len()).await?;
     for member in &world.members {
-        for fault in ["clock", "fsync", disks::HANG, HOLD] {
+        for fault in ["clock", "fsync", disks::HANG, storage::STALL, HOLD] {
             drop(std::fs::remove_file(member.fault(fault)));
         }
         drop(std::fs::remove_file(member.data().join(disks::FILLER)));

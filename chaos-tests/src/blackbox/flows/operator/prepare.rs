@@ -53,7 +53,14 @@ impl Operator<'_> {
     }
 
     async fn succeeds(&self, method: &str, below: &str, body: &Value) -> bool {
-        matches!(self.send(method, below, body).await, Ok((200..=299, _)))
+        let response = self.send(method, below, body).await;
+        let has_succeeded = matches!(response, Ok((200..=299, _)));
+        if !has_succeeded {
+            let path = self.node.path(below);
+            self.world
+                .record_event(0, format!("{method} {path}: {response:?}"));
+        }
+        has_succeeded
     }
 
     async fn set_image(&self) -> bool {
