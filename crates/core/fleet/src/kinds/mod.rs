@@ -100,7 +100,13 @@ impl Action {
     /// Whether it ends in an emergency power-off.
     #[must_use]
     pub const fn is_emergency(self) -> bool {
-        matches!(self, Self::EmergencyOff | Self::Lockout | Self::Fence)
+        self.is_emergency_stop() || matches!(self, Self::Fence)
+    }
+
+    /// Whether this is a form of `baton power off --emergency`.
+    #[must_use]
+    pub const fn is_emergency_stop(self) -> bool {
+        matches!(self, Self::EmergencyOff | Self::Lockout)
     }
 
     /// Checks a request for this many nodes.

@@ -105,11 +105,13 @@ async fn without_the_option_an_election_is_awaited_and_a_lost_majority_names_the
         set_majority(&world, is_present);
     };
     set_majority(&world, false);
-    let refused = off().await;
-    assert!(
-        refused.starts_with("503") && refused.contains("--without-majority"),
-        "{refused}"
-    );
+    for action in ["emergency-off", "lockout"] {
+        let refused = post(&world, action, None, json!({"select": "n1"})).await;
+        assert!(
+            refused.starts_with("503") && refused.contains("--without-majority"),
+            "{refused}"
+        );
+    }
     let (elected, ()) = tokio::join!(off(), change_after_2_s(true));
     assert!(elected.contains(r#""done":1"#), "{elected}");
 

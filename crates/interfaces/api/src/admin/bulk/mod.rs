@@ -45,7 +45,7 @@ const PLANS_MAX: usize = 200;
 
 /// Returns the records in which an action selects its nodes.
 async fn records(admin: &Admin, action: Action) -> ClusterState {
-    if action == Action::EmergencyOff {
+    if action.is_emergency_stop() {
         return admin.ports.records.newest().await;
     }
     drop(timeout(BARRIER_TIMEOUT, admin.ports.proposer.barrier()).await);
@@ -200,7 +200,7 @@ pub(super) async fn run(
     if matches!(action, Action::Lockout | Action::Lift) {
         admin.needs(Feature::Protections, "This action")?;
     }
-    let lacks_majority = action == Action::EmergencyOff && !has_majority(&admin).await;
+    let lacks_majority = action.is_emergency_stop() && !has_majority(&admin).await;
     if lacks_majority && !request.without_majority {
         return Err(AdminError::new(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -266,7 +266,7 @@ pub(super) async fn run(
             tokio::select! {
                 biased;
                 result = action.run(runner, node, arguments) => result,
-                () = until_lost(admin), if action == Action::EmergencyOff => Err(NO_MAJORITY.into()),
+                () = until_lost(admin), if action.is_emergency_stop() => Err(NO_MAJORITY.into()),
             }
         });
         each.await;
