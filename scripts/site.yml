@@ -182,3 +182,4 @@ nav:
           - docs/adr/0061-qualify-in-the-conductor.md
           - docs/adr/0062-keep-large-fields-in-a-value-file.md
           - docs/adr/0063-store-protections-as-a-set.md
+          - docs/adr/0064-start-read-only-on-a-full-disk.md

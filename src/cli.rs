@@ -194,10 +194,14 @@ pub(crate) fn main() -> ExitCode {
     for warning in compat::warnings(line, &Cli::command()) {
         output::warn(&warning);
     }
+    let print_error = match cli.command {
+        Command::Run { .. } => crate::logging::print_last_error,
+        _ => output::print_error,
+    };
     match dispatch(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::print_error(&format!("baton: {error:#}"));
+            print_error(&format!("baton: {error:#}"));
             ExitCode::from(exit_code(&error))
         }
     }

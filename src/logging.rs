@@ -6,7 +6,9 @@ use crate::log_queue::LogQueue;
 use anyhow::Context as _;
 use baton_config::Config;
 use baton_config::sections::LogFormat;
+use baton_terminal::output;
 use std::io::{IsTerminal as _, stderr};
+use std::sync::mpsc;
 use std::time::Duration;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -54,6 +56,21 @@ pub(crate) fn start(config: &Config) -> anyhow::Result<Log> {
         filter: handle,
         queue,
     })
+}
+
+/// Prints why a conductor exits. Standard error that blocks must not prevent the exit, because the
+/// service manager then never starts the conductor again.
+pub(crate) fn print_last_error(text: &str) {
+    let (done, printed) = mpsc::sync_channel::<()>(0);
+    let copy = text.to_owned();
+    let print = move || {
+        output::print_error(&copy);
+        drop(done);
+    };
+    match std::thread::Builder::new().spawn(print) {
+        Ok(_) => printed.recv_timeout(LAST_LINES_TIMEOUT).unwrap_or_default(),
+        Err(_) => output::print_error(text),
+    }
 }
 
 /// Parses a log filter, and reduces the output of openraft unless the filter names that crate.

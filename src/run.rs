@@ -66,14 +66,16 @@ async fn serve(
         process = Process::start(&config, Mode::Manage, runtimes) => process?,
     };
     sources.get_or_init(|| process.report_sources());
-    output::print(&format!(
+    let addresses = format!(
         "conductor {} serves {}://{}, operators {}://{}",
         config.host(),
         scheme(config.api.cert_file.is_some()),
         process.listeners.public,
         scheme(config.admin.cert_file.is_some()),
         process.listeners.admin
-    ));
+    );
+    // Standard output can block like the log.
+    tokio::task::spawn_blocking(move || output::print(&addresses));
     notify_systemd(NotifyState::Ready);
     // This loop notifies the systemd watchdog, and runs on the same thread as the conductor's
     // actors. So systemd restarts the process if that thread hangs.

@@ -212,6 +212,8 @@ async fn the_disk_is_bounded_by_what_lives() {
         while let Some(done) = writers.join_next().await {
             done.unwrap();
         }
+        // The store measures itself every 2 s.
+        tokio::time::sleep(std::time::Duration::from_secs(3)).await;
         let report = founders.get(1).report();
         assert!(report.snapshot.is_some(), "no snapshot was taken");
         sizes.push(report.disk_bytes.unwrap());

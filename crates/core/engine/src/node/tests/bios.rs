@@ -46,7 +46,11 @@ impl World {
     /// Returns the BIOS settings that the API shows.
     fn bios_settings(&self) -> Value {
         let object = self.state.objects().get(Kind::Bios, NODE.0);
-        Value::Object(object.map(|object| object.fields()).unwrap_or_default())
+        Value::Object(
+            object
+                .map(|object| object.load_body().expect("whole").to_map())
+                .unwrap_or_default(),
+        )
     }
 
     fn commands(&self) -> Vec<BmcCommand> {

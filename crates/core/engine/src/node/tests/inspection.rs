@@ -86,7 +86,7 @@ fn an_inspection_leaves_properties_ports_and_an_inventory() {
         .objects()
         .get(Kind::Inventory, NODE.0)
         .expect("an inventory");
-    let kept = kept.fields();
+    let kept = kept.load_body().expect("whole").to_map();
     assert_eq!(kept["inventory"]["cpu"]["count"], 32);
     assert!(kept.contains_key("plugin_data"));
 
@@ -295,7 +295,8 @@ impl World {
 
     fn stored(&self, kind: Kind) -> Option<Value> {
         let mut all = self.state.objects().of_node(NODE, kind, None);
-        all.next().map(|first| first.fields().into())
+        all.next()
+            .map(|first| first.load_body().expect("whole").to_map().into())
     }
 }
 
