@@ -6,7 +6,7 @@ use super::screen::ask;
 use super::{AdminClient, ClientError, parse};
 use baton_admin_types as wire;
 use baton_model::causes::with_causes;
-use baton_model::qualification::Verdict;
+use baton_model::qualification::{Check, Verdict};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use clap_complete::engine::ArgValueCompleter;
@@ -87,8 +87,16 @@ impl AdminClient {
     ) -> Result<(), ClientError> {
         let recording = args.record.as_deref().map(Recording::new).transpose()?;
         let (report, exchanges) = self.follow_checks(uuid, args, out.print).await?;
-        out.result(&report);
-        (out.print)(&summary(&report));
+        let conclusion = Conclusion::of(&report, &args.skip);
+        let mut shown = json!(report);
+        shown["verdict"] = conclusion.word().into();
+        out.result(&shown);
+        (out.print)(&format!(
+            "{}\n{} at the level {}",
+            summary(&report),
+            conclusion.word(),
+            report.level
+        ));
         if let Some(mut recording) = recording {
             let is_redfish = exchanges
                 .iter()
@@ -108,12 +116,11 @@ impl AdminClient {
                 json!({"level": report.level, "verdicts": verdicts, "exchanges": exchanges});
             (out.print)(&recording.write(Some(parse(&whole)?))?);
         }
-        let failed = report.checks.iter().filter(|one| has(one, Verdict::Failed));
-        let failed = Vec::from_iter(failed.map(|one| &*one.check)).join(", ");
-        match report.stopped {
-            _ if !failed.is_empty() => Err(ClientError::new(format!("failed: {failed}"))),
-            Some(cause) => Err(ClientError::new(format!("stopped early: {cause}"))),
-            None => Ok(()),
+        match conclusion {
+            Conclusion::Qualified | Conclusion::BootsSkipped => Ok(()),
+            Conclusion::NotQualified(cause) | Conclusion::Incomplete(cause) => {
+                Err(ClientError::new(cause))
+            }
         }
     }
 
@@ -152,6 +159,59 @@ impl AdminClient {
     }
 }
 
+/// The verdict on the machine as a whole.
+#[derive(Debug, PartialEq, Eq)]
+enum Conclusion {
+    Qualified,
+    NotQualified(String),
+    Incomplete(String),
+    /// Incomplete, as the user has asked for.
+    BootsSkipped,
+}
+
+impl Conclusion {
+    fn of(report: &wire::Qualification, skipped: &[String]) -> Self {
+        let failed = report.checks.iter().filter(|one| has(one, Verdict::Failed));
+        let failed = Vec::from_iter(failed.map(|one| &*one.check)).join(", ");
+        let results = |checks: &'static [Check]| {
+            let is_wanted =
+                |one: &&wire::CheckResult| checks.iter().any(|check| json!(check) == one.check);
+            report.checks.iter().filter(is_wanted)
+        };
+        let boots = || results(&[Check::NetworkBoot, Check::MediaBoot]);
+        let has_booted = boots().any(|one| has(one, Verdict::Passed));
+        let has_erased = results(&[Check::Erase]).any(|one| has(one, Verdict::Passed));
+        let mut needed = results(&[Check::BootDevice, Check::PowerOn, Check::PowerOff]);
+        if !failed.is_empty() {
+            Self::NotQualified(format!("failed: {failed}"))
+        } else if let Some(absent) = needed.find(|one| has(one, Verdict::NotOffered) && !has_booted)
+        {
+            Self::NotQualified(format!(
+                "a boot needs {}, which is not offered",
+                absent.check
+            ))
+        } else if let Some(cause) = &report.stopped {
+            Self::Incomplete(format!("stopped early: {cause}"))
+        } else if report.level == "erase" && !has_erased {
+            Self::Incomplete("the disks were not erased".to_owned())
+        } else if report.level == "read" || has_booted {
+            Self::Qualified
+        } else if boots().all(|one| skipped.contains(&one.check) || has(one, Verdict::NotOffered)) {
+            Self::BootsSkipped
+        } else {
+            Self::Incomplete("the deploy agent was not booted".to_owned())
+        }
+    }
+
+    const fn word(&self) -> &'static str {
+        match self {
+            Self::Qualified => "qualified",
+            Self::NotQualified(_) => "not qualified",
+            Self::Incomplete(_) | Self::BootsSkipped => "incomplete",
+        }
+    }
+}
+
 fn has(check: &wire::CheckResult, verdict: Verdict) -> bool {
     json!(verdict) == check.verdict
 }
@@ -171,4 +231,50 @@ fn summary(report: &wire::Qualification) -> String {
         "\nvendor {vendor}, model {model}, BMC firmware {bmc}, BIOS {bios}\n\
          {passed} passed, {failed} failed, {absent} not offered, {untried} not tried"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_machine_that_has_booted_is_qualified_for_booting() {
+        let conclude = |level: &str, verdicts: [&str; 3], skipped: &str| {
+            let checks = ["boot-device", "network-boot", "media-boot"]
+                .into_iter()
+                .zip(verdicts);
+            let checks =
+                Vec::from_iter(checks.map(
+                    |(check, verdict)| json!({"check": check, "verdict": verdict, "detail": ""}),
+                ));
+            Conclusion::of(
+                &parse(&json!({"level": level, "checks": checks})).unwrap(),
+                &[skipped.into()],
+            )
+        };
+        let (passed, absent, untried) = ("passed", "not offered", "not tried");
+        for (level, verdicts, expected) in [
+            ("read", [untried; 3], "qualified"),
+            ("boot", [passed, passed, absent], "qualified"),
+            ("boot", [absent, passed, absent], "qualified"),
+            ("boot", [absent, untried, untried], "not qualified"),
+            ("boot", [passed, passed, "failed"], "not qualified"),
+            ("erase", [passed; 3], "incomplete"),
+        ] {
+            assert_eq!(
+                conclude(level, verdicts, "").word(),
+                expected,
+                "{verdicts:?}"
+            );
+        }
+        let unbooted = [passed, untried, absent];
+        assert!(matches!(
+            conclude("boot", unbooted, ""),
+            Conclusion::Incomplete(_)
+        ));
+        assert_eq!(
+            conclude("boot", unbooted, "network-boot"),
+            Conclusion::BootsSkipped
+        );
+    }
 }

@@ -47,6 +47,10 @@ fn state_of(overrides: &Overrides) -> BootState {
             _ => None,
         },
         secure_boot: None,
+        has_unknown_device: matches!(overrides.get("Enabled"), Some("Continuous" | "Once"))
+            && overrides
+                .get("Target")
+                .is_some_and(|target| target != "None" && device_of(target).is_none()),
     }
 }
 

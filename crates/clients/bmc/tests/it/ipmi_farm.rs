@@ -284,6 +284,7 @@ async fn boot_devices_are_set_and_read_back() {
                 persistent: Some(persistent),
                 mode: Some(mode),
                 secure_boot: None,
+                has_unknown_device: false,
             };
             assert_eq!(state, expected);
         }

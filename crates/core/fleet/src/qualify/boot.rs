@@ -109,6 +109,11 @@ async fn save(run: &Checklist, found: &Found) -> Result<SavedMachine, NotPassed>
     if found.drives.as_ref().is_ok_and(|all| all.contains(&true)) {
         return Err(not_tried("a virtual drive has a medium; eject it first"));
     }
+    if found.boot.is_some_and(|boot| boot.has_unknown_device) {
+        return Err(not_tried(
+            "baton could not restore the boot override; remove it in the BMC first",
+        ));
+    }
     let node = run.subject.node()?;
     let emulated = remembered(&node);
     let machine = SavedMachine {

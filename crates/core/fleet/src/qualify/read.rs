@@ -56,6 +56,9 @@ pub(super) fn describe(boot: BootState) -> String {
     let text = match boot.device.zip(boot.persistent) {
         Some((device, true)) => format!("{device} for all boots"),
         Some((device, false)) => format!("{device} for one boot"),
+        None if boot.has_unknown_device => {
+            "an override to a device that baton cannot set".to_owned()
+        }
         None => "no boot override".to_owned(),
     };
     text + &mode.unwrap_or_default()

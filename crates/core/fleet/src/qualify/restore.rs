@@ -161,7 +161,10 @@ async fn restore_boot(subject: &Subject, saved: BootState) -> Result<Option<Stri
     }
     if now.secure_boot != saved.secure_boot {
         cause += ", and secure boot has changed";
-    } else if device(now) == device(saved) && saved.mode.is_none_or(|_| now.mode == saved.mode) {
+    } else if device(now) == device(saved)
+        && !now.has_unknown_device
+        && saved.mode.is_none_or(|_| now.mode == saved.mode)
+    {
         return Ok(None);
     }
     let (former, now) = (describe(saved), describe(now));

@@ -114,4 +114,8 @@ pub struct BootState {
     pub mode: Option<BootMode>,
     /// Whether only signed code boots.
     pub secure_boot: Option<bool>,
+    /// Whether the BMC has an override to a device that baton cannot set, such as USB. Only the
+    /// conductor that has read the BMC knows this.
+    #[serde(skip)]
+    pub has_unknown_device: bool,
 }

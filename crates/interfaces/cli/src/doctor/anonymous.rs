@@ -1,6 +1,7 @@
 //! Redacts the values in Redfish resources that identify a machine, its network addresses or its
 //! users. Equal values get the same substitute everywhere, so that references stay consistent.
 
+use super::harmless::is_harmless;
 use baton_model::machine::is_mac;
 use baton_model::transcript::each_text;
 use serde_json::Value;
@@ -125,7 +126,18 @@ impl Redactor {
         }
         // A serial number also occurs in host names and paths, in another letter case.
         for (value, substitute) in all.substitutes.clone() {
-            if is_replaced_everywhere(&value) {
+            if !is_replaced_everywhere(&value) {
+                continue;
+            }
+            // A MAC address also occurs without its colons, as in UEFI device paths.
+            let separators: &[_] = if is_mac(&value) {
+                &[":", "-", ""]
+            } else {
+                &[":"]
+            };
+            for separator in separators {
+                let [value, substitute] =
+                    [&value, &substitute].map(|one| one.replace(':', separator));
                 for variant in [value.to_lowercase(), value.to_uppercase()] {
                     all.substitutes
                         .entry(variant)
@@ -141,15 +153,29 @@ impl Redactor {
 
     fn learn(&mut self, name: &str, value: &Value) {
         match value {
-            Value::Object(fields) => fields
-                .iter()
-                .for_each(|(name, value)| self.learn(name, value)),
+            Value::Object(fields) => {
+                for (name, value) in fields {
+                    self.learn_bare_macs(name);
+                    self.learn(name, value);
+                }
+            }
             Value::Array(items) => items.iter().for_each(|item| self.learn(name, item)),
             Value::String(text) => {
+                self.learn_bare_macs(text);
                 self.learn_addresses(name, text);
                 self.add_substitute(name, text);
             }
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+
+    /// Finds MAC addresses without separators. Twelve decimal digits are the id of a job.
+    fn learn_bare_macs(&mut self, text: &str) {
+        for word in text.split(|c: char| !c.is_ascii_hexdigit()) {
+            if word.len() == 12 && word.contains(char::is_alphabetic) {
+                let pairs = Vec::from_iter((0..12).step_by(2).map(|at| &word[at..at + 2]));
+                self.add_substitute("macaddress", &pairs.join(":"));
+            }
         }
     }
 
@@ -227,8 +253,38 @@ impl Redactor {
         text
     }
 
+    /// Removes each text of a BMC's `resource` that is not harmless, unless [`Self::redact`]
+    /// replaces all of it.
+    pub(super) fn remove_unknown(&self, resource: &mut Value) {
+        each_text("", resource, &mut |name, text| {
+            let is_url = text.split_once("://").is_some_and(|(scheme, rest)| {
+                scheme.bytes().all(|byte| byte.is_ascii_alphabetic()) && !rest.contains(' ')
+            });
+            let is_replaced = is_url || self.substitutes.contains_key(text);
+            if !is_replaced && !is_harmless(name, text) && !STATES.contains(&text.as_str()) {
+                "removed".clone_into(text);
+            }
+        });
+    }
+
+    /// The name of a BIOS setting can have the MAC address of its card.
+    fn redact_names(&self, value: &mut Value) {
+        match value {
+            Value::Object(fields) => {
+                for (name, mut value) in std::mem::take(fields) {
+                    self.redact_names(&mut value);
+                    let may_identify = name.matches(char::is_numeric).count() > 2;
+                    fields.insert(if may_identify { self.text(&name) } else { name }, value);
+                }
+            }
+            Value::Array(items) => items.iter_mut().for_each(|item| self.redact_names(item)),
+            _ => {}
+        }
+    }
+
     /// Replaces all sensitive values in `resource`.
     pub(super) fn redact(&self, resource: &mut Value) {
+        self.redact_names(resource);
         each_text("", resource, &mut |name, text| {
             if Kind::of(name) != Some(Kind::Word) || is_replaced_everywhere(text) {
                 let words = text.split(' ').map(without_url);
@@ -339,6 +395,27 @@ mod tests {
             let mut resource = json!({name: value});
             Redactor::of(std::iter::once(&resource)).redact(&mut resource);
             assert!(!resource.to_string().contains(value), "{resource}");
+        }
+    }
+
+    #[test]
+    fn only_what_baton_reads_stays_and_no_spelling_of_a_mac_address() {
+        let kept = json!({
+            "@odata.id": "/redfish/v1/Systems/1", "Model": "SYS-821GE", "PowerState": "On", "Reading": 7,
+            "Boot": {"BootSourceOverrideTarget@Redfish.AllowableValues": ["Pxe"]}, "Id": "JID_123456789012",
+        });
+        let mut resource = json!([kept, {
+            "Licenses": ["c2lnbmVk"], "Contact": "Ann", "Boot": "PciRoot(0x1)/MAC(3CECEF1A2B3C,0x1)",
+            "MACAddress": "00:25:90:11:22:33", "Name": "NIC 002590112233, 00-25-90-11-22-33 and b8cef6aa0102",
+            "Attributes": {"LinkSpeed_B8CEF6AA0103": "Auto"},
+        }]);
+        let redactor = Redactor::of(std::iter::once(&resource));
+        redactor.remove_unknown(&mut resource);
+        redactor.redact(&mut resource);
+        assert_eq!(resource[0], kept);
+        let text = resource.to_string().to_lowercase().replace([':', '-'], "");
+        for gone in ["c2lnb", "ann", "3cecef", "002590", "b8cef6"] {
+            assert!(!text.contains(gone), "{gone} in {text}");
         }
     }
 

@@ -4,6 +4,7 @@
 //! The command changes nothing, except for temporary files.
 
 mod anonymous;
+mod harmless;
 mod machine;
 mod record;
 

@@ -110,21 +110,31 @@ impl<'a> Recording<'a> {
     }
 
     /// Redacts and writes everything, and returns a summary.
-    pub(crate) fn write(mut self, transcript: Option<Transcript>) -> Result<String, ClientError> {
+    pub(crate) fn write(
+        mut self,
+        mut transcript: Option<Transcript>,
+    ) -> Result<String, ClientError> {
         let mut content = format!("{} resources", self.resources.len());
-        let transcript = transcript.map(|mut transcript| {
+        if let Some(transcript) = &mut transcript {
             content += &format!(" and {} requests", transcript.exchanges.len());
             transcript.exchanges.iter_mut().for_each(remove_log_texts);
-            json!(transcript)
-        });
+        }
         let resources = self.resources.iter().map(|(_, resource)| resource);
-        let redactor = Redactor::of(resources.chain(&transcript));
+        let redactor = Redactor::of(resources.chain([&json!(transcript)]));
+        let exchanges = transcript.iter_mut().flat_map(|all| &mut all.exchanges);
+        let responses = exchanges.filter_map(|one| Some(&mut one.response.as_mut()?.body));
+        let resources = self.resources.iter_mut().map(|(_, resource)| resource);
+        resources
+            .chain(responses)
+            .for_each(|one| redactor.remove_unknown(one));
         let file = |path: &str| resource_folder(&redactor.text(path)).join("index.json");
         let files = self
             .resources
             .drain(..)
             .map(|(path, one)| (file(&path), one));
-        for (file, mut value) in files.chain(transcript.map(|one| (transcript::FILE.into(), one))) {
+        for (file, mut value) in
+            files.chain(transcript.map(|one| (transcript::FILE.into(), json!(one))))
+        {
             redactor.redact(&mut value);
             let written = write(&self.folder.join(file), &value);
             written.map_err(|error| cannot_write(self.folder, error))?;

@@ -112,6 +112,7 @@ pub fn decode_flags(data: &[u8]) -> Result<BootState, WireError> {
             }
         }),
         secure_boot: None,
+        has_unknown_device: selector != 0 && device.is_none(),
     })
 }
 
