@@ -246,11 +246,17 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         Command::Observe(args) => return observe::run(*args),
         Command::BmcSim(args) => return block_on(simulators::bmc_sim(args)),
         Command::Fleet(command) => {
-            let running = command.run(&output::print, &output::warn, |config| {
+            let check_start = |config: &Config| {
                 let checked = prepare::check(config).and_then(|()| prepare::check_writable(config));
                 let checked = checked.and_then(|()| baton_setup::check_host(config));
                 checked.map_err(|error| format!("{error:#}"))
-            });
+            };
+            let running = command.run(
+                &output::print,
+                &output::warn,
+                check_start,
+                crate::wiring::keystone,
+            );
             return block_on(async { Ok(running.await?) });
         }
         Command::Audit { files } => {

@@ -67,7 +67,7 @@ pub(crate) fn run(args: ObserveArgs) -> anyhow::Result<()> {
     TcpListener::bind(listen)
         .with_context(|| format!("could not listen on {listen}; choose another --port"))?;
     let _log = logging::start(&config)?;
-    let observation = system.block_on(Observation::prepare(args))?;
+    let observation = system.block_on(Observation::prepare(args, crate::wiring::keystone))?;
     let runtimes = Runtimes::start()?;
     let outcome = system.block_on(serve(&config, &observation, &runtimes));
     runtimes.shut_down();

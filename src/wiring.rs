@@ -18,15 +18,18 @@ use baton_bmc::ipmi::{IpmiClient, IpmiSettings};
 use baton_bmc::read_only::ReadOnly;
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_bmc::vendor::Vendor;
-use baton_cli::Observation;
+use baton_cli::{ClientError, Observation};
 use baton_cluster::kv::mem::MemDisk;
 use baton_cluster::peer::isolated::Isolated;
 use baton_cluster::{Cluster, Storage};
 use baton_config::Config;
+use baton_config::sections::Login;
 use baton_engine::EngineRules;
 use baton_model::env::Env;
 use baton_model::port::machine::Machines;
+use baton_model::port::service::Service;
 use baton_model::secret::Secret;
+use baton_openstack::{ComputeOptions, ServiceLogin};
 use baton_provision::conductor::Deployments;
 use std::sync::Arc;
 use std::time::Duration;
@@ -248,6 +251,14 @@ impl Process {
         self.cluster.shutdown().await;
         Ok(())
     }
+}
+
+/// Gives the commands that read Ironic the conductor's client of Keystone.
+pub(crate) fn keystone(login: &Login) -> Result<Arc<dyn Service>, ClientError> {
+    let client = ComputeOptions::from_login(login).and_then(ServiceLogin::new);
+    Ok(Arc::new(client.map_err(ClientError::because(
+        "the credentials for Keystone are unusable",
+    ))?))
 }
 
 /// Runs a future on another runtime and waits for it here.

@@ -56,14 +56,37 @@ pub fn names_admin_endpoint() -> bool {
     names.into_iter().any(|name| variable(name).is_some())
 }
 
-/// Finds `clouds.yaml`, in the order of openstacksdk.
+/// Returns the variable of an `openrc` file for a setting, such as `OS_AUTH_URL` for `auth_url`.
 #[must_use]
-pub fn clouds_file() -> Option<PathBuf> {
-    let usual = [
-        Some("clouds.yaml".into()),
-        in_config_home("openstack/clouds.yaml"),
-        Some("/etc/openstack/clouds.yaml".into()),
+pub fn openstack_variable(key: &str) -> Option<String> {
+    variable(&format!("OS_{}", key.to_uppercase()))?
+        .into_string()
+        .ok()
+}
+
+/// Replaces a leading `~/` with the home directory.
+#[must_use]
+pub fn expand_home(path: &str) -> PathBuf {
+    let in_home = path.strip_prefix("~/").zip(variable("HOME"));
+    in_home.map_or_else(
+        || path.into(),
+        |(rest, home)| PathBuf::from(home).join(rest),
+    )
+}
+
+/// Finds `clouds.yaml` or `secure.yaml` by its `stem`, in the order of openstacksdk. The variable
+/// `named_by` wins.
+#[must_use]
+pub fn openstack_file(stem: &str, named_by: &str) -> Option<PathBuf> {
+    let folders = [
+        Some(PathBuf::new()),
+        in_config_home("openstack"),
+        Some("/etc/openstack".into()),
     ];
-    let named = variable("OS_CLIENT_CONFIG_FILE").map(PathBuf::from);
-    named.or_else(|| usual.into_iter().flatten().find(|file| file.exists()))
+    let in_folder =
+        |folder: PathBuf| ["yaml", "yml"].map(|ending| folder.join(stem).with_extension(ending));
+    let mut usual = folders.into_iter().flatten().flat_map(in_folder);
+    variable(named_by)
+        .map(PathBuf::from)
+        .or_else(|| usual.find(|file| file.exists()))
 }

@@ -2,6 +2,9 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod login;
+mod whole_nodes;
+
 use crate::support::{BATON, Dev, Running, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

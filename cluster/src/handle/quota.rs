@@ -120,6 +120,7 @@ pub(super) fn adds_data(view: &StateView, command: &Command) -> bool {
         (
             Command::NodeCreate(_)
             | Command::NodeDiscover(_)
+            | Command::NodeImport(_)
             | Command::Object(ObjectCommand::Create(_) | ObjectCommand::Allocate(_))
             | Command::Rollout(RolloutCommand::Create(..)),
             _,

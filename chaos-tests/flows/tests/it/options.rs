@@ -11,6 +11,7 @@ use baton_flows::requests::{object, verb};
 use baton_model::hardware::Slot;
 use baton_model::machine::{BmcCommand, Call, Flow};
 use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::record::Imported;
 use serde_json::json;
 
 const BURN_IN: &str = "deploy.burnin_cpu";
@@ -88,10 +89,17 @@ fn verify_steps_run_by_priority_on_the_interfaces_that_have_them() {
     during_upgrade.level = 3;
     let mut by_default = verify("idrac-redfish", &[]);
     by_default.settings.verifies_clock = false;
+    let imported = verify("idrac-redfish", &both).node(|node| {
+        node.imported = Some(Box::new(Imported {
+            is_verified: true,
+            secrets: [0; 32],
+        }));
+    });
     for (scenario, jobs, sets_clock) in [
+        (imported, &[][..], false),
         (
             verify("idrac-redfish", &both),
-            &["RestartBmc", "ClearJobQueue"][..],
+            &["RestartBmc", "ClearJobQueue"],
             true,
         ),
         (during_upgrade, &["ClearJobQueue"], false),

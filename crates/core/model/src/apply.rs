@@ -105,6 +105,7 @@ mod corrections;
 mod emergency;
 mod events;
 mod guard;
+mod import;
 mod logins;
 mod protections;
 mod rollouts;
@@ -173,6 +174,7 @@ impl Entry<'_> {
             Command::Corrections(command) => Ok(self.decide_corrections(command)),
             Command::Rollout(command) => self.change_rollouts(command),
             Command::EmergencyOff(off) => self.emergency_off(off),
+            Command::NodeImport(import) => self.import(&import),
             Command::EmergencyFailed(node) => self.emergency_failed(node),
             Command::Attributed((action, command)) => {
                 self.attributed(Some(action), |entry| entry.run(*command))

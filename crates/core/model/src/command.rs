@@ -38,7 +38,7 @@ use crate::node::logins::LoginReport;
 use crate::node::power::{PowerCause, PowerState};
 use crate::node::provision::{ProvisionState, Verb};
 use crate::node::queued::Queued;
-use crate::node::record::{Fault, NodeRecord, RefusedLogin};
+use crate::node::record::{Fault, Imported, NodeRecord, RefusedLogin};
 use crate::node::unfinished::Unfinished;
 use crate::object::{Kind, ObjectCommand};
 use crate::outbox::Delivery;
@@ -145,6 +145,9 @@ pub enum Command {
     /// A user's command, with its row for the node history.
     #[serde(serialize_with = "Since::<4>::variant")]
     Attributed((UserAction, Box<Self>)),
+    /// Adds what Ironic knows about an imported node, and its API cannot set.
+    #[serde(serialize_with = "Since::<5>::variant")]
+    NodeImport(Box<ImportNode>),
     /// Simulates a command that a future version of baton adds, for upgrade tests.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -183,6 +186,7 @@ impl Command {
             Self::RaiseLevel(_) => "raise-level",
             Self::NodeDiscover(_) => "node-discover",
             Self::NodeReport(_) => "node-report",
+            Self::NodeImport(_) => "node-import",
             Self::Corrections(_) => "corrections",
             Self::Rollout(_) => "rollout",
             Self::EmergencyOff(_) => "emergency-off",
@@ -297,6 +301,21 @@ pub struct DeleteNode {
     /// Set if a fleet operation deletes the node.
     #[serde(with = "Since::<4>")]
     pub precondition: Option<Precondition>,
+}
+
+/// See [`Command::NodeImport`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ImportNode {
+    /// The node, which exists already.
+    pub node: NodeId,
+    /// For its record.
+    pub imported: Imported,
+    /// Some of the `INTERNAL_KEYS` of an import.
+    pub internal_info: Json,
+    /// `raid_config`
+    pub raid_config: Json,
+    /// The result of Ironic's last inspection; empty without one.
+    pub inventory: Json,
 }
 
 /// The fencing token of an owner's proposal. `apply` refuses the proposal if the session no longer

@@ -215,6 +215,8 @@ features! {
         Protections,
         /// Conductors report their disks to each other, and supply values that are damaged.
         StorageHealth,
+        /// An import stores the inventory and the internal state of a node.
+        Imports,
     }
 }
 

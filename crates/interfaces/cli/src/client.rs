@@ -5,10 +5,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::{OBSERVING_HEADER, UNIX_USER_HEADER};
 use baton_config::tls::{system_authorities, trusting};
-use baton_http::{HttpRequest, NoResponse, Transport, error_text, json_request};
+use baton_http::{HttpRequest, HttpResponse, NoResponse, Transport, error_text, json_request};
+use baton_model::port::service::{Access, Service};
 use baton_terminal::output;
 use http_body_util::{BodyExt as _, LengthLimitError};
 use hyper::body::Body as _;
+use hyper::header::WWW_AUTHENTICATE;
 use hyper::{Method, Request};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use rustls::pki_types::ServerName;
@@ -19,8 +21,8 @@ use serde_json::{Value, json};
 use std::error::Error;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
-use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt as _;
@@ -33,6 +35,8 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 const LIMIT: Duration = Duration::from_secs(20);
 
 pub(crate) const OBSERVING: &str = "observing: baton only reads these machines";
+
+const KEYSTONE_TOKEN: &str = "x-auth-token";
 
 type Cause = Box<dyn Error + Send + Sync>;
 
@@ -65,13 +69,14 @@ impl ClientError {
 }
 
 /// A JSON client for one server.
-#[derive(Debug)]
 pub(crate) struct Client {
     http: Transport,
     /// The server's URL, without a path.
     pub(crate) base: String,
     /// Name and value of the authentication header.
     credentials: Option<(&'static str, String)>,
+    /// Issues and renews the token for [`Self::send`].
+    keystone: Option<Arc<dyn Service>>,
     /// The Unix user, whom a conductor records if the credentials name nobody.
     pub(crate) unix_user: Option<String>,
     /// Completed when the user knows that the server is `baton observe`.
@@ -112,6 +117,7 @@ impl Client {
             http: Transport::new(tls, name, LIMIT, RESPONSE_BYTES_MAX),
             base,
             credentials: None,
+            keystone: None,
             unix_user: None,
             observer_noted: Once::new(),
             was_refused: AtomicBool::new(false),
@@ -125,7 +131,62 @@ impl Client {
 
     /// Authenticates with a Keystone token.
     pub(crate) fn authenticate_with_token(&mut self, token: &str) {
-        self.credentials = Some(("x-auth-token", token.to_owned()));
+        self.credentials = Some((KEYSTONE_TOKEN, token.to_owned()));
+    }
+
+    /// Authenticates with tokens of Keystone, and gets the first one.
+    pub(crate) async fn log_in(&mut self, keystone: Arc<dyn Service>) -> Result<(), ClientError> {
+        let access = self.keystone.insert(keystone).access(None).await;
+        access
+            .map(drop)
+            .map_err(ClientError::because("could not log in to Keystone"))
+    }
+
+    /// Whether requests have a token of Keystone.
+    pub(crate) fn has_token(&self) -> bool {
+        self.keystone.is_some() || matches!(self.credentials, Some((KEYSTONE_TOKEN, _)))
+    }
+
+    /// Returns the scheme of authentication that the server demands for `path`, in lower case.
+    pub(crate) async fn challenge(&self, path: &str) -> Result<Option<String>, NoResponse> {
+        let response = self
+            .http
+            .exchange(self.request(&Method::GET, path, &Value::Null))
+            .await?;
+        let header = response.headers.get(WWW_AUTHENTICATE);
+        let scheme = header.and_then(|value| value.to_str().ok()?.split(' ').next());
+        Ok((response.status == 401).then(|| scheme.unwrap_or_default().to_lowercase()))
+    }
+
+    /// Sends a request. A token that the server refuses is replaced once.
+    async fn exchange(&self, request: impl Fn() -> HttpRequest) -> Result<HttpResponse, Cause> {
+        let Some(keystone) = &self.keystone else {
+            return Ok(self.http.exchange(request()).await?);
+        };
+        let mut refused = None::<Access>;
+        loop {
+            // Repeating a refused login could lock the account.
+            if self.was_refused.load(Ordering::Relaxed) {
+                return Err("the credentials were refused before".into());
+            }
+            let access = keystone
+                .access(refused.clone())
+                .await
+                .inspect_err(|error| {
+                    self.was_refused
+                        .fetch_or(!error.is_transient, Ordering::Relaxed);
+                })?;
+            let mut request = request();
+            if let Some(token) = &access.token {
+                request
+                    .headers_mut()
+                    .insert(KEYSTONE_TOKEN, token.expose().parse()?);
+            }
+            let response = self.http.exchange(request).await?;
+            if response.status != 401 || refused.replace(access).is_some() {
+                return Ok(response);
+            }
+        }
     }
 
     /// Authenticates with HTTP Basic.
@@ -164,9 +225,9 @@ impl Client {
         path: &str,
         body: Option<Value>,
     ) -> Result<(u16, Value), ClientError> {
-        let request = self.request(&method, path, &body.unwrap_or_default());
+        let body = body.unwrap_or_default();
         let exchange = async {
-            let response = self.http.exchange(request).await?;
+            let response = Box::pin(self.exchange(|| self.request(&method, path, &body))).await?;
             if response.status == 401 {
                 self.was_refused.store(true, Ordering::Relaxed);
             }

@@ -18,7 +18,7 @@ use super::racks::RackCommand;
 use super::rollout::RolloutCommand;
 use super::screen::repeat;
 use super::users::UserCommand;
-use super::{AdminClient, ClientError, doctor, support};
+use super::{ClientError, doctor, support};
 use baton_model::port::BoxFuture;
 use clap::Subcommand;
 use clap_complete::engine::ArgValueCompleter;
@@ -360,7 +360,8 @@ pub enum FleetCommand {
         /// How to connect to Ironic.
         #[command(flatten)]
         ironic: IronicArgs,
-        /// Names or UUIDs of nodes. Default: all nodes.
+        /// Names or UUIDs of nodes, or a selector such as `r1-* state=available`. Default: all
+        /// nodes.
         nodes: Vec<String>,
         /// File with the BMC passwords, which Ironic's API masks. Create the file with `mysql -BNr
         /// -e 'SELECT uuid, driver_info FROM nodes' ironic`.
@@ -369,11 +370,13 @@ pub enum FleetCommand {
         /// Move the nodes from Ironic to baton.
         #[arg(long = "move")]
         is_real: bool,
-        /// Delete baton's records of imported nodes, and return the nodes to Ironic. Each node
-        /// keeps its power state, its maintenance and its flag `protected`. All other edits in
-        /// baton are lost.
+        /// Delete baton's records of imported nodes, and return the nodes to Ironic. Edits in
+        /// baton are written to Ironic first. If one cannot be written, the node stays with baton.
         #[arg(long, conflicts_with = "is_real")]
         undo: bool,
+        /// Discard the edits that `--undo` cannot write to Ironic, such as a new BMC password.
+        #[arg(long, requires = "undo", conflicts_with = "is_real")]
+        force: bool,
         /// Maximum number of nodes that are moved at the same time.
         #[arg(long, value_name = "N", default_value_t = 10)]
         at_once: usize,
@@ -418,6 +421,7 @@ impl FleetCommand {
         print: &'a dyn Fn(&str),
         warn: &'a dyn Fn(&str),
         check_start: doctor::CheckStart,
+        keystone: crate::import::Keystone,
     ) -> LocalBoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move {
             let text = match self {
@@ -588,6 +592,7 @@ impl FleetCommand {
                     driver_info,
                     is_real,
                     undo,
+                    force,
                     at_once,
                     yes,
                 } => {
@@ -606,9 +611,15 @@ impl FleetCommand {
                             warn(&format!("[conductor] {missing}"));
                         }
                     }
+                    let baton = admin.conductor()?.waiting_for_locks();
                     let both = Move {
-                        ironic: AdminClient::of_ironic(&ironic)?,
-                        baton: admin.conductor()?.waiting_for_locks(),
+                        ironic: ironic
+                            .login
+                            .connect(&ironic.address, keystone, warn)
+                            .await?,
+                        imports_whole_nodes: baton.imports_whole_nodes().await?,
+                        baton,
+                        is_forced: force,
                         secrets: secrets.unwrap_or_default(),
                         provided,
                         serves_files,

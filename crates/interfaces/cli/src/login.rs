@@ -1,13 +1,13 @@
 //! `baton login`: stores the site and the credentials that other commands use by default.
 
 use super::client::Client;
+use super::cloud::Cloud;
 use super::screen::{ask_hidden, password_in};
 use super::{AdminClient, ClientError, parse, trusted_in};
 use baton_admin_types::{TOKEN_PREFIX, WhoAmI};
 use baton_config::{text_file, user};
 use hyper::{Method, Uri};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ const WHOAMI: &str = "/admin/v1/whoami";
 #[derive(Debug, clap::Args)]
 pub struct LoginArgs {
     /// Address or URL of any conductor's API, such as `10.0.0.1` or `https://c1:6385`.
-    #[arg(required_unless_present = "os_cloud")]
+    #[arg(required_unless_present_any = ["os_cloud", "os_endpoint"])]
     url: Option<String>,
     /// Name of a user in an `htpasswd` file. A token from `baton user add` needs no user name.
     #[arg(long, short, alias = "username", value_name = "NAME", requires = "url")]
@@ -36,30 +36,18 @@ pub struct LoginArgs {
     /// Without a URL, take the site and the user from this entry of `clouds.yaml`.
     #[arg(long, env, value_name = "NAME")]
     os_cloud: Option<String>,
+    /// Without a URL or a cloud, take this site, and the user from `OS_USERNAME` and `OS_PASSWORD`.
+    #[arg(long, env, value_name = "URL")]
+    os_endpoint: Option<String>,
 }
 
-/// The content of the login file. `auth` in `clouds.yaml` has the same names.
+/// The content of the login file.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Login {
     endpoint: String,
     username: Option<String>,
     password: String,
-    cacert: Option<PathBuf>,
-}
-
-#[derive(Deserialize)]
-struct Clouds {
-    clouds: BTreeMap<String, Cloud>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Cloud {
-    auth_type: String,
-    auth: Login,
-    #[serde(alias = "baremetal_endpoint_override")]
-    endpoint: Option<String>,
     cacert: Option<PathBuf>,
 }
 
@@ -121,28 +109,17 @@ impl Login {
         serde_json::from_str(&read(&file)?).map_err(|_| ClientError::new(damaged))
     }
 
-    fn of_cloud(name: &str) -> Result<Self, ClientError> {
-        let missing = "found no clouds.yaml; set OS_CLIENT_CONFIG_FILE to its path";
-        let file = user::clouds_file().ok_or_else(|| ClientError::new(missing))?;
-        let error = |text: String| ClientError::new(format!("{}: {text}", file.display()));
-        // The parser's message would quote lines with passwords.
-        let Clouds { mut clouds } = serde_saphyr::from_str(&read(&file)?).map_err(|cause| {
-            let line = cause.location().map_or(1, |location| location.line());
-            error(format!("line {line} is not valid in a clouds.yaml"))
-        })?;
-        let cloud = clouds.remove(name).ok_or_else(|| {
-            let names = Vec::from_iter(clouds.into_keys()).join(", ");
-            error(format!("there is no cloud {name}; it has: {names}"))
-        })?;
-        if cloud.auth_type != "http_basic" {
-            return Err(error(format!(
-                "`auth_type` of {name} is not http_basic; log in with a URL and a token of `baton user add`"
-            )));
+    fn of_cloud(cloud: &Cloud) -> Result<Self, ClientError> {
+        if cloud.get("auth_type").as_deref() != Some("http_basic") {
+            return Err(ClientError::new(
+                "`auth_type` of that cloud is not http_basic; log in with a URL and a token of `baton user add`",
+            ));
         }
         Ok(Self {
-            endpoint: cloud.endpoint.unwrap_or(cloud.auth.endpoint),
-            cacert: cloud.cacert,
-            ..cloud.auth
+            endpoint: cloud.endpoint().unwrap_or_default(),
+            username: cloud.get("username"),
+            password: cloud.get("password").unwrap_or_default(),
+            cacert: cloud.ca_file(),
         })
     }
 
@@ -203,7 +180,11 @@ impl LoginArgs {
                 username: self.user,
                 ..Login::default()
             },
-            None => Login::of_cloud(&self.os_cloud.unwrap_or_default())?,
+            None if let Some(name) = &self.os_cloud => Login::of_cloud(&Cloud::named(name)?)?,
+            None => Login {
+                endpoint: self.os_endpoint.unwrap_or_default(),
+                ..Login::of_cloud(&Cloud::of_variables())?
+            },
         };
         login.endpoint = base_url(&login.endpoint)?;
         login.cacert = self.ca_file.or(login.cacert);

@@ -132,12 +132,12 @@ pub fn wants_secure_boot(node: &NodeRecord) -> bool {
 
 /// The key in `driver_internal_info` for a boot device that should be persistent, but that the
 /// Redfish BMC keeps for one boot only (Ironic `redfish/management.py`).
-const REDFISH: &str = "redfish_boot_device";
+pub(super) const REDFISH: &str = "redfish_boot_device";
 /// The key in `driver_internal_info` for such a persistent boot device with IPMI. While the key
 /// `IPMI_NEXT` is false, baton does not set the stored device again, which allows one boot from
 /// another device (Ironic `drivers/utils.py`).
-const IPMI: &str = "persistent_boot_device";
-const IPMI_NEXT: &str = "is_next_boot_persistent";
+pub(super) const IPMI: &str = "persistent_boot_device";
+pub(super) const IPMI_NEXT: &str = "is_next_boot_persistent";
 
 /// Returns the device that must be set again before each boot, because the BMC keeps it for one
 /// boot only.

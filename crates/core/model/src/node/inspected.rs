@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 /// The size limit of a stored inventory: half of the 1 MiB that one proposal for the Raft log may
 /// have. Inventories of large machines have about 100 KiB.
-const FINDINGS_BYTES_MAX: usize = 512 << 10;
+pub const FINDINGS_BYTES_MAX: usize = 512 << 10;
 
 /// The size limit for all changes of an inspection together. They go into one proposal for the Raft
 /// log, and a proposal above 1 MiB would never be stored.

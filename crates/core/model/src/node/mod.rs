@@ -11,6 +11,7 @@ pub mod error_info;
 pub mod flash_guard;
 pub mod held;
 pub mod hold_rules;
+pub mod imported;
 pub mod inspected;
 pub mod intent;
 pub mod jobs;

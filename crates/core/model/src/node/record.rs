@@ -115,6 +115,16 @@ pub struct Interventions {
     pub protection: u64,
 }
 
+/// What baton remembers about the import of a node from Ironic.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Imported {
+    /// Whether Ironic has verified the node. Verify steps can restart the BMC, so they do not run
+    /// again.
+    pub is_verified: bool,
+    /// A SHA-256 of the secrets in Ironic's `driver_info`, which shows whether they are outdated.
+    pub secrets: [u8; 32],
+}
+
 /// The record of one managed machine, which is the same on every conductor. [`crate::level`]
 /// explains how to add a field.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -203,6 +213,9 @@ pub struct NodeRecord {
     /// UUID in `driver_info`, it binds only power sync.
     #[serde(default, with = "Since::<5>")]
     pub identity: Option<Uuid>,
+    /// Set by `baton import`.
+    #[serde(default, with = "Since::<5>")]
+    pub imported: Option<Box<Imported>>,
 
     /// `name`
     pub name: Option<Box<str>>,

@@ -149,6 +149,7 @@ fn needs_login(request: &Parts, requires_login: bool) -> bool {
         requires_login
             || path.starts_with(rollouts::PATH)
             || path.ends_with("/qualify")
+            || path.starts_with(super::import::PATH)
             || enroll::is_enrollment(path)
             || path.starts_with(bulk::passwords::PATH)
     }

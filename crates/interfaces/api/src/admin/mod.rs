@@ -24,6 +24,7 @@ mod enroll;
 mod error;
 mod fleet;
 pub(crate) mod host_metrics;
+mod import;
 mod locks;
 mod machine_metrics;
 mod members;
@@ -345,7 +346,9 @@ impl AdminApi {
             return refused.into_response();
         }
         let path = parts.uri.path();
-        let has_file = enroll::is_enrollment(path) || path.starts_with(bulk::passwords::PATH);
+        let has_file = enroll::is_enrollment(path)
+            || path.starts_with(bulk::passwords::PATH)
+            || path.starts_with(import::PATH);
         let limit = match parts.uri.path() {
             _ if has_file => enroll::BODY_BYTES_MAX,
             rollouts::PATH => rollouts::create::BODY_BYTES_MAX,

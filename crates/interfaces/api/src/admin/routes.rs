@@ -3,8 +3,8 @@
 use super::openapi::{Describe, Document, Signature};
 use super::{
     Admin, attention, auth, baselines, bmcs, bulk, cluster, compute, conductors, corrections,
-    details, dry_run, enroll, fleet, locks, members, nodes, operations, pins, qualify, racks,
-    rebalance, rollouts, sensors, staleness, users, watch,
+    details, dry_run, enroll, fleet, import, locks, members, nodes, operations, pins, qualify,
+    racks, rebalance, rollouts, sensors, staleness, users, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
@@ -97,6 +97,12 @@ fn routes() -> Routes {
             "The calls to BMCs of each conductor, the slowest BMCs, and the BMCs that refuse the login.")
         .add(POST, "/admin/v1/bmcs/try", bmcs::try_login,
             "Logs in to a BMC that is not enrolled, and reads the power state.")
+        .add(POST, "/admin/v1/import/select", import::select,
+            "Applies a selector to nodes of Ironic.")
+        .add(PUT, "/admin/v1/import/nodes/{node}", import::complete,
+            "Stores the parts of an imported node that the Bare Metal API cannot set.")
+        .add(GET, "/admin/v1/import/nodes/{node}", import::show,
+            "Whether the BMC password has changed since the import.")
         .add(GET, "/admin/v1/pins", pins::list,
             "Nodes that an operator has assigned to a conductor.")
         .add(PUT, "/admin/v1/nodes/{node}/pin", pins::set,

@@ -70,7 +70,10 @@ async fn baton_with(world: &World, line: &str, has_bulk_actions: bool) -> String
     let lines = RefCell::new(Vec::new());
     let print = |text: &str| lines.borrow_mut().push(text.to_owned());
     let warn = |text: &str| print(&format!("warning: {text}"));
-    if let Err(error) = command.run(&print, &warn, |_| Ok(())).await {
+    if let Err(error) = command
+        .run(&print, &warn, |_| Ok(()), |_| unreachable!())
+        .await
+    {
         print(&format!("error: {error}"));
     }
     server.abort();

@@ -323,7 +323,7 @@ async fn json_for_programs_keeps_its_fields() {
         let print = |text: &str| printed.lock().expect("fine").push_str(text);
         match Line::parse_from(args).command {
             TestedCommand::Fleet(command) => command
-                .run(&print, &|_| {}, |_| Ok(()))
+                .run(&print, &|_| {}, |_| Ok(()), |_| unreachable!())
                 .await
                 .expect("it answers"),
             TestedCommand::Cluster(command) => print(&command.run().await.expect("it answers")),

@@ -54,7 +54,10 @@ async fn list_and_break(step: Value, level: u32) -> (String, String) {
         let command = Line::parse_from(line.split(' ').chain(["--admin", &address])).command;
         let print = |text: &str| output.borrow_mut().push_str(text);
         let warn = |text: &str| warnings.borrow_mut().push_str(text);
-        command.run(&print, &warn, |_| Ok(())).await.expect(line);
+        command
+            .run(&print, &warn, |_| Ok(()), |_| unreachable!())
+            .await
+            .expect(line);
     }
     server.abort();
     let node = world.get("/v1/nodes/one").await.json();

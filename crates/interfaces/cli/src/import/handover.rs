@@ -5,6 +5,7 @@
 //! finds it.
 
 use super::Move;
+use super::internal::has_endless_lease;
 use super::records::{Outcome, name, text};
 use crate::ClientError;
 use hyper::Method;
@@ -89,13 +90,29 @@ impl Move<'_> {
 
     /// Checks that baton still has a moved node in the same state. Other differences are only
     /// warnings, because an operator may have edited the node since.
-    pub(super) async fn check_moved(&self, node: &Value) -> Result<(), ClientError> {
+    pub(super) async fn check_moved(
+        &self,
+        node: &Value,
+        is_trial: bool,
+    ) -> Result<Outcome, ClientError> {
         let Some(here) = self.baton.find("nodes", text(node, "uuid")).await? else {
             return Err(ClientError::new(
                 "it was moved, but baton does not have it any more; use --undo, then move it again",
             ));
         };
-        check_unchanged(&here, node)?;
+        check_unchanged(&here, node).map_err(|error| {
+            if !has_endless_lease(&here, node) {
+                return error;
+            }
+            let lessee = &here["lessee"];
+            ClientError::new(format!(
+                "{error}. It still has the lessee {lessee} of its former instance"
+            ))
+        })?;
+        let mut outcome = Outcome::note("already moved");
+        outcome
+            .notes
+            .extend(self.complete_moved(&here, node, is_trial).await?);
         let compared = async {
             let plan = self.plan(node, earlier_maintenance(node)).await?;
             plan.compare(&self.baton).await
@@ -111,7 +128,7 @@ impl Move<'_> {
             }
             Err(error) => (self.warn)(&format!("{name}: not compared with Ironic: {error}")),
         }
-        Ok(())
+        Ok(outcome)
     }
 
     /// Moves one node that Ironic manages. On failure, returns the node to Ironic.
@@ -130,9 +147,13 @@ impl Move<'_> {
         let copied = async {
             // Read everything again, because the node might have been deployed in the meantime.
             let node = self.ironic.wait_until_idle(uuid).await?;
-            let plan = self.plan(&node, was).await?;
-            plan.create_node(&self.baton).await?;
+            let mut plan = self.plan(&node, was).await?;
+            let internal = self
+                .read_internal(&node, &plan.node.fields["driver_info"], &mut plan.notes)
+                .await?;
+            plan.node.create(&self.baton).await?;
             is_created = true;
+            self.store_internal(&node, &internal).await?;
             self.copy(plan).await
         };
         let error = match copied.await {
@@ -170,8 +191,8 @@ impl Move<'_> {
     }
 
     /// Undoes a complete or interrupted move, or continues an interrupted undo.
-    pub(super) async fn give_back(&self, node: &Value) -> Result<(), ClientError> {
-        let uuid = text(node, "uuid");
+    pub(super) async fn give_back(&self, node: &Value) -> Result<Outcome, ClientError> {
+        let (uuid, mut outcome) = (text(node, "uuid"), Outcome::default());
         let mut was = earlier_maintenance(node);
         let here = self.baton.find("nodes", uuid).await?;
         if let Some(here) = &here
@@ -181,6 +202,10 @@ impl Move<'_> {
             let query = format!("parent_node={uuid}");
             if !self.baton.list_all("nodes", &query).await?.is_empty() {
                 return Err(ClientError::new("return its child nodes first"));
+            }
+            // Before the power request, for which Ironic needs the present BMC address.
+            if Stage::of(node) != Some(Stage::Moving) {
+                outcome.notes = Box::pin(self.write_back(here, node)).await?;
             }
             self.update_ironic_power_state(uuid, here, node).await?;
             if node["protected"] != true {
@@ -198,7 +223,8 @@ impl Move<'_> {
                 self.mark(uuid, Stage::Returning, was).await?;
             }
         }
-        self.return_to_ironic(uuid, was).await
+        self.return_to_ironic(uuid, was).await?;
+        Ok(outcome)
     }
 
     /// Deletes the node in baton. In Ironic, restores the maintenance with the reason `was`, or

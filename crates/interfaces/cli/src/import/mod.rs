@@ -8,17 +8,21 @@
 
 mod draft;
 mod handover;
+mod internal;
+mod login;
 mod plan;
 mod reader;
 mod records;
 mod requests;
+mod write_back;
 
+pub(crate) use login::IronicLogin;
+pub use login::{IronicArgs, Keystone};
 pub(crate) use reader::{IronicNode, IronicReader};
-pub use requests::IronicArgs;
-pub(crate) use requests::IronicLogin;
 
-use super::{AdminClient, ClientError, list};
+use super::{AdminClient, ClientError, list, parse};
 use crate::args::Output;
+use baton_admin_types::{ImportCandidate, ImportSelectRequest, ImportSelection};
 use baton_config::VerifyCa;
 use baton_model::hardware::Provided;
 use futures_util::{StreamExt as _, stream};
@@ -71,12 +75,16 @@ pub(super) struct Move<'a> {
     pub(super) at_once: usize,
     /// Skip the confirmation prompt.
     pub(super) skips_confirmation: bool,
+    /// Whether the cluster is new enough for [`internal`].
+    pub(super) imports_whole_nodes: bool,
+    /// Return a node although Ironic lacks some of its edits.
+    pub(super) is_forced: bool,
     pub(super) out: Output<'a>,
     pub(super) warn: &'a dyn Fn(&str),
 }
 
 impl Move<'_> {
-    /// Returns the nodes of Ironic that are named in `wanted`, or all nodes if `wanted` is empty.
+    /// Returns the nodes of Ironic that `wanted` selects, or all nodes if `wanted` is empty.
     /// `with_children` adds the child nodes of the named ones.
     async fn nodes(
         &self,
@@ -91,21 +99,59 @@ impl Move<'_> {
             "detail=true"
         };
         let mut all = self.ironic.list_all("nodes", query).await?;
-        let is = |node: &Value, name: &String| node["uuid"] == **name || node["name"] == **name;
-        for name in wanted {
-            if !all.iter().any(|node| is(node, name)) {
-                return Err(ClientError::new(format!("Ironic has no node {name}")));
-            }
-        }
-        let named = all
-            .iter()
-            .filter(|node| wanted.iter().any(|name| is(node, name)));
-        let named: BTreeSet<String> = named.map(|node| text(node, "uuid").to_owned()).collect();
+        let named = self.select(&all, wanted).await?;
         all.retain(|node| {
             let is_child = with_children && named.contains(text(node, "parent_node"));
             wanted.is_empty() || is_child || named.contains(text(node, "uuid"))
         });
         Ok(all)
+    }
+
+    /// Returns the UUIDs of the nodes that `wanted` names. A conductor evaluates other selectors.
+    async fn select(
+        &self,
+        all: &[Value],
+        wanted: &[String],
+    ) -> Result<BTreeSet<String>, ClientError> {
+        let uuid_of = |name: &String| {
+            let node = all
+                .iter()
+                .find(|node| node["uuid"] == **name || node["name"] == **name);
+            let unknown = || ClientError::new(format!("Ironic has no node {name}"));
+            Ok(text(node.ok_or_else(unknown)?, "uuid").to_owned())
+        };
+        let select = wanted.join(" ");
+        if !select.contains(['*', '[', ',', '/', '=', '<', '>']) {
+            return wanted.iter().map(uuid_of).collect();
+        }
+        let candidate = |node: &Value| {
+            let prefixes = [
+                text(node, "driver"),
+                "redfish",
+                "drac",
+                "ilo",
+                "irmc",
+                "ipmi",
+            ];
+            let bmc = prefixes
+                .iter()
+                .find_map(|one| node["driver_info"][format!("{one}_address")].as_str());
+            Ok(ImportCandidate {
+                bmc: bmc.map(str::to_owned),
+                ..parse(node)?
+            })
+        };
+        let nodes = all
+            .iter()
+            .map(candidate)
+            .collect::<Result<_, ClientError>>()?;
+        let request = json!(ImportSelectRequest { select, nodes });
+        let ImportSelection { nodes } =
+            parse(&self.baton.post("/admin/v1/import/select", request).await?)?;
+        if nodes.is_empty() {
+            return Err(ClientError::new("the selector matches no node of Ironic"));
+        }
+        Ok(nodes.iter().map(ToString::to_string).collect())
     }
 
     /// Moves the nodes or, with `is_trial`, only reports what a move would do.
@@ -130,6 +176,11 @@ impl Move<'_> {
         if is_trial && !records::can_validate(&self.baton).await? {
             (self.warn)(
                 "the conductor runs an older version and cannot validate records in advance, so --move may refuse more than this preview",
+            );
+        }
+        if !self.imports_whole_nodes {
+            (self.warn)(
+                "a conductor runs an older version, so verify steps run, inventories are left out, and leases do not end with their instances; repeat --move after the upgrade",
             );
         }
         let is_complete = self.copy_shared_records(version, is_trial).await;
@@ -180,10 +231,7 @@ impl Move<'_> {
             self.ironic.get(&path).await?
         };
         match Stage::of(node) {
-            Some(Stage::Moved) => {
-                self.check_moved(node).await?;
-                Ok(Outcome::note("already moved"))
-            }
+            Some(Stage::Moved) => Box::pin(self.check_moved(node, is_trial)).await,
             Some(_) if is_trial => {
                 self.draft(node).await?;
                 Ok(Outcome::note("interrupted earlier; --move begins anew"))
@@ -205,8 +253,8 @@ impl Move<'_> {
         nodes.retain(|node| Stage::of(node).is_some());
         let each = async |node: &Value| {
             let given = self.give_back(node).await;
-            given.map_err(|error| format!("not returned: {error}"))?;
-            Ok("Ironic manages it again".to_owned())
+            let outcome = given.map_err(|error| format!("not returned: {error}"))?;
+            outcome.report("Ironic manages it again", false)
         };
         let [parents, children] = by_generation(&nodes);
         let done = ["were returned to Ironic", "were not returned"];

@@ -3,7 +3,7 @@
 
 use super::Move;
 use super::draft::{self, Draft};
-use super::records::{Collection, Outcome, Record, is_empty, remove_masked, text};
+use super::records::{Collection, Outcome, Record, is_empty, is_masked, remove_masked, text};
 use crate::doctor::fetch_with;
 use crate::{AdminClient, ClientError, list};
 use baton_admin_types::LoginTestRequest;
@@ -21,7 +21,7 @@ static NODES: Collection = Collection::new("nodes", "node").indirect(&[
 ]);
 
 /// The collections whose records belong to a node, in the order of their creation.
-static PARTS: [Collection; 4] = [
+pub(super) static PARTS: [Collection; 4] = [
     Collection::new("portgroups", "port group").indirect(&["internal_info", "dynamic_portgroup"]),
     Collection::new("ports", "port").indirect(&["internal_info"]),
     Collection::new("volume/connectors", "volume connector"),
@@ -36,18 +36,13 @@ const VIF: &str = "tenant_vif_port_id";
 
 /// The records of a node as baton should have them.
 pub(super) struct Plan {
-    node: Record,
-    parts: Vec<Record>,
+    pub(super) node: Record,
+    pub(super) parts: Vec<Record>,
     allocation: Option<Record>,
-    notes: Vec<String>,
+    pub(super) notes: Vec<String>,
 }
 
 impl Plan {
-    /// Creates the node in baton, without the records that belong to it.
-    pub(super) async fn create_node(&self, baton: &AdminClient) -> Result<(), ClientError> {
-        self.node.create(baton).await
-    }
-
     /// Reads the records from baton, and returns the fields that differ.
     pub(super) async fn compare(&self, baton: &AdminClient) -> Result<Vec<String>, ClientError> {
         let mut differences = self.node.compare(baton).await?;
@@ -102,8 +97,16 @@ impl Move<'_> {
 
     /// Converts Ironic's `node`, or returns the reason why it cannot be moved now.
     pub(super) async fn draft(&self, node: &Value) -> Result<Draft, ClientError> {
-        let uuid = text(node, "uuid");
-        let mut draft = Draft::of(node, self.secrets.get(uuid)).map_err(ClientError::new)?;
+        self.draft_with(node, self.secrets.get(text(node, "uuid")))
+            .await
+    }
+
+    async fn draft_with(
+        &self,
+        node: &Value,
+        secrets: Option<&Value>,
+    ) -> Result<Draft, ClientError> {
+        let mut draft = Draft::of(node, secrets).map_err(ClientError::new)?;
         let driver = format!("/v1/drivers/{}", draft.driver());
         draft.compose(node, &self.baton.get(&driver).await?);
         Ok(draft)
@@ -116,8 +119,27 @@ impl Move<'_> {
         node: &Value,
         maintenance: Option<&str>,
     ) -> Result<Plan, ClientError> {
-        let (uuid, draft) = (text(node, "uuid"), self.draft(node).await?);
-        let mut fields = draft.node;
+        self.plan_of(self.draft(node).await?, node, maintenance)
+            .await
+    }
+
+    /// Like [`Self::plan`], only for a comparison: placeholders stand for the masked passwords.
+    pub(super) async fn plan_without_passwords(&self, node: &Value) -> Result<Plan, ClientError> {
+        let mut info = node["driver_info"].as_object().cloned().unwrap_or_default();
+        info.values_mut()
+            .filter(|value| is_masked(value))
+            .for_each(|value| *value = "unknown".into());
+        self.plan_of(self.draft_with(node, Some(&info.into())).await?, node, None)
+            .await
+    }
+
+    async fn plan_of(
+        &self,
+        draft: Draft,
+        node: &Value,
+        maintenance: Option<&str>,
+    ) -> Result<Plan, ClientError> {
+        let (uuid, mut fields) = (text(node, "uuid"), draft.node);
         fields["maintenance"] = maintenance.is_some().into();
         fields["maintenance_reason"] = maintenance.into();
         let mut plan = Plan {
@@ -188,7 +210,9 @@ impl Move<'_> {
         maintenance: Option<&str>,
     ) -> Result<Outcome, ClientError> {
         self.check_absent(text(node, "uuid")).await?;
-        let plan = self.plan(node, maintenance).await?;
+        let mut plan = self.plan(node, maintenance).await?;
+        self.read_internal(node, &Value::Null, &mut plan.notes)
+            .await?;
         let mut differences = plan.node.preview(&self.baton).await?;
         for part in &plan.parts {
             differences.extend(part.preview(&self.baton).await?);
@@ -241,7 +265,7 @@ impl Move<'_> {
         Ok(Outcome { notes, differences })
     }
 
-    /// Completes the node of [`Plan::create_node`], reads its records back and compares them.
+    /// Completes the newly created node, reads its records back and compares them.
     pub(super) async fn copy(&self, plan: Plan) -> Result<Outcome, ClientError> {
         let node = &plan.node.fields;
         let (baton, uuid) = (&self.baton, text(node, "uuid"));

@@ -2,7 +2,6 @@
 
 use super::draft::{self, Draft};
 use super::records::{is_masked, name, remove_masked, text};
-use super::requests::IronicLogin;
 use crate::{AdminClient, ClientError};
 use baton_model::hardware::{DeployInterface, HardwareType, Slot, general_interface, general_type};
 use serde_json::{Value, json};
@@ -36,8 +35,7 @@ pub(crate) struct IronicNode {
 }
 
 impl IronicReader {
-    pub(crate) async fn connect(url: &str, login: &IronicLogin) -> Result<Self, ClientError> {
-        let client = login.client(url)?;
+    pub(crate) async fn new(client: AdminClient) -> Result<Self, ClientError> {
         let children = match client.api_version().await? {
             83.. => "&include_children=true",
             _ => "",
@@ -169,7 +167,7 @@ mod tests {
             }
         });
         let ironic = IronicReader {
-            client: IronicLogin::default().client(&url).unwrap(),
+            client: crate::import::login::tests::without_login(&url).await,
             children: "",
         };
         for succeeds in [false, true, false, false] {

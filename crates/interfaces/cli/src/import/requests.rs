@@ -1,13 +1,8 @@
 //! The requests of an import. Ironic and baton have the same API, so most of them go to either.
 
-use crate::client::Client;
-use crate::{AdminClient, ClientError, error_text, list, trusted_in};
-use baton_model::secret::Secret;
-use baton_model::url::Url;
-use hyper::{Method, Uri};
+use crate::{AdminClient, ClientError, error_text, list};
+use hyper::Method;
 use serde_json::{Value, json};
-use std::convert::Infallible;
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// Timeout for a node to reach a stable state. It allows for retries of requests to unresponsive
@@ -15,81 +10,9 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(300);
 /// How long to wait for a locked node. Ironic's power sync holds the lock for up to a minute if the
 /// BMC is slow.
-const LOCK_WAIT: Duration = Duration::from_secs(90);
-
-/// The address of Ironic and the credentials for it.
-#[derive(Debug, clap::Args)]
-pub struct IronicArgs {
-    /// URL of Ironic's API, such as `http://ironic:6385`.
-    #[arg(value_name = "IRONIC")]
-    address: String,
-    #[command(flatten)]
-    login: IronicLogin,
-}
-
-/// The credentials for Ironic.
-#[derive(Debug, Default, clap::Args)]
-pub(crate) struct IronicLogin {
-    /// CA certificates that verify Ironic's certificate. Default: the system's trust store.
-    #[arg(long, env, value_name = "FILE")]
-    os_cacert: Option<PathBuf>,
-    /// Keystone token.
-    #[arg(long, env, hide_env_values = true, value_parser = secret)]
-    os_token: Option<Secret<String>>,
-    /// User name for HTTP Basic authentication at Ironic.
-    #[arg(long, env)]
-    os_username: Option<String>,
-    /// Password for HTTP Basic authentication at Ironic.
-    #[arg(long, env, hide_env_values = true, value_parser = secret)]
-    os_password: Option<Secret<String>>,
-}
-
-fn secret(text: &str) -> Result<Secret<String>, Infallible> {
-    Ok(Secret::new(text.to_owned()))
-}
-
-impl IronicLogin {
-    /// Creates a client of Ironic's API.
-    pub(super) fn client(&self, address: &str) -> Result<AdminClient, ClientError> {
-        // A login in the URL is never sent, and errors would quote it.
-        let login = Url::split(address).login.map(|login| format!("{login}@"));
-        let address = address.replacen(&login.unwrap_or_default(), "", 1);
-        let base = address.trim_end_matches('/');
-        if !base.starts_with("http://") && !base.starts_with("https://") {
-            let text =
-                format!("`{base}` is not an API URL; write it as http://{base} or https://{base}");
-            return Err(ClientError::new(text));
-        }
-        if base.parse::<Uri>().is_err() {
-            return Err(ClientError::new(
-                "the URL of Ironic must be like http://HOST:6385",
-            ));
-        }
-        let mut client = match &self.os_cacert {
-            Some(file) => Client::trusting(base.to_owned(), trusted_in(file)?, None),
-            None => Client::new(base.to_owned()),
-        };
-        if let Some(token) = &self.os_token {
-            client.authenticate_with_token(token.expose());
-        } else if let (Some(user), Some(password)) = (&self.os_username, &self.os_password) {
-            client.authenticate_as(user, password.expose());
-        }
-        Ok(AdminClient {
-            unreachable_message: format!("Ironic does not respond at {base}"),
-            login_advice: " Set OS_TOKEN, or OS_USERNAME and OS_PASSWORD, to credentials that this Ironic accepts.",
-            lock_wait: LOCK_WAIT,
-            requires_yes: false,
-            is_remote: false,
-            client,
-        })
-    }
-}
+pub(super) const LOCK_WAIT: Duration = Duration::from_secs(90);
 
 impl AdminClient {
-    pub(crate) fn of_ironic(ironic: &IronicArgs) -> Result<Self, ClientError> {
-        ironic.login.client(&ironic.address)
-    }
-
     /// Enables retries while a node is locked, because an operation that an interrupted move has
     /// started can still hold the lock.
     pub(crate) const fn waiting_for_locks(mut self) -> Self {
@@ -212,42 +135,5 @@ impl AdminClient {
         let fields = ["protected", "protected_reason"].map(|key| (key, &like[key]));
         self.set(like["uuid"].as_str().unwrap_or_default(), &fields)
             .await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::io::{Read, Write};
-    use std::net::TcpListener;
-
-    #[test]
-    fn errors_have_no_password_from_the_url() {
-        let ironic = IronicLogin::default()
-            .client("http://a:secret@ironic:6385/")
-            .unwrap();
-        assert_eq!(ironic.client.base, "http://ironic:6385");
-    }
-
-    #[tokio::test]
-    async fn a_login_that_ironic_refuses_is_one_to_set_for_ironic() {
-        let ironic = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = format!("http://{}", ironic.local_addr().unwrap());
-        let answer = std::thread::spawn(move || {
-            let (mut peer, _) = ironic.accept().unwrap();
-            assert!(peer.read(&mut [0; 4096]).unwrap() > 0);
-            let answer =
-                "HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-            peer.write_all(answer.as_bytes()).unwrap();
-        });
-        let ironic = AdminClient::of_ironic(&IronicArgs {
-            address,
-            login: IronicLogin::default(),
-        });
-        let refused = ironic.unwrap().get("/v1/nodes").await.unwrap_err();
-        answer.join().unwrap();
-        let message = refused.to_string();
-        assert!(message.contains("OS_TOKEN"), "{message}");
-        assert!(!message.contains("[admin]"), "{message}");
     }
 }

@@ -9,7 +9,7 @@ mod source;
 pub use source::ObserveArgs;
 
 use crate::enroll::{certificates_text, untrusted};
-use crate::import::IronicReader;
+use crate::import::{IronicReader, Keystone};
 use crate::screen::ask;
 use crate::status::display_text;
 use crate::{AdminClient, ClientError};
@@ -72,8 +72,8 @@ impl Observation {
     ///
     /// # Errors
     /// A file or Ironic cannot be read, or the arguments do not suit the source.
-    pub async fn prepare(args: ObserveArgs) -> Result<Self, ClientError> {
-        let source = args.read().await?;
+    pub async fn prepare(args: ObserveArgs, keystone: Keystone) -> Result<Self, ClientError> {
+        let source = args.read(keystone).await?;
         Ok(Self {
             password: args.password()?,
             args,

@@ -2,10 +2,11 @@
 
 use super::machine::{Kind, Machine};
 use crate::args::FormatArgs;
-use crate::import::{IronicLogin, IronicReader, secrets};
+use crate::import::{IronicLogin, IronicReader, Keystone, secrets};
 use crate::screen::{ask_hidden, password_in};
 use crate::{ClientError, enroll};
 use baton_model::secret::Secret;
+use baton_terminal::output::warn;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -79,7 +80,7 @@ impl ObserveArgs {
         Ok(Some(Secret::new(password)))
     }
 
-    pub(super) async fn read(&self) -> Result<Source, ClientError> {
+    pub(super) async fn read(&self, keystone: Keystone) -> Result<Source, ClientError> {
         // Errors and the report quote the source, also if it is a malformed URL.
         if self.source.contains('@') && !Path::new(&self.source).exists() {
             return Err(ClientError::new(
@@ -87,7 +88,7 @@ impl ObserveArgs {
             ));
         }
         if self.source.starts_with("http://") || self.source.starts_with("https://") {
-            return self.read_ironic().await;
+            return self.read_ironic(keystone).await;
         }
         if self.driver_info.is_some() {
             return Err(ClientError::new(
@@ -109,14 +110,15 @@ impl ObserveArgs {
         })
     }
 
-    async fn read_ironic(&self) -> Result<Source, ClientError> {
+    async fn read_ironic(&self, keystone: Keystone) -> Result<Source, ClientError> {
         if self.username.is_none() && self.driver_info.is_none() {
             return Err(ClientError::new(
                 "Ironic hides the passwords of BMCs: name a read-only account with --username, or use --driver-info",
             ));
         }
         let secrets = self.driver_info.as_deref().map(secrets).transpose()?;
-        let ironic = IronicReader::connect(&self.source, &self.login).await?;
+        let ironic =
+            IronicReader::new(self.login.connect(&self.source, keystone, &warn).await?).await?;
         let (mut machines, mut entries) = (Vec::new(), Vec::new());
         for node in ironic.nodes().await? {
             let entry = node.entry(secrets.as_ref());

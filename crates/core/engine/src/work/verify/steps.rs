@@ -21,6 +21,10 @@ fn commands(view: NodeView<'_>) -> Vec<BmcCommand> {
     let (node, settings) = (view.node, view.context.settings);
     if PowerDriver::of(node) != PowerDriver::Redfish
         || node.interfaces.management != ManagementInterface::Redfish
+        || node
+            .imported
+            .as_ref()
+            .is_some_and(|imported| imported.is_verified)
     {
         return Vec::new();
     }

@@ -1,0 +1,135 @@
+//! Selectors, the parts of a node that Ironic's API cannot set, and edits on the way back.
+
+use super::{Both, response};
+use crate::support::get;
+use serde_json::{Value, json};
+
+/// Lets the Ironic show an inventory, and a lease that came with the instance. With `is_old`, the
+/// conductor looks like version 0.4.0.
+fn show_internal_parts(both: &Both, is_old: bool) {
+    let source = both.ironic.dev.api(1);
+    both.hook(move |port, line, _| {
+        let path = line.strip_prefix("GET ")?;
+        if is_old && path == "/admin/v1/members" {
+            return response(
+                200,
+                &json!({"feature_level": 4, "members": [{"feature_level": 4}]}),
+            );
+        }
+        if port != source || !path.starts_with("/v1/nodes") {
+            return None;
+        }
+        if path.ends_with("/inventory") {
+            return response(
+                200,
+                &json!({"inventory": {"hostname": "h"}, "plugin_data": {}}),
+            );
+        }
+        let mut shown = get(port, path)?;
+        for pointer in ["/driver_internal_info", "/nodes/0/driver_internal_info"] {
+            if let Some(info) = shown.pointer_mut(pointer) {
+                info["automatic_lessee"] = true.into();
+            }
+        }
+        response(200, &shown)
+    });
+}
+
+#[test]
+fn an_imported_node_has_its_inventory_and_its_lease_ends_with_the_instance() {
+    for was_moved_earlier in [false, true] {
+        let both = Both::start();
+        both.ironic.instance("one", json!({"lessee": "tenant"}));
+        let inventory = || get(both.baton.dev.api(1), "/v1/nodes/one/inventory");
+        if was_moved_earlier {
+            show_internal_parts(&both, true);
+            assert!(
+                both.import(&["--move"], 0)
+                    .contains("repeat --move after the upgrade")
+            );
+            assert_eq!(inventory(), None);
+        }
+        show_internal_parts(&both, false);
+        assert_eq!(
+            both.import(&[], 0).contains("the end of its lease"),
+            was_moved_earlier
+        );
+        both.import(&["--move"], 0);
+        assert_eq!(inventory().unwrap()["inventory"]["hostname"], "h");
+        assert_eq!(both.baton.node("one").unwrap()["lessee"], "tenant");
+        both.baton.send(
+            "PUT",
+            "/v1/nodes/one/states/provision",
+            &json!({"target": "deleted"}),
+        );
+        both.baton
+            .send("settle", "/v1/nodes/one", &"available".into());
+        assert_eq!(both.baton.node("one").unwrap()["lessee"], Value::Null);
+    }
+}
+
+#[test]
+fn a_selector_chooses_among_the_nodes_of_ironic() {
+    let both = Both::start();
+    for (name, class, bmc) in [
+        ("r1-a", "big", "127.0.1.1"),
+        ("r1-b", "small", "127.0.1.2"),
+        ("r2-a", "big", "127.0.2.1"),
+    ] {
+        both.ironic.instance(
+            name,
+            json!({"resource_class": class, "driver_info": {"ipmi_address": bmc}}),
+        );
+    }
+    let moved = || Vec::from_iter(both.baton.dev.nodes(1).into_keys());
+    assert!(both.import(&["--move", "r3-*"], 1).contains("no node"));
+    assert!(
+        both.import(&["--move", "power=on"], 1)
+            .contains("cannot select")
+    );
+    both.import(&["--move", "r1-*", "class=big"], 0);
+    assert_eq!(moved(), ["r1-a"]);
+    both.import(&["--move", "rack=127.0.2.0/24"], 0);
+    both.import(&["--undo", "r1-*"], 0);
+    assert_eq!(moved(), ["r2-a"]);
+}
+
+#[test]
+fn an_undo_writes_edits_back_or_keeps_the_node() {
+    let both = Both::start();
+    both.ironic
+        .instance("one", json!({"extra": {"old": 1, "kept": 2}}));
+    let node = both.ironic.node("one").unwrap()["uuid"].clone();
+    let port = |address: &str| json!({"node_uuid": node, "address": address});
+    both.ironic
+        .send("POST", "/v1/ports", &port("52:54:00:00:02:01"));
+    both.import(&["--move"], 0);
+    both.baton
+        .set("one", "/extra", json!({"kept": 2, "a/b": [3]}));
+    both.baton.set("one", "/description", "new board".into());
+    both.baton.send(
+        "PUT",
+        "/v1/nodes/one/traits",
+        &json!({"traits": ["CUSTOM_GPU"]}),
+    );
+    both.baton
+        .send("POST", "/v1/ports", &port("52:54:00:00:02:02"));
+    let edited = both.baton.records();
+    assert!(both.import(&["--undo"], 0).contains("written back"));
+    both.ironic.assert_has(&edited);
+
+    both.import(&["--move"], 0);
+    both.baton
+        .set("one", "/driver_info/ipmi_password", "s3cret".into());
+    let told = both.import(&["--undo"], 1);
+    assert!(
+        told.contains("the BMC password") && !told.contains("s3cret"),
+        "{told}"
+    );
+    assert!(both.baton.node("one").is_some());
+    assert!(
+        both.import(&["--undo", "--force"], 0)
+            .contains("not written back")
+    );
+    both.ironic.assert_has(&edited);
+}
