@@ -271,10 +271,10 @@ mod tests {
             };
             found(|health, _| health.storage = Some(storage)).join(", ")
         };
-        assert_eq!(of(1088, 79), "");
+        assert_eq!(of(1088, 69), "");
         assert_eq!(
-            of(1087, 80),
-            "c2: disk nearly full: less than 1 GiB left for records, c2: over 80 % of the quota of 100 MiB is used"
+            of(1087, 70),
+            "c2: disk nearly full: less than 1 GiB left for records, c2: over 70 % of the quota of 100 MiB is used"
         );
         assert_eq!(
             of(63, 100),
