@@ -51,7 +51,7 @@ pub(super) fn fleet(
     lines.extend(kinds.map(|kinds| format!("            {kinds}")));
     if summary.maintenance > 0 {
         lines.push(format!(
-            "            {} in maintenance (selector `maintenance=yes`; `baton node NAME` shows why)",
+            "            {} in maintenance (selector `maintenance=yes`; unless listed below, `baton maintenance off NAME` ends it)",
             summary.maintenance
         ));
     }
