@@ -24,6 +24,7 @@ mod contradictions;
 pub mod document;
 pub mod explain;
 mod from_ironic;
+mod host_security;
 pub mod ironic;
 mod live;
 mod load;

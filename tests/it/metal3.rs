@@ -72,6 +72,8 @@ fn run(lives: Vec<Life>) {
     let mut variables = vec![
         ("BATON__CONDUCTOR__DEPLOY_KERNEL_BY_ARCH", kernel.as_str()),
         ("BATON__CONDUCTOR__DEPLOY_RAMDISK_BY_ARCH", ramdisk.as_str()),
+        // A simulated machine does not run its loader, so any file will do.
+        ("BATON__CONDUCTOR__BOOTLOADER_BY_ARCH", ramdisk.as_str()),
         ("BATON__OCI__PERMIT_FALLBACK_TO_HTTP_TRANSPORT", "true"),
     ];
     for (name, value) in &guide {

@@ -58,6 +58,30 @@ pub(super) fn value_for(
             note("from `external_http_url`, with the certificate of the API");
             Some(with_text(url, &address.to_string()))
         }
+        ("deploy", "tls_listen") => {
+            let url = values.given("deploy", "external_http_url")?;
+            if url.text.starts_with("https://") {
+                note(
+                    "nothing serves `external_http_url`, so virtual media fails; set this option to its port, with `cert_file` and `key_file`",
+                );
+            }
+            None
+        }
+        ("deploy", "dhcp_hosts_directory") => {
+            match &*values.given("dhcp", "dhcp_provider")?.text {
+                "dnsmasq" => note(
+                    "baton writes no boot options for dnsmasq, so no machine boots from the network until dnsmasq has \
+                     `dhcp-boot` lines for iPXE and for baton's `/boot.ipxe`; this option limits them to baton's \
+                     machines. See \"Set up network boot\" in the guide \"Moving from Ironic\"",
+                ),
+                "none" => note(
+                    "for network boot, your DHCP server must name baton's `/boot.ipxe` in place of Ironic's; with \
+                     dnsmasq, this option limits that to baton's machines",
+                ),
+                _ => {}
+            }
+            None
+        }
         ("deploy", "listen") => {
             let url = values.given("deploy", "http_url")?;
             let address = address_in(&url.text, HTTP);

@@ -259,6 +259,23 @@ fn a_protection_that_would_be_lost_fails_the_conversion_by_name() {
 }
 
 #[test]
+fn the_defaults_of_installers_that_would_not_boot_get_a_warning() {
+    for (text, advice) in [
+        ("[dhcp]\ndhcp_provider = dnsmasq", "`dhcp-boot` lines"),
+        ("[dhcp]\ndhcp_provider = none", "your DHCP server must name"),
+        (
+            "[deploy]\nexternal_http_url = https://192.0.2.1:6183",
+            "tls_listen: nothing serves",
+        ),
+    ] {
+        let warnings = convert_text(text).warnings.join("\n");
+        assert!(warnings.contains(advice), "{warnings}");
+    }
+    let pxe = loaded("[pxe]\nipxe_bootfile_name_by_arch = aarch64:arm.efi").pxe;
+    assert_eq!(pxe.ipxe_bootfile_name_by_arch["aarch64"], "arm.efi");
+}
+
+#[test]
 fn the_options_for_verification_failures_and_boot_modes_reach_the_nodes() {
     let config = loaded(
         "[conductor]\nverify_step_priority_override = management.clear_job_queue:90\n\

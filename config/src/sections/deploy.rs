@@ -4,6 +4,7 @@ use crate::option::choice::choice;
 use crate::option::kinds::{HostPattern, Proxy, ProxyUrl, Seconds, Subnet};
 use crate::option::raw::Nothing;
 use crate::option::section::section;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -209,8 +210,11 @@ section! {
     ipxe_bootfile_name: String = "undionly.kpxe";
     /// Boot file on `tftp_server` for machines that boot in UEFI mode.
     uefi_ipxe_bootfile_name: String = "snponly.efi";
-    /// Directory on the conductor that contains the file `uefi_ipxe_bootfile_name`. The conductor
-    /// serves that file to machines with the boot interface `http-ipxe`.
+    /// Boot files by the `cpu_arch` in the properties of a node, such as `aarch64`. An entry
+    /// replaces both other boot files.
+    ipxe_bootfile_name_by_arch: BTreeMap<String, String> = Nothing;
+    /// Directory on the conductor that contains the boot files for UEFI. The conductor
+    /// serves them to machines with the boot interface `http-ipxe`.
     ipxe_directory: PathBuf = "/usr/lib/ipxe";
     /// Directory for images, kernels and ramdisks. Unset: `images` in `cluster.data_dir`.
     instance_master_path: Option<PathBuf> = Nothing;

@@ -376,6 +376,10 @@ pub async fn run(
     };
     let text = summary(&site, &config, &layout, [&boot, &backups], &commands)?;
     output::print(&(text + &next_steps(&args, &site, &layout)));
+    config
+        .host_security_notes()
+        .iter()
+        .for_each(|note| output::warn(note));
     Ok(())
 }
 

@@ -10,8 +10,8 @@
     expect(clippy::disallowed_methods, reason = "runs during the start")
 )]
 
-use super::BootFile;
 use super::fat::{self, Entry};
+use super::{BootError, BootFile};
 use baton_config::Config;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -77,6 +77,8 @@ const CHAIN_CONFIG: &str =
 pub struct Loaders {
     pub(super) isolinux: Option<Isolinux>,
     esp: Option<Esp>,
+    /// Otherwise `esp` is from [`GRUB`], and so for x86-64.
+    is_esp_configured: bool,
     esp_by_arch: BTreeMap<String, Esp>,
     /// `[DEFAULT]grub_config_path`
     pub(super) grub_config_path: Box<str>,
@@ -145,6 +147,7 @@ impl Loaders {
         Ok(Self {
             isolinux,
             esp,
+            is_esp_configured: config.conductor.bootloader.is_some(),
             esp_by_arch,
             grub_config_path: grub_config_path.into(),
             agent_ca: agent_ca.transpose()?,
@@ -159,9 +162,13 @@ impl Loaders {
     }
 
     /// Returns the EFI system partition for machines with this `cpu_arch`.
-    pub(super) fn esp(&self, cpu_arch: Option<&str>) -> Option<&Esp> {
+    pub(super) fn esp(&self, cpu_arch: Option<&str>) -> Result<Option<&Esp>, BootError> {
         let of_arch = cpu_arch.and_then(|arch| self.esp_by_arch.get(arch));
-        of_arch.or(self.esp.as_ref())
+        if of_arch.is_none() && !self.is_esp_configured && cpu_arch == Some("aarch64") {
+            let reason = "the node's cpu_arch is aarch64, for which [conductor]bootloader_by_arch has no loader";
+            return Err(BootError::Medium(reason.into()));
+        }
+        Ok(of_arch.or(self.esp.as_ref()))
     }
 }
 
@@ -203,4 +210,18 @@ fn read(option: &str, path: &Path) -> Result<Bytes, String> {
     fs::read(path)
         .map(Bytes::from)
         .map_err(|error| wrong(&error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_arm_machine_never_gets_the_loader_of_the_distribution() {
+        let mut config = Config::default();
+        let is_refused = |config: &Config, arch| Loaders::read(config).unwrap().esp(arch).is_err();
+        assert!(is_refused(&config, Some("aarch64")) && !is_refused(&config, None));
+        config.conductor.bootloader = Some("http://192.0.2.1/arm.img".into());
+        assert!(!is_refused(&config, Some("aarch64")));
+    }
 }

@@ -197,7 +197,7 @@ impl BootPreparer {
                 cpu_arch,
             } => (kernel, ramdisk, cpu_arch),
         };
-        let esp = match self.loaders.esp(cpu_arch.as_deref()) {
+        let esp = match self.loaders.esp(cpu_arch.as_deref())? {
             Some(Esp::Read(bytes)) => Some(bytes.clone().into()),
             Some(Esp::Remote(file)) => Some(Content::Stored(self.file(file).await?)),
             None => None,

@@ -3,6 +3,7 @@
 //!
 //! A `Card` is a NIC or a bond of NICs, which Ironic calls a port or a port group.
 
+use super::ramdisks::cpu_arch;
 use baton_config::Config;
 use baton_config::sections::{NeutronSection, PxeSection};
 use baton_model::authority::authors;
@@ -269,10 +270,12 @@ impl Neutron {
 
     fn boot(&self, node: &NodeRecord) -> NetworkBoot {
         let url = self.files_url.parse::<Uri>().unwrap_or_default();
-        let file = match wanted_mode(node) {
+        let of_arch =
+            cpu_arch(node).and_then(|arch| self.pxe.ipxe_bootfile_name_by_arch.get(&*arch));
+        let file = of_arch.unwrap_or(match wanted_mode(node) {
             BootMode::Uefi => &self.pxe.uefi_ipxe_bootfile_name,
             BootMode::Bios => &self.pxe.ipxe_bootfile_name,
-        };
+        });
         let (server, loader) = if loads_ipxe_over_http(node) {
             let loader = format!("{}/{file}", self.files_url);
             (url.host(), Loader::Http(loader.into()))

@@ -28,7 +28,7 @@ pub(super) fn attempt(server: &FileServer) -> Attempt {
         image: BootImage::Kernel {
             kernel: file("/kernel"),
             ramdisk: file("/ramdisk"),
-            cpu_arch: Some("aarch64".into()),
+            cpu_arch: Some("x86_64".into()),
         },
         parameters: Parameters {
             append: "nofb console=ttyS0".into(),

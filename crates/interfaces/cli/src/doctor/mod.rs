@@ -136,7 +136,11 @@ fn report(all: &[Finding], out: Output<'_>) -> Result<(), ClientError> {
 
 /// Returns the warnings about the configuration and the results of all checks of this host.
 async fn findings(config: &Config, check_start: CheckStart) -> Vec<Finding> {
-    let notes = config.warnings().into_iter().map(Finding::Note);
+    let notes = config
+        .warnings()
+        .into_iter()
+        .chain(config.host_security_notes())
+        .map(Finding::Note);
     let results = examine(config, check_start).await;
     notes.chain(results.into_iter().map(Finding::of)).collect()
 }
