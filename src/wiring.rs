@@ -85,6 +85,9 @@ impl Process {
         let feeds = Feeds::default();
         let changes = Arc::new(Changes::default());
         let mut sinks = feeds.sinks();
+        if let Mode::Observe(observation, _) = &mode {
+            sinks.push(observation.shown.clone());
+        }
         sinks.push(changes.clone());
         sinks.push(notifications.clone());
         let startup = Startup::begin(config.admin.listen, certificates, Probes::start());
@@ -94,11 +97,12 @@ impl Process {
         let env = cluster.env();
         let bmc = start_bmc(config, &env, runtimes.bmc()).await?;
         let redfish = bmc.redfish().clone();
-        let (bmc, observer): (Arc<dyn Machines>, _) = match mode {
-            Mode::Manage => (Arc::new(bmc), None),
+        let (bmc, observer, shown): (Arc<dyn Machines>, _, _) = match mode {
+            Mode::Manage => (Arc::new(bmc), None, cluster.state()),
             Mode::Observe(observation, token) => {
                 let gate = Arc::new(ReadOnly::new(bmc));
-                (observation.measure(gate), Some(token))
+                let shown = observation.shown.follow(cluster.state(), changes.clone());
+                (observation.measure(gate), Some(token), shown)
             }
         };
         let (member, state, vitals) =
@@ -142,7 +146,6 @@ impl Process {
             );
             None
         } else {
-            let state = state.clone();
             Deployments::open(config, &env, state, nodes, &EngineRules, services, runtime)
                 .map_err(anyhow::Error::msg)
                 .context(Misconfigured)?
@@ -167,7 +170,7 @@ impl Process {
         io.spawn(export_traces(config.clone(), conductor.ended()));
         let ports = ApiPorts {
             env,
-            state,
+            state: shown,
             changes,
             proposer: member.clone(),
             cluster: member.clone(),

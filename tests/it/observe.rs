@@ -107,7 +107,7 @@ impl Fleet {
 
     /// Returns the process and its port, when it has read all machines.
     fn observe(&self, source: &str) -> (Running, u16) {
-        let arguments = "--username baton --password-file password --yes --interval 1 --json";
+        let arguments = "--username baton --password-file password --yes --json";
         let mut command = self.command(&format!("{source} {arguments}"));
         let file = |name| File::create(self.files.path().join(name)).unwrap();
         let mut process = Running(
@@ -271,7 +271,7 @@ fn a_file_is_observed_with_a_read_only_account() {
     fleet
         .farm
         .with(5, |bmc, _| bmc.set_accounts(without_baton.into()));
-    let (process, port) = fleet.observe("nodes");
+    let (process, port) = fleet.observe("nodes --interval 1");
     for (path, list) in [
         ("/admin/v1/nodes/m0/sensors", "sensors"),
         ("/admin/v1/nodes/m3/sensors", "sensors"),
@@ -310,6 +310,45 @@ fn a_file_is_observed_with_a_read_only_account() {
         "{model}"
     );
     assert!(model["power_read_ms"]["p50"].is_u64(), "{model}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn health_and_sensors_are_read_at_once_and_bad_health_is_reported() {
+    let fleet = Fleet::start(Privilege::User, 1);
+    let fan = serde_json::from_value(json!({"kind": "broken", "part": "fan"})).unwrap();
+    fleet.farm.inject(3, fan).unwrap();
+    let (process, port) = fleet.observe("nodes --interval 3600");
+    eventually("the health", || {
+        get(port, "/v1/nodes/m3").filter(|node| node["health"] == "Critical")
+    });
+    fleet.wait_for(
+        &process,
+        &["m3 health Fan 2: Critical", "m3 health System: Critical"],
+    );
+    fleet.stop(process);
+}
+
+#[test]
+#[ignore = "slow"]
+fn bmcs_that_are_silent_at_the_start_are_observed_later() {
+    let fleet = Fleet::start(Privilege::User, 1);
+    for machine in [1, 2] {
+        let silent = serde_json::from_value(json!({"kind": "silent"})).unwrap();
+        fleet.farm.inject(machine, silent).unwrap();
+    }
+    let (process, port) = fleet.observe("nodes --interval 1");
+    assert!(fleet.read("err").contains("4 of 6 machines"));
+    [1, 2]
+        .into_iter()
+        .for_each(|machine| fleet.farm.heal(machine));
+    for path in ["/v1/nodes/m1", "/v1/nodes/m2"] {
+        eventually(path, || {
+            get(port, path).filter(|node| node["power_state"] == "power on")
+        });
+    }
+    fleet.wait_for(&process, &[]);
+    fleet.stop(process);
 }
 
 #[test]
@@ -392,6 +431,9 @@ fn a_real_ironic_is_observed_while_it_switches_machines() {
     let mut nodes = fleet.nodes();
     nodes[3]["properties"] = json!({"memory_mb": 512});
     nodes[5]["deploy_interface"] = "anaconda".into();
+    let instance = "1be26c0b-03f2-4d2e-ae87-c02d7f33c123";
+    let mut late = nodes.pop().unwrap();
+    late["instance_uuid"] = instance.into();
     for node in &mut nodes {
         node["driver_info"]["redfish_verify_ca"] = false.into();
         ironic.send("POST", "nodes", node);
@@ -417,7 +459,17 @@ fn a_real_ironic_is_observed_while_it_switches_machines() {
     let (sender, requests) = std::sync::mpsc::channel();
     let record = move |_, line: &str, _: &str| sender.send(line.to_owned()).ok().and(None);
     let address = proxy(ironic.1, Arc::new(Mutex::new(Box::new(record))));
-    let (process, port) = fleet.observe(&format!("http://{address} --grace 4 --events"));
+    let (process, port) =
+        fleet.observe(&format!("http://{address} --interval 1 --grace 4 --events"));
+    ironic.send("POST", "nodes", &late);
+    let shown = eventually("the new node with Ironic's fields", || {
+        get(port, "/v1/nodes/m5").filter(|node| node["instance_uuid"] == instance)
+    });
+    assert_eq!(
+        [&shown["provision_state"], &shown["power_state"]],
+        ["enroll", "power on"]
+    );
+    assert_eq!(get(port, "/v1/nodes/m4").unwrap()["maintenance"], true);
     fleet.farm.force_power(1, false);
     fleet.farm.force_power(4, false);
     std::thread::scope(|scope| {

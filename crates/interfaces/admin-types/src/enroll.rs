@@ -23,6 +23,9 @@ pub struct EnrollRequest {
     /// Stop after the first login of each node, which shows whether its BMC demands a new password.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logins_only: bool,
+    /// Take only the rows that have this `place` and `node` in a preview. Since 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rows: Option<Vec<[String; 2]>>,
     /// Send the preview as lines of JSON.
     #[serde(default)]
     pub lines: bool,

@@ -219,6 +219,7 @@ impl AdminClient {
             trust_changed: args.trust.clone(),
             retry_logins: args.retry_logins,
             logins_only: false,
+            rows: None,
             lines: true,
             as_of: None,
         };

@@ -49,7 +49,7 @@ pub use enroll::EnrollArgs;
 pub use export::NodesArgs;
 pub use import::{IronicArgs, Keystone};
 pub use lifecycle::{LifecycleCommand, Selection};
-pub use observe::{Observation, ObserveArgs};
+pub use observe::{Observation, ObserveArgs, ShownState};
 pub use password::{PasswordCommand, RunArgs};
 pub use power::{PowerAction, PowerArgs};
 pub use qualify::QualifyArgs;

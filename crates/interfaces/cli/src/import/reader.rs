@@ -10,8 +10,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 /// The fields of a node that are read again and again.
-const CHANGING: &str =
-    "fields=uuid,provision_state,power_state,target_power_state,reservation,maintenance";
+const CHANGING: &str = "fields=uuid,provision_state,power_state,target_power_state,reservation,maintenance,instance_uuid";
 
 /// The interfaces that a node can have in baton, but not use.
 const ONLY_NAMES: [&str; 2] = [

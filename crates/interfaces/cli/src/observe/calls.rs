@@ -5,7 +5,9 @@ use baton_model::duration::millis;
 use baton_model::endpoint::MachineKey;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::{BmcError, BmcIdentity, BootState, Call, CallResponse, Inventory};
+use baton_model::machine::{
+    BmcError, BmcIdentity, BootState, Call, CallResponse, ErrorClass, Health, Inventory, Sensor,
+};
 use baton_model::node::power::PowerState;
 use baton_model::port::BoxFuture;
 use baton_model::port::machine::{EventStream, Machines, Service};
@@ -38,13 +40,35 @@ pub(super) struct Seen {
     /// The first result, which is as old as Ironic's record that it is compared with.
     pub(super) boot: Option<BootState>,
     pub(super) hardware: Inventory,
+    /// The names of the sensors that have reported a bad health, each with its worst one.
+    pub(super) unhealthy: BTreeMap<Box<str>, Health>,
 }
 
+/// The report names this many unhealthy sensors of a machine. `baton node` has all.
+const UNHEALTHY_MAX: usize = 8;
+
 impl Seen {
+    /// Whether the BMC was called, and has never responded.
+    pub(super) fn is_silent(&self) -> bool {
+        let mut errors = self.errors.values();
+        self.calls > 0
+            && self.read_ms.is_empty()
+            && errors.all(|(_, error)| matches!(error.class(), ErrorClass::Transient))
+    }
+
+    fn add_health(&mut self, name: &str, health: Option<Health>) {
+        let has_room = self.unhealthy.len() < UNHEALTHY_MAX || self.unhealthy.contains_key(name);
+        if let Some(health) = health.filter(|health| has_room && *health > Health::Ok) {
+            let worst = self.unhealthy.entry(name.into()).or_insert(health);
+            *worst = health.max(*worst);
+        }
+    }
+
     fn add(&mut self, call: &Call, started: Instant, result: &Result<CallResponse, BmcError>) {
         self.calls += 1;
         match result {
             Ok(CallResponse::Power(read)) => {
+                self.add_health(Sensor::OVERALL, read.health);
                 let ms = millis(started.elapsed()).max(1);
                 let step = 10_u64.pow(ms.ilog10().saturating_sub(1));
                 *self.read_ms.entry(ms / step * step).or_default() += 1;
@@ -68,6 +92,11 @@ impl Seen {
             Ok(CallResponse::Inventory(found)) => {
                 self.hardware = Inventory::clone(found);
                 self.hardware.document = Json::EMPTY;
+            }
+            Ok(CallResponse::SensorPart(part)) => {
+                for sensor in &part.sensors {
+                    self.add_health(&sensor.name, sensor.health);
+                }
             }
             Ok(_) => {}
             Err(error) => {

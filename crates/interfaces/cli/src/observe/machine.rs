@@ -19,6 +19,7 @@ const MEMORY_TOLERANCE: u64 = 20;
 #[serde(rename_all = "lowercase")]
 pub(super) enum Kind {
     Error,
+    Health,
     Difference,
     Correction,
     Obstacle,
@@ -32,6 +33,8 @@ pub(super) struct Machine {
     pub(super) ironic: Option<IronicNode>,
     /// The name of its node in the conductor, unless it cannot have one.
     pub(super) node: Option<String>,
+    /// Whether its enrollment has ended, and is not tried again.
+    pub(super) is_enrolled: bool,
     /// Why its enrollment has failed.
     pub(super) failure: Option<String>,
     /// What has been found so far. The texts have no times or counts, so there are only a few.
@@ -92,6 +95,9 @@ impl Machine {
                 ),
                 _ => (Kind::Obstacle, error.to_string()),
             });
+        }
+        for (name, health) in &seen.unhealthy {
+            found.insert((Kind::Health, format!("{name}: {}", health.as_str())));
         }
         // The error of a call has the same cause, without the advice for `baton enroll`.
         if let Some(failure) = self.failure.clone().filter(|_| seen.errors.is_empty()) {

@@ -2,19 +2,17 @@
 //! the machines with Ironic's records, and reports.
 
 mod calls;
+mod enrollment;
 mod machine;
 mod report;
+mod shown;
 mod source;
 
+pub use shown::ShownState;
 pub use source::ObserveArgs;
 
-use crate::enroll::{certificates_text, untrusted};
 use crate::import::{IronicReader, Keystone};
-use crate::screen::ask;
-use crate::status::display_text;
 use crate::{AdminClient, ClientError};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use baton_admin_types as wire;
 use baton_config::Config;
 use baton_model::causes::with_causes;
@@ -28,12 +26,14 @@ use baton_model::secret::Secret;
 use baton_model::state::StateView;
 use baton_terminal::output::{print, print_error, warn};
 use calls::{Calls, Measured};
+use enrollment::Batch;
 use futures_util::{StreamExt as _, stream};
 use machine::{Kind, Machine};
 use report::{IronicReads, Report};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{HashMap, HashSet};
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,10 +48,19 @@ const IDENTIFY_AT_ONCE: usize = 64;
 /// Ironic allows each request of a BMC as long.
 const IDENTIFY_LIMIT: Duration = Duration::from_secs(60);
 
+/// Silent BMCs are tried again after this many intervals, as a conductor does with a power fault.
+const RETRY_INTERVALS: u32 = 5;
+
 /// One run of `baton observe`.
 pub struct Observation {
     args: ObserveArgs,
-    file: Secret<Vec<u8>>,
+    batches: RefCell<Vec<Batch>>,
+    /// The UUIDs of Ironic's nodes that have a machine or are in a batch.
+    known: RefCell<HashSet<Value>>,
+    /// Whether Ironic has listed a node that is not `known`.
+    has_new_nodes: Cell<bool>,
+    /// The records for the APIs.
+    pub shown: Arc<ShownState>,
     password: Option<Secret<String>>,
     ironic: Option<IronicReader>,
     ironic_reads: RefCell<IronicReads>,
@@ -73,14 +82,17 @@ impl Observation {
     /// # Errors
     /// A file or Ironic cannot be read, or the arguments do not suit the source.
     pub async fn prepare(args: ObserveArgs, keystone: Keystone) -> Result<Self, ClientError> {
-        let source = args.read(keystone).await?;
+        let (source, ironic) = args.read(keystone).await?;
         Ok(Self {
             password: args.password()?,
             args,
-            file: source.file,
-            ironic: source.ironic,
+            batches: RefCell::new(Vec::from_iter(source.batch)),
+            known: RefCell::new(source.uuids),
+            has_new_nodes: Cell::default(),
+            shown: Arc::default(),
+            ironic,
             ironic_reads: RefCell::default(),
-            machines: RefCell::new(source.machines),
+            machines: RefCell::new(source.unreadable),
             calls: Calls::default(),
             started: Cell::default(),
         })
@@ -115,8 +127,8 @@ impl Observation {
         conductor
             .poll_until("/admin/v1/members", START_LIMIT, is_ready)
             .await?;
-        self.enroll(&conductor).await?;
-        self.identify(state, bmcs).await;
+        print_error("looking for the BMCs, without a login");
+        self.enroll_batches(&conductor, state, bmcs).await?;
         let (read, all) = self.report(state).counts();
         if read == 0 {
             return Err(ClientError::new("no BMC could be read"));
@@ -125,111 +137,87 @@ impl Observation {
             "observing  {read} of {all} machines\nreport     at Ctrl-C, or meanwhile with: kill -USR1 {}",
             std::process::id()
         ));
-        let rounds = async {
+        let interval = Duration::from_secs(self.args.interval.into());
+        let comparisons = async {
             loop {
                 self.compare(state).await;
-                sleep(Duration::from_secs(self.args.interval.into())).await;
+                sleep(interval).await;
             }
         };
-        let Err(_elapsed): Result<std::convert::Infallible, _> =
-            timeout(self.args.duration.unwrap_or(Duration::MAX), rounds).await;
+        let additions = async {
+            loop {
+                sleep(RETRY_INTERVALS * interval).await;
+                let added = self.add_new_nodes().await;
+                if let Err(error) = added.and(self.enroll_batches(&conductor, state, bmcs).await) {
+                    warn(&format!(
+                        "could not add further machines: {}",
+                        with_causes(&error)
+                    ));
+                }
+            }
+        };
+        let both = Box::pin(futures_util::future::join(comparisons, additions));
+        let Err(_elapsed): Result<(Infallible, Infallible), _> =
+            timeout(self.args.duration.unwrap_or(Duration::MAX), both).await;
         Ok(())
     }
 
-    async fn enroll(&self, conductor: &AdminClient) -> Result<(), ClientError> {
-        let mut request = wire::EnrollRequest {
-            file: STANDARD.encode(self.file.expose()),
-            username: self.args.username.clone(),
-            password: self.password.as_ref().map(|one| one.expose().clone()),
-            lines: true,
-            ..wire::EnrollRequest::default()
-        };
-        print_error("looking for the BMCs, without a login");
-        let (head, rows) = conductor.preview_enrollment(&request).await?;
-        for warning in &head.warnings {
-            warn(&display_text(warning));
+    async fn add_new_nodes(&self) -> Result<(), ClientError> {
+        if let Some(ironic) = self.ironic.as_ref().filter(|_| self.has_new_nodes.take()) {
+            let mut nodes = ironic.nodes().await?;
+            nodes.retain(|node| !self.known.borrow().contains(&node.fields["uuid"]));
+            let source = self.args.source_of(nodes)?;
+            self.known.borrow_mut().extend(source.uuids);
+            self.machines.borrow_mut().extend(source.unreadable);
+            self.batches.borrow_mut().extend(source.batch);
         }
-        request.trust = self.trust(&rows).await?;
-        let places = self.add_rows(rows);
-        self.started.set(Some(Instant::now()));
-        print_error(&format!("dashboard  {}/", conductor.client.base));
-        let on_line = |line| {
-            if let wire::BulkLine::Result(result) = line
-                && let Some(at) = result.place.and_then(|place| places.get(&place))
-            {
-                let machine = &mut self.machines.borrow_mut()[*at];
-                if result.error.is_none() {
-                    machine.node = Some(result.node.into());
+        Ok(())
+    }
+
+    async fn enroll_batches(
+        &self,
+        conductor: &AdminClient,
+        state: &StateView,
+        bmcs: &dyn Machines,
+    ) -> Result<(), ClientError> {
+        let mut outcome = Ok(());
+        for mut batch in self.batches.take() {
+            match self.enroll(conductor, state, &mut batch).await {
+                Ok(done) => {
+                    let each = |at| self.first_look(conductor, state, bmcs, at);
+                    stream::iter(done)
+                        .for_each_concurrent(IDENTIFY_AT_ONCE, each)
+                        .await;
                 }
-                machine.failure = result.error;
+                Err(error) => outcome = Err(error),
             }
-        };
-        let sent = conductor
-            .client
-            .post_for_lines("/admin/v1/enroll", &request, on_line);
-        let (status, refusal) = sent.await?;
-        conductor.checked(status, refusal).map(drop)
-    }
-
-    /// Returns the certificates that the user accepts although no known CA has issued them.
-    async fn trust(&self, rows: &[wire::EnrollMachine]) -> Result<Vec<String>, ClientError> {
-        let unknown = rows.iter().filter_map(untrusted);
-        let unknown = BTreeSet::from_iter(unknown.map(|one| one.sha256.clone()));
-        if !unknown.is_empty() && !self.args.yes {
-            print_error(&certificates_text(rows));
-            let question = format!("Trust {} certificates?", unknown.len());
-            // The conductor and the signal handlers need this thread.
-            let answer = tokio::task::spawn_blocking(move || ask(&question)).await;
-            if !matches!(answer, Ok(Some(true))) {
-                return Err(ClientError::new(
-                    "no password was sent; --yes trusts the certificates above",
-                ));
-            }
+            self.batches
+                .borrow_mut()
+                .extend((!batch.is_done()).then_some(batch));
         }
-        Ok(Vec::from_iter(unknown))
+        outcome
     }
 
-    /// Connects the rows of the preview with machines. Returns the machine's index for each place.
-    fn add_rows(&self, rows: Vec<wire::EnrollMachine>) -> HashMap<String, usize> {
-        let mut machines = self.machines.borrow_mut();
-        if self.ironic.is_none() {
-            machines.extend(rows.iter().map(|row| Machine {
-                name: row.node.clone(),
-                node: Some(row.node.clone()),
-                ..Machine::default()
-            }));
+    /// Asks a BMC that works for model and firmware, which the conductor does not keep. Also starts
+    /// the reads of health and sensors, which the conductor would spread over minutes.
+    async fn first_look(
+        &self,
+        conductor: &AdminClient,
+        state: &StateView,
+        bmcs: &dyn Machines,
+        at: usize,
+    ) {
+        self.machines.borrow_mut()[at].is_enrolled = true;
+        let found = node_of(state, &self.machines.borrow()[at]);
+        if let Some((node, target)) = found
+            && self.calls.with(&target, |seen| !seen.read_ms.is_empty())
+        {
+            // `bmcs` records the results of all three.
+            drop(bmcs.call(&target, &Call::Identify, IDENTIFY_LIMIT).await);
+            let path = format!("/admin/v1/nodes/{}", node.id);
+            drop(conductor.post(&format!("{path}/sync"), Value::Null).await);
+            drop(conductor.get(&format!("{path}/sensors")).await);
         }
-        let listed = machines.iter_mut().enumerate();
-        let listed = listed.filter(|(_, machine)| machine.node.is_some());
-        let places = listed.zip(rows).map(|((at, machine), row)| {
-            // A row that has failed can have the name of another one.
-            machine.node.take_if(|_| row.error.is_some());
-            machine.failure = row.error;
-            machine
-                .found
-                .extend(row.warning.map(|text| (Kind::Note, text)));
-            (row.place, at)
-        });
-        places.collect()
-    }
-
-    /// Asks the BMCs that work for model and firmware, which the conductor does not keep.
-    async fn identify(&self, state: &StateView, bmcs: &dyn Machines) {
-        let nodes = Vec::from_iter(
-            self.machines
-                .borrow()
-                .iter()
-                .filter_map(|one| node_of(state, one)),
-        );
-        let each = async |(_, target): (_, BmcTarget)| {
-            if self.calls.with(&target, |seen| !seen.read_ms.is_empty()) {
-                // `bmcs` records the result.
-                drop(bmcs.call(&target, &Call::Identify, IDENTIFY_LIMIT).await);
-            }
-        };
-        stream::iter(nodes)
-            .for_each_concurrent(IDENTIFY_AT_ONCE, each)
-            .await;
     }
 
     /// Returns Ironic's nodes; none if it cannot be read.
@@ -253,10 +241,18 @@ impl Observation {
     async fn compare(&self, state: &StateView) {
         let listed = self.read_ironic().await;
         let by_uuid: HashMap<_, _> = listed.iter().map(|node| (&node["uuid"], node)).collect();
+        self.has_new_nodes.set(
+            by_uuid
+                .keys()
+                .any(|uuid| !self.known.borrow().contains(uuid)),
+        );
         let (now, grace) = (Instant::now(), Duration::from_secs(self.args.grace.into()));
         for machine in self.machines.borrow_mut().iter_mut() {
             let (node, target) = node_of(state, machine).unzip();
-            if node.is_some_and(|node| node.fault == Some(Fault::Power)) {
+            if node
+                .as_ref()
+                .is_some_and(|node| node.fault == Some(Fault::Power))
+            {
                 let text = "set it to maintenance, because its power state could not be read";
                 machine.found.insert((Kind::Correction, text.into()));
             }
@@ -264,6 +260,12 @@ impl Observation {
             let fields = uuid.and_then(|uuid| by_uuid.get(uuid).copied());
             let power = target.and_then(|target| self.calls.with(&target, |seen| seen.power));
             machine.compare(fields.unwrap_or(&Value::Null), power, now, grace);
+            // An enrollment decides by the shown state.
+            match (node.filter(|_| machine.is_enrolled), &machine.ironic) {
+                (Some(node), Some(ironic)) => self.shown.set(node.id, &ironic.fields),
+                (Some(node), None) if power.is_some() => self.shown.set(node.id, &Value::Null),
+                _ => {}
+            }
         }
     }
 

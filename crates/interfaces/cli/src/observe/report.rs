@@ -152,6 +152,7 @@ impl Report {
         text += &format!("\n{}", columns(&rows));
         for (kind, title, is_always_shown) in [
             (Kind::Error, "Errors", true),
+            (Kind::Health, "Bad health", true),
             (
                 Kind::Difference,
                 "Differences from Ironic's records",

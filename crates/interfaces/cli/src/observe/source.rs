@@ -1,13 +1,15 @@
 //! The arguments of `baton observe`, and the list of machines that they name.
 
+use super::enrollment::Batch;
 use super::machine::{Kind, Machine};
 use crate::args::FormatArgs;
-use crate::import::{IronicLogin, IronicReader, Keystone, secrets};
+use crate::import::{IronicLogin, IronicNode, IronicReader, Keystone, secrets};
 use crate::screen::{ask_hidden, password_in};
 use crate::{ClientError, enroll};
 use baton_model::secret::Secret;
 use baton_terminal::output::warn;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -56,12 +58,13 @@ pub struct ObserveArgs {
 }
 
 /// What is to be observed.
+#[derive(Default)]
 pub(super) struct Source {
-    /// The inventory file.
-    pub(super) file: Secret<Vec<u8>>,
-    pub(super) ironic: Option<IronicReader>,
-    /// All nodes of Ironic. Those with `node` are the entries of `file`, in the same order.
-    pub(super) machines: Vec<Machine>,
+    pub(super) batch: Option<Batch>,
+    /// The nodes of Ironic that are not in the batch.
+    pub(super) unreadable: Vec<Machine>,
+    /// The UUIDs of all these nodes of Ironic.
+    pub(super) uuids: HashSet<Value>,
 }
 
 impl ObserveArgs {
@@ -80,7 +83,10 @@ impl ObserveArgs {
         Ok(Some(Secret::new(password)))
     }
 
-    pub(super) async fn read(&self, keystone: Keystone) -> Result<Source, ClientError> {
+    pub(super) async fn read(
+        &self,
+        keystone: Keystone,
+    ) -> Result<(Source, Option<IronicReader>), ClientError> {
         // Errors and the report quote the source, also if it is a malformed URL.
         if self.source.contains('@') && !Path::new(&self.source).exists() {
             return Err(ClientError::new(
@@ -103,24 +109,43 @@ impl ObserveArgs {
             );
             return Err(ClientError::new(text));
         }
-        Ok(Source {
-            file: Secret::new(enroll::read(path)?),
-            ironic: None,
-            machines: Vec::new(),
-        })
+        let batch = Some(Batch::new(Secret::new(enroll::read(path)?), Vec::new()));
+        Ok((
+            Source {
+                batch,
+                ..Source::default()
+            },
+            None,
+        ))
     }
 
-    async fn read_ironic(&self, keystone: Keystone) -> Result<Source, ClientError> {
+    async fn read_ironic(
+        &self,
+        keystone: Keystone,
+    ) -> Result<(Source, Option<IronicReader>), ClientError> {
         if self.username.is_none() && self.driver_info.is_none() {
             return Err(ClientError::new(
                 "Ironic hides the passwords of BMCs: name a read-only account with --username, or use --driver-info",
             ));
         }
-        let secrets = self.driver_info.as_deref().map(secrets).transpose()?;
         let ironic =
             IronicReader::new(self.login.connect(&self.source, keystone, &warn).await?).await?;
-        let (mut machines, mut entries) = (Vec::new(), Vec::new());
-        for node in ironic.nodes().await? {
+        let source = self.source_of(ironic.nodes().await?)?;
+        if source.batch.is_none() {
+            let cause = |one: &Machine| Some(format!("; {}: {}", one.name, one.failure.as_ref()?));
+            let cause = source.unreadable.iter().find_map(cause).unwrap_or_default();
+            let all = source.unreadable.len();
+            let text = format!("none of Ironic's {all} nodes has a BMC that baton can read{cause}");
+            return Err(ClientError::new(text));
+        }
+        Ok((source, Some(ironic)))
+    }
+
+    pub(super) fn source_of(&self, nodes: Vec<IronicNode>) -> Result<Source, ClientError> {
+        let secrets = self.driver_info.as_deref().map(secrets).transpose()?;
+        let (mut source, mut listed, mut entries) = (Source::default(), Vec::new(), Vec::new());
+        for node in nodes {
+            source.uuids.insert(node.fields["uuid"].clone());
             let entry = node.entry(secrets.as_ref());
             let mut machine = Machine {
                 name: node.name().to_owned(),
@@ -129,29 +154,19 @@ impl ObserveArgs {
             };
             match entry {
                 Ok(Some(entry)) => {
-                    machine.node = entry["name"].as_str().map(str::to_owned);
                     entries.push(entry);
+                    listed.push(machine);
+                    continue;
                 }
                 Ok(None) => machine
                     .found
                     .extend([(Kind::Note, "its driver has no BMC".into())]),
                 Err(cause) => machine.failure = Some(cause),
             }
-            machines.push(machine);
+            source.unreadable.push(machine);
         }
-        if entries.is_empty() {
-            let cause = |one: &Machine| Some(format!("; {}: {}", one.name, one.failure.as_ref()?));
-            let (all, cause) = (
-                machines.len(),
-                machines.iter().find_map(cause).unwrap_or_default(),
-            );
-            let text = format!("none of Ironic's {all} nodes has a BMC that baton can read{cause}");
-            return Err(ClientError::new(text));
-        }
-        Ok(Source {
-            file: Secret::new(json!({"nodes": entries}).to_string().into_bytes()),
-            ironic: Some(ironic),
-            machines,
-        })
+        let file = Secret::new(json!({"nodes": entries}).to_string().into_bytes());
+        source.batch = (!listed.is_empty()).then(|| Batch::new(file, listed));
+        Ok(source)
     }
 }

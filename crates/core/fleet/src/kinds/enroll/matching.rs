@@ -25,9 +25,10 @@ const DEFAULT_PORTS: [u16; 3] = [623, 443, 80];
 
 /// A row of the file, and its node.
 pub struct Entry {
-    pub(super) place: Place,
+    /// Where the row is in the file.
+    pub place: Place,
     /// The name of the node; for a row that has none, its place.
-    pub(super) name: String,
+    pub name: String,
     /// The address of the BMC; empty for a row that has none.
     pub(super) bmc: String,
     pub(super) wanted: Result<Wanted, String>,

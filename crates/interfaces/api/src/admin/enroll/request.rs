@@ -95,7 +95,10 @@ impl Request {
             }
         }
         let (state, options) = (admin.ports.state.copy(), api.options());
-        let (entries, warnings) = entries(&state, inventory.rows, &defaults);
+        let (mut entries, warnings) = entries(&state, inventory.rows, &defaults);
+        if let Some(rows) = body.rows.map(HashSet::<_>::from_iter) {
+            entries.retain(|entry| rows.contains(&[entry.place.to_string(), entry.name.clone()]));
+        }
         let confirmed = state.confirm(state.nodes().map(Arc::as_ref), admin.ports.env.clock.wall());
         Ok(Self {
             head: EnrollHead {
