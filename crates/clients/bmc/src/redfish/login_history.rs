@@ -7,7 +7,7 @@ use baton_model::machine::BmcError;
 use baton_model::secret::Secret;
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
-use std::sync::{Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -23,6 +23,8 @@ pub(super) struct Account {
     pub(super) has_had_session: bool,
     /// The newest session, until it has ended or no link uses it.
     pub(super) session: Weak<RedfishSession>,
+    /// A session that a read-only client could not close. It is used instead of a further one.
+    pub(super) unclosed: Option<Arc<RedfishSession>>,
     /// When the BMC last refused a login.
     pub(super) refused_at: Option<Instant>,
     /// The password that was last refused both for a session and for basic authentication.

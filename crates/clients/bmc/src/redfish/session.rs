@@ -165,7 +165,12 @@ impl Conversation<'_> {
     /// Returns the session that another system of this BMC has opened with the same credentials.
     fn shared_session(&self) -> Option<Arc<RedfishSession>> {
         let history = &self.shared.login_history;
-        let session = history.with(self.target, |account| account.session.upgrade())?;
+        let session = history.with(self.target, |account| {
+            account
+                .unclosed
+                .take()
+                .or_else(|| account.session.upgrade())
+        })?;
         let can_share = session.target.shares_session_with(self.target)
             && session.since.elapsed() <= SESSION_AGE_MAX
             && !self.scope.tests_password;
@@ -284,32 +289,47 @@ impl Conversation<'_> {
     /// Gives up the link's session, if it has one.
     pub(super) async fn log_out(&mut self) {
         let session = self.link.session.take();
-        self.release_session(session).await;
+        if let Some(unclosed) = self.release_session(session).await
+            && self.is_read_only()
+        {
+            let session = Arc::new(unclosed);
+            self.shared.login_history.with(self.target, |account| {
+                (account.session, account.unclosed) = (Arc::downgrade(&session), Some(session));
+            });
+        }
     }
 
-    /// Closes a session that no link uses any more. A failure is only logged, because the BMC also
-    /// expires sessions itself.
-    pub(super) async fn release_session(&mut self, session: Option<Arc<RedfishSession>>) {
-        let Some(session) = session.and_then(Arc::into_inner) else {
-            return;
-        };
-        if let Some(location) = session.location
-            && (!self.is_read_only() || is_session_path(&location))
+    /// Closes a session that no link uses any more, and returns it if it may still be open. That is
+    /// no error, because the BMC also expires sessions itself.
+    pub(super) async fn release_session(
+        &mut self,
+        session: Option<Arc<RedfishSession>>,
+    ) -> Option<RedfishSession> {
+        let session = session.and_then(Arc::into_inner)?;
+        if let Some(location) = &session.location
+            && (!self.is_read_only() || is_session_path(location))
         {
-            let token = Some((X_AUTH_TOKEN, session.token));
+            let token = Some((X_AUTH_TOKEN, session.token.clone()));
             let ended = self.fetch(
                 &Method::DELETE,
-                &location,
+                location,
                 &token,
                 &None,
                 RepeatSafety::Harmless,
             );
-            if let Err(error) = ended.await {
-                tracing::debug!(bmc = %self.name(), %error, "could not close the Redfish session; it will expire");
-            } else {
-                Counters::add(&self.shared.counters.logouts);
+            match ended.await {
+                Ok(response) => {
+                    Counters::add(&self.shared.counters.logouts);
+                    if response.status.is_success() || response.status == StatusCode::UNAUTHORIZED {
+                        return None;
+                    }
+                }
+                Err(error) => {
+                    tracing::debug!(bmc = %self.name(), %error, "could not close the Redfish session; it will expire");
+                }
             }
         }
+        Some(session)
     }
 }
 

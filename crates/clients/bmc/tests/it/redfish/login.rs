@@ -773,8 +773,17 @@ async fn a_read_only_client_deletes_no_location_that_is_not_a_session() {
     .await;
     let target = BmcTarget::Redfish(target(&server.origin, json!({})));
     let gate = read_only_client();
-    assert!(gate.call(&target, &Call::ReadPower, BUDGET).await.is_ok());
+    for _ in 0..3 {
+        gate.forget(&target).await;
+        assert!(gate.call(&target, &Call::ReadPower, BUDGET).await.is_ok());
+    }
     gate.close(BUDGET).await;
     let seen = server.take_requests();
     assert!(seen.iter().all(|one| one.method != "DELETE"), "{seen:?}");
+    let logins = seen.iter().filter(|one| one.method == "POST");
+    assert_eq!(
+        logins.count(),
+        1,
+        "the session that stays open is used again"
+    );
 }
