@@ -4,7 +4,8 @@
 //! A task that has ended cannot change, but a BMC can put a new task into its slot, and the list
 //! does not show that. A slot becomes free in three ways:
 //!
-//! - A client deletes the task. So a task is remembered only if its `Allow` header lacks DELETE.
+//! - A client deletes the task. So a task is not remembered if its `Allow` header has DELETE.
+//!   Without that header, it is read again as long as there is time.
 //! - A full BMC overwrites its oldest task (DSP2046 TaskService, `CompletedTaskOverWritePolicy`).
 //! - The BMC drops the newest task when its client has read the result.
 //!
@@ -44,6 +45,8 @@ pub(super) struct EndedTask {
     pub(super) time: Box<str>,
     /// `None` if it is harmless.
     pub(super) listed: Option<ListedTask>,
+    /// Whether the BMC says that no client can delete it.
+    pub(super) keeps_its_slot: bool,
 }
 
 impl TaskList {

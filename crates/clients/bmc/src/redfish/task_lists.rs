@@ -24,8 +24,8 @@ const ENTRIES_MAX: usize = 512;
 const PAGES_MAX: usize = 32;
 /// Maximum size of a page: 4 KiB for each entry.
 const PAGE_BYTES_MAX: usize = ENTRIES_MAX * 4096;
-/// When a running task is found, older entries are read only for this long. The whole call would
-/// otherwise time out on a slow BMC, and its result would be lost.
+/// Older entries are read only for this long if a running task is found, or if they had ended
+/// before. The whole call would otherwise time out on a slow BMC, and its result would be lost.
 const OLD_ENTRIES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The entries of a collection, in the order of the BMC. An entry is the member itself if the BMC
@@ -219,9 +219,8 @@ impl Conversation<'_> {
         }
         let (first, mut ended) = (found.len(), Vec::new());
         for (path, entry) in last.into_iter().rev() {
-            if search.began.elapsed() > OLD_ENTRIES_WITHIN
-                && found.iter().any(ListedTask::is_running)
-            {
+            let is_late = search.began.elapsed() > OLD_ENTRIES_WITHIN;
+            if is_late && found.iter().any(ListedTask::is_running) {
                 return Ok(());
             }
             let id = last_segment(&path).to_owned();
@@ -230,8 +229,10 @@ impl Conversation<'_> {
             }
             let (task, has_ended) = match known.pop_if(|one| one.path == path) {
                 _ if is_expanded(&entry) => (self.listed_task(&path, &entry).0, None),
-                Some(known) => (known.listed.clone(), Some(known)),
-                None => match self.read_listed_task(&path).await {
+                Some(known) if known.keeps_its_slot || is_late => {
+                    (known.listed.clone(), Some(known))
+                }
+                _ => match self.read_listed_task(&path).await {
                     Ok(Some(read)) => read,
                     // A task can be deleted while the list is read.
                     Ok(None) => continue,
@@ -269,9 +270,15 @@ impl Conversation<'_> {
             return Ok(None);
         };
         let methods = response.allowed_methods();
-        let keeps_its_slot = methods.is_some_and(|methods| !methods.contains("DELETE"));
+        let can_delete = methods.map(|methods| methods.contains("DELETE"));
         let (listed, ended) = self.listed_task(path, &resource);
-        Ok(Some((listed, ended.filter(|_| keeps_its_slot))))
+        let ended = ended
+            .filter(|_| can_delete != Some(true))
+            .map(|ended| EndedTask {
+                keeps_its_slot: can_delete == Some(false),
+                ..ended
+            });
+        Ok(Some((listed, ended)))
     }
 
     fn listed_task(&self, path: &Uri, resource: &Value) -> ReadTask {
@@ -287,6 +294,7 @@ impl Conversation<'_> {
             path: path.clone(),
             time,
             listed: listed.clone(),
+            keeps_its_slot: false,
         });
         (listed, ended)
     }

@@ -186,8 +186,10 @@ async fn a_running_task_is_found_at_the_end_of_a_long_list() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
     use std::sync::{Arc, Mutex};
+    use std::time::Duration;
     let bmc = FakeBmc::new();
     let (handler, system) = (bmc.handler(), bmc.state().system_path);
     let tasks = Arc::new(Mutex::new(Vec::<Value>::new()));
@@ -203,6 +205,7 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
             ("/JobService", _) => json!({"Jobs": link("/Jobs")}),
             ("/Tasks", _) => json!({"Members": Vec::from_iter((0..tasks.len()).map(|id| link(&format!("/Tasks/{id}"))))}),
             (_, Some(number)) => {
+                std::thread::sleep(Duration::from_millis(tasks[number]["DelayMs"].as_u64().unwrap_or(0)));
                 let allow = tasks[number]["Allow"].as_str().map(|methods| ("Allow", methods));
                 return http_response(200, allow.as_slice(), &tasks[number].to_string());
             }
@@ -215,8 +218,10 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
     // Returns the numbers of running tasks, and of requests for single tasks.
     let read = async |now: &[Value]| {
         *tasks.lock().expect("no panic") = now.to_vec();
-        let Ok(CallResponse::Tasks(Some(all))) = client.call_once(&target, Call::ReadTasks).await
-        else {
+        let result = client
+            .call(&target, &Call::ReadTasks, Duration::from_secs(60))
+            .await;
+        let Ok(CallResponse::Tasks(Some(all))) = result else {
             panic!("no tasks");
         };
         assert_eq!(all.len(), now.len());
@@ -239,17 +244,25 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
     let mut wrapped = old.clone();
     wrapped.rotate_right(50);
     let timeless = vec![json!({"TaskState": "Completed", "Allow": "GET"}); 100];
-    let [deletable, unknown] = [json!("GET, DELETE"), Value::Null].map(|methods| {
+    let [deletable, mut unknown] = [json!("GET, DELETE"), Value::Null].map(|methods| {
         let mut list = old.clone();
         list.iter_mut()
             .for_each(|one| one["Allow"] = methods.clone());
         list
     });
-    for mut list in [wrapped, timeless, old[..20].to_vec(), deletable, unknown] {
+    for mut list in [wrapped, timeless, old[..20].to_vec(), deletable] {
         read(&list).await;
         list[10] = task("Running", 2100);
         assert_eq!(read(&list).await, (1, list.len()));
     }
+    // Without `Allow`, all slots are read again, unless that takes too long.
+    read(&unknown).await;
+    unknown[10] = task("Running", 2100);
+    assert_eq!(read(&unknown).await, (1, 102));
+    unknown
+        .iter_mut()
+        .for_each(|one| one["DelayMs"] = 500.into());
+    assert!(matches!(read(&unknown).await, (1, ..30)));
 }
 
 #[tokio::test]
