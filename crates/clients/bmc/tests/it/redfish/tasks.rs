@@ -205,6 +205,7 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
             ("/JobService", _) => json!({"Jobs": link("/Jobs")}),
             ("/Tasks", _) => json!({"Members": Vec::from_iter((0..tasks.len()).map(|id| link(&format!("/Tasks/{id}"))))}),
             (_, Some(number)) => {
+                #[expect(clippy::disallowed_methods, reason = "a handler cannot await")]
                 std::thread::sleep(Duration::from_millis(tasks[number]["DelayMs"].as_u64().unwrap_or(0)));
                 let allow = tasks[number]["Allow"].as_str().map(|methods| ("Allow", methods));
                 return http_response(200, allow.as_slice(), &tasks[number].to_string());
