@@ -263,7 +263,8 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
     unknown
         .iter_mut()
         .for_each(|one| one["DelayMs"] = 500.into());
-    assert!(matches!(read(&unknown).await, (1, ..30)));
+    unknown[10] = task("Completed", 2010);
+    assert!(matches!(read(&unknown).await, (0, ..30)));
 }
 
 #[tokio::test]
