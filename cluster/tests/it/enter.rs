@@ -424,11 +424,16 @@ async fn a_member_whose_applied_changes_are_overruled_says_so_and_keeps_them() {
     let (mut rack, mut running) = one_behind_and_one_reverted(dir.path()).await;
     // With c1 down, no member can detect that c2's data is an old copy. So c2 and c3 form a quorum
     // and continue without the entries that only c1 has.
-    running.remove(&1).unwrap().shutdown().await;
-    for (id, cluster) in rack.start_some(&[2, 3]).await {
-        running.insert(id, cluster);
+    let term = running[&1].report().term;
+    // Their entries win only if they have a later term than those of c1. Each restart begins one.
+    for n in 100.. {
+        stop_all(running).await;
+        running = rack.start_some(&[2, 3]).await;
+        running[&3].propose(node(n)).await.unwrap();
+        if running[&3].report().term > term {
+            break;
+        }
     }
-    running[&3].propose(node(100)).await.unwrap();
     let overruled = rack.start(1).await.unwrap();
     let mut fatal = overruled.fatal();
     let fatal = tokio::time::timeout(DEADLINE, fatal.wait_for(Option::is_some)).await;
