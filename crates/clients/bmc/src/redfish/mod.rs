@@ -5,7 +5,8 @@
 //! systems of a BMC share a session. The state for one system is a `Link`, which a bounded pool
 //! closes when idle. Each call ends within its time limit (`budget`), including logins, reconnects
 //! and handshakes. If a call's future is dropped, its connection is closed. A firmware upload and
-//! an event stream are the exceptions: each has a connection of its own, which outlasts the call.
+//! an event stream are the exceptions: each has a connection of its own, which outlasts the call. A
+//! long list of tasks is read over several connections (`read_ahead`).
 //!
 //! The modules form layers, each of which uses only the earlier ones: `decode` (JSON), `tls` and
 //! `stream` (a connection), `exchange` (one request), `pool` (state per BMC), `delivery` (choice of
@@ -53,6 +54,7 @@ mod open_response;
 mod overrides;
 mod parts;
 mod pool;
+mod read_ahead;
 mod reset;
 mod reset_type;
 mod resource;

@@ -4,8 +4,7 @@
 //! A task that has ended cannot change, but a BMC can put a new task into its slot, and the list
 //! does not show that. A slot becomes free in three ways:
 //!
-//! - A client deletes the task. So a task is not remembered if its `Allow` header has DELETE.
-//!   Without that header, it is read again as long as there is time.
+//! - A client deletes the task. So a task is remembered only with an `Allow` header without DELETE.
 //! - A full BMC overwrites its oldest task (DSP2046 TaskService, `CompletedTaskOverWritePolicy`).
 //! - The BMC drops the newest task when its client has read the result.
 //!
@@ -17,7 +16,7 @@ use hyper::Uri;
 
 /// A list with at most this many entries is always read whole: a BMC with few slots reuses them
 /// often. The longest of eleven recorded lists has 20 entries.
-const SHORT_LIST_MAX: usize = 32;
+pub(super) const SHORT_LIST_MAX: usize = 32;
 
 /// The places in which a BMC shows its operations.
 #[derive(Default)]
@@ -45,8 +44,6 @@ pub(super) struct EndedTask {
     pub(super) time: Box<str>,
     /// `None` if it is harmless.
     pub(super) listed: Option<ListedTask>,
-    /// Whether the BMC says that no client can delete it.
-    pub(super) keeps_its_slot: bool,
 }
 
 impl TaskList {

@@ -6,8 +6,9 @@
 
 use super::conversation::Conversation;
 use super::decode;
+use super::read_ahead::ReadAhead;
 use super::task::{details, messages, task};
-use super::task_cache::{EndedTask, TaskList, TaskSources};
+use super::task_cache::{EndedTask, SHORT_LIST_MAX, TaskList, TaskSources};
 use crate::vendor::Extensions;
 use baton_model::machine::{BmcError, ErrorClass, ListedTask, Task, TaskState};
 use hyper::Uri;
@@ -24,8 +25,8 @@ const ENTRIES_MAX: usize = 512;
 const PAGES_MAX: usize = 32;
 /// Maximum size of a page: 4 KiB for each entry.
 const PAGE_BYTES_MAX: usize = ENTRIES_MAX * 4096;
-/// Older entries are read only for this long if a running task is found, or if they had ended
-/// before. The whole call would otherwise time out on a slow BMC, and its result would be lost.
+/// Older entries are read only for this long if a running task is found. The whole call could
+/// otherwise time out on a slow BMC, and its result would be lost.
 const OLD_ENTRIES_WITHIN: Duration = Duration::from_secs(10);
 
 /// The entries of a collection, in the order of the BMC. An entry is the member itself if the BMC
@@ -217,6 +218,15 @@ impl Conversation<'_> {
         if !self.is_unchanged(known.last()).await? || !self.is_unchanged(known.first()).await? {
             known.clear();
         }
+        let unread = last.iter().filter(|(path, entry)| {
+            !is_expanded(entry)
+                && !search.queued.contains(last_segment(path))
+                && !known.iter().any(|one| one.path == *path)
+        });
+        let mut ahead = match Vec::from_iter(unread.map(|(path, _)| path.clone())) {
+            unread if unread.len() > SHORT_LIST_MAX => ReadAhead::of(unread),
+            _ => ReadAhead::default(),
+        };
         let (first, mut ended) = (found.len(), Vec::new());
         for (path, entry) in last.into_iter().rev() {
             let is_late = search.began.elapsed() > OLD_ENTRIES_WITHIN;
@@ -229,10 +239,8 @@ impl Conversation<'_> {
             }
             let (task, has_ended) = match known.pop_if(|one| one.path == path) {
                 _ if is_expanded(&entry) => (self.listed_task(&path, &entry).0, None),
-                Some(known) if known.keeps_its_slot || is_late => {
-                    (known.listed.clone(), Some(known))
-                }
-                _ => match self.read_listed_task(&path).await {
+                Some(known) => (known.listed.clone(), Some(known)),
+                None => match self.read_listed_task(&mut ahead, &path).await {
                     Ok(Some(read)) => read,
                     // A task can be deleted while the list is read.
                     Ok(None) => continue,
@@ -258,27 +266,28 @@ impl Conversation<'_> {
         let Some(known) = known else {
             return Ok(true);
         };
-        match self.read_listed_task(&known.path).await {
+        match self
+            .read_listed_task(&mut ReadAhead::default(), &known.path)
+            .await
+        {
             Err(BmcError::Garbled { .. }) => Ok(false),
             read => Ok(read?.is_some_and(|(_, ended)| ended.as_ref() == Some(known))),
         }
     }
 
     /// Reads one task; `None` if it is absent.
-    async fn read_listed_task(&mut self, path: &Uri) -> Result<Option<ReadTask>, BmcError> {
-        let Some((resource, response)) = self.versioned(path).await? else {
+    async fn read_listed_task(
+        &mut self,
+        ahead: &mut ReadAhead,
+        path: &Uri,
+    ) -> Result<Option<ReadTask>, BmcError> {
+        let Some((resource, response)) = self.read_with(ahead, path).await? else {
             return Ok(None);
         };
         let methods = response.allowed_methods();
-        let can_delete = methods.map(|methods| methods.contains("DELETE"));
+        let keeps_its_slot = methods.is_some_and(|methods| !methods.contains("DELETE"));
         let (listed, ended) = self.listed_task(path, &resource);
-        let ended = ended
-            .filter(|_| can_delete != Some(true))
-            .map(|ended| EndedTask {
-                keeps_its_slot: can_delete == Some(false),
-                ..ended
-            });
-        Ok(Some((listed, ended)))
+        Ok(Some((listed, ended.filter(|_| keeps_its_slot))))
     }
 
     fn listed_task(&self, path: &Uri, resource: &Value) -> ReadTask {
@@ -294,7 +303,6 @@ impl Conversation<'_> {
             path: path.clone(),
             time,
             listed: listed.clone(),
-            keeps_its_slot: false,
         });
         (listed, ended)
     }

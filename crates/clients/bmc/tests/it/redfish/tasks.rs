@@ -195,7 +195,7 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
     let tasks = Arc::new(Mutex::new(Vec::<Value>::new()));
     let shown = tasks.clone();
     let server = Server::plain(move |seen| {
-        let tasks = shown.lock().expect("no panic");
+        let mut tasks = shown.lock().expect("no panic");
         let number = seen.path.strip_prefix("/Tasks/").and_then(|id| id.parse::<usize>().ok());
         json_response(&match (&*seen.path, number) {
             ("/redfish/v1/" | "/redfish/v1", _) => json!({"Systems": link("/systems"), "Tasks": link("/TaskService"), "JobService": link("/JobService")}),
@@ -205,6 +205,9 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
             ("/JobService", _) => json!({"Jobs": link("/Jobs")}),
             ("/Tasks", _) => json!({"Members": Vec::from_iter((0..tasks.len()).map(|id| link(&format!("/Tasks/{id}"))))}),
             (_, Some(number)) => {
+                if tasks[number]["IsBusyOnce"].take() == true {
+                    return http_response(503, &[], "");
+                }
                 #[expect(clippy::disallowed_methods, reason = "a handler cannot await")]
                 std::thread::sleep(Duration::from_millis(tasks[number]["DelayMs"].as_u64().unwrap_or(0)));
                 let allow = tasks[number]["Allow"].as_str().map(|methods| ("Allow", methods));
@@ -256,15 +259,20 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
         list[10] = task("Running", 2100);
         assert_eq!(read(&list).await, (1, list.len()));
     }
-    // Without `Allow`, all slots are read again, unless that takes too long.
+    // Without `Allow`, all slots are read again, however slow the BMC is.
     read(&unknown).await;
-    unknown[10] = task("Running", 2100);
-    assert_eq!(read(&unknown).await, (1, 102));
     unknown
         .iter_mut()
-        .for_each(|one| one["DelayMs"] = 500.into());
-    unknown[10] = task("Completed", 2010);
-    assert!(matches!(read(&unknown).await, (0, ..30)));
+        .for_each(|one| one["DelayMs"] = 130.into());
+    unknown[2] = task("Running", 2100);
+    *tasks.lock().expect("no panic") = unknown;
+    let slow = client.call(&target, &Call::ReadTasks, Duration::from_secs(60));
+    assert!(matches!(slow.await, Ok(CallResponse::Tasks(Some(all))) if all[0].is_running()));
+    server.take_requests();
+    // A BMC refuses one of several requests at a time.
+    let mut busy = old;
+    busy[50] = json!({"TaskState": "Running", "IsBusyOnce": true});
+    assert_eq!(read(&busy).await, (1, 101));
 }
 
 #[tokio::test]
