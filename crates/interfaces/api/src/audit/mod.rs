@@ -2,7 +2,8 @@
 //! for each call, including refused calls.
 //!
 //! Reads are logged only with `[log] audit_reads`. Calls of deploy agents and of monitoring are
-//! never logged. A thread of its own writes the lines, because the file system can hang.
+//! never logged. A thread of its own writes the lines, because the file system can hang. A line
+//! that the file does not take in time goes to the conductor's log.
 
 mod file;
 
@@ -60,7 +61,7 @@ pub(crate) struct AuditedCall {
 pub(crate) struct AuditLog {
     includes_reads: bool,
     clock: Arc<dyn Clock>,
-    /// The writer drops the sender beside a line when it has written the line.
+    /// The writer confirms through the sender beside a line that it has written the line.
     lines: mpsc::Sender<(Map<String, Value>, oneshot::Sender<()>)>,
     is_stalled: Arc<AtomicBool>,
 }
@@ -85,11 +86,14 @@ impl AuditLog {
             let mut file = LogFile::open(&path)
                 .map_err(|error| failure.send(error))
                 .ok();
-            while let Some((line, _written)) = waiting.blocking_recv() {
+            while let Some((line, written)) = waiting.blocking_recv() {
                 let opened = file.take().map_or_else(|| LogFile::open(&path), Ok);
-                if let Err(error) = opened.and_then(|opened| file.insert(opened).write(line)) {
-                    let file = path.display();
-                    tracing::error!(%error, %file, "could not write to the audit log; a call is missing in it");
+                match opened.and_then(|opened| file.insert(opened).write(line)) {
+                    Ok(()) => written.send(()).unwrap_or_default(),
+                    Err(error) => {
+                        let file = path.display();
+                        tracing::error!(%error, %file, "could not write to the audit log");
+                    }
                 }
                 is_stalled.store(false, Relaxed);
             }
@@ -147,13 +151,20 @@ impl AuditLog {
             set("body", body(&audited.body));
         }
         let (sender, written) = oneshot::channel();
-        if self.lines.try_send((line, sender)).is_err() {
-            tracing::error!("the audit log does not respond; a call is missing in it");
-        }
-        async {
-            if !self.is_stalled.load(Relaxed) && timeout(WRITE_TIMEOUT, written).await.is_err() {
-                self.is_stalled.store(true, Relaxed);
+        let is_stalled = self.is_stalled.load(Relaxed);
+        // A full queue drops the sender.
+        drop(self.lines.try_send((line.clone(), sender)));
+        async move {
+            if !is_stalled {
+                match timeout(WRITE_TIMEOUT, written).await {
+                    Ok(Ok(())) => return,
+                    Ok(Err(_)) => {}
+                    Err(_) => self.is_stalled.store(true, Relaxed),
+                }
             }
+            let call = Value::Object(line);
+            // As an error, it passes every log level, and is written before the response.
+            tracing::error!(event = "audit_line_diverted", %call, "the audit log has not taken this call");
         }
     }
 }
