@@ -45,15 +45,9 @@ pub(crate) async fn run(cluster: Cluster, config: watch::Receiver<Arc<Config>>) 
 }
 
 fn directories(config: &Config) -> Vec<PathBuf> {
-    let default_images = config.cluster.data_dir.join("images");
+    let images = config.image_directory();
     let all = [
-        Some(
-            config
-                .pxe
-                .instance_master_path
-                .as_deref()
-                .unwrap_or(&default_images),
-        ),
+        Some(&*images),
         config.cluster.backup_directory.as_deref(),
         config.log.audit_file.as_deref().and_then(Path::parent),
         Some(&*config.agent.deploy_logs_local_path),

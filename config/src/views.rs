@@ -273,6 +273,13 @@ impl Config {
         Some(url.map_or_else(|| format!("http://{listen}").into(), base_url))
     }
 
+    /// Returns the directory of the image cache.
+    #[must_use]
+    pub fn image_directory(&self) -> std::path::PathBuf {
+        let named = self.pxe.instance_master_path.clone();
+        named.unwrap_or_else(|| self.cluster.data_dir.join("images"))
+    }
+
     /// Returns `deploy.external_http_url` without a trailing slash.
     #[must_use]
     pub fn external_http_url(&self) -> Option<Box<str>> {

@@ -115,6 +115,7 @@ fn target(command: &Command) -> Option<Change> {
 }
 
 pub(super) fn adds_data(view: &StateView, command: &Command) -> bool {
+    let command = command.inner();
     let record = target(command).and_then(|key| view.read().stored(key));
     match (command, &record) {
         (

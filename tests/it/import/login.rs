@@ -76,11 +76,11 @@ fn an_openrc_or_a_cloud_logs_in_to_keystone_and_ironic_gets_only_tokens() {
     ];
     for variables in [&openrc[..], &[("OS_CLOUD", "site")]] {
         let before = keystone.tokens_issued();
-        let told = preview(variables);
-        assert!(told.contains("1 of 1 nodes can be moved"), "{told}");
+        let output = preview(variables);
+        assert!(output.contains("1 of 1 nodes can be moved"), "{output}");
         assert!(
-            told.contains("shows only the nodes that its project owns"),
-            "{told}"
+            output.contains("shows only the nodes that its project owns"),
+            "{output}"
         );
         assert!(
             keystone.tokens_issued() > before + 1,

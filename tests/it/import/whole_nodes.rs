@@ -121,10 +121,10 @@ fn an_undo_writes_edits_back_or_keeps_the_node() {
     both.import(&["--move"], 0);
     both.baton
         .set("one", "/driver_info/ipmi_password", "s3cret".into());
-    let told = both.import(&["--undo"], 1);
+    let output = both.import(&["--undo"], 1);
     assert!(
-        told.contains("the BMC password") && !told.contains("s3cret"),
-        "{told}"
+        output.contains("the BMC password") && !output.contains("s3cret"),
+        "{output}"
     );
     assert!(both.baton.node("one").is_some());
     assert!(

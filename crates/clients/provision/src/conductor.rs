@@ -127,10 +127,7 @@ impl Deployments {
         let (Some(listen), Some(files_url)) = (config.deploy.listen, config.files_url()) else {
             return Ok(None);
         };
-        let path = match &config.pxe.instance_master_path {
-            Some(path) => path.clone(),
-            None => config.cluster.data_dir.join("images"),
-        };
+        let path = config.image_directory();
         let store = StoreOptions {
             bytes_max: config.pxe.image_cache_size << 20,
             age_max: Duration::from_secs(config.pxe.image_cache_ttl * 60),
