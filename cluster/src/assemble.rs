@@ -11,6 +11,7 @@ use crate::lease::LeaderLease;
 use crate::options::{Compaction, Options, Timing};
 use crate::peer::Local;
 use crate::peer::incarnations::{PeerProcesses, PeerRequirements};
+use crate::peer::isolated::Isolated;
 use crate::peer::link::Dialer;
 use crate::peer::server::Server;
 use crate::peer::transport::Listener;
@@ -160,7 +161,11 @@ pub(crate) async fn assemble(
     };
     let processes = Arc::new(PeerProcesses::default());
     let dialer = Arc::new(Dialer {
-        transport: transport.clone(),
+        transport: if can_write {
+            transport.clone()
+        } else {
+            Arc::new(Isolated)
+        },
         local,
         host: host_name.clone(),
         processes: processes.clone(),
@@ -199,7 +204,7 @@ pub(crate) async fn assemble(
     let log_store = LogStore::new(log, store.clone());
     let log_limit = LogLimit::new(log_store.clone(), quota_bytes);
     let server = Server {
-        transport,
+        transport: transport.clone(),
         handler: Arc::new(LimitedHandler(log_limit.clone(), answers.clone())),
         tasks: tasks.clone(),
         stop: stop.clone(),
@@ -237,8 +242,6 @@ pub(crate) async fn assemble(
     processes.set_requirements(peer_requirements(raft.clone(), view.clone()));
     let failed = fatal.clone();
     let vitals = Vitals::new(move |what| failed.report(what));
-    let serving = async move { drop(server.run(listener).await) };
-    tasks.spawn(vitals.keep("the listener for peers", serving));
     let compacting = log_limit.clone().compact(
         raft.clone(),
         peers.clone(),
@@ -281,6 +284,7 @@ pub(crate) async fn assemble(
             quota_bytes,
             vault,
             write_error,
+            transport,
             vitals,
             leaving: watch::Sender::new(Default::default()),
         },
@@ -297,6 +301,11 @@ pub(crate) async fn assemble(
         cluster.shutdown().await;
         return Err(error);
     }
+    // Only now: a founder that has voted cannot write the first membership, so it would know no
+    // member until a leader reaches it.
+    let serving = async move { drop(server.run(listener).await) };
+    let serving = cluster.vitals().keep("the listener for peers", serving);
+    cluster.inner().tasks.spawn(serving);
     Ok(cluster)
 }
 
@@ -311,14 +320,13 @@ impl Cluster {
         let core = |attempt: &'static str, detail: String| ClusterError::Core { attempt, detail };
         if !founders.is_empty() {
             match raft.initialize(founders).await {
-                // `NotAllowed` means that the log is already initialized, by an earlier process or
-                // by another founding member that was faster.
+                // `NotAllowed` means that an earlier process has initialized the log.
                 Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
                 Err(error) => return Err(core("write the first membership", error.to_string())),
             }
         }
         let initialized = raft
-            .is_initialized()
+            .with_raft_state(|state| state.membership_state.effective().voter_ids().count() > 0)
             .await
             .map_err(|error| core("start", error.to_string()))?;
         if !initialized {

@@ -1,27 +1,32 @@
 //! A member whose disk takes no writes (ADR 64). It has its records, for the emergency power-off
-//! and for backups. It could store neither a vote nor a log entry, so it has no connection to other
-//! members, and never leads.
+//! and for backups. It could store neither a vote nor a log entry, so it takes no part in Raft.
 
 use crate::assemble::assemble;
 use crate::error::ClusterError;
 use crate::handle::Cluster;
+use crate::join::{Discovered, JoinClient};
 use crate::options::Options;
 use crate::peer::isolated::Isolated;
 use crate::storage::{LockedStorage, blocking};
 use baton_model::causes::with_causes;
 use baton_model::env::Env;
 use baton_model::port::cluster::ChangeSink;
+use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the disk is tried. While it is full, an attempt only asks for the free space.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long an emergency power-off waits for another member. One that runs responds within
+/// milliseconds.
+const PEER_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// Starts a read-only member if `error` of the normal start is a refused write. Otherwise, or if
 /// the store cannot be read either, returns `error`.
 pub(crate) async fn start_after(
     error: ClusterError,
-    mut options: Options,
+    options: Options,
     env: Env,
     sinks: Vec<Arc<dyn ChangeSink>>,
 ) -> Result<Cluster, ClusterError> {
@@ -48,7 +53,6 @@ pub(crate) async fn start_after(
         error = with_causes(&error),
         "this conductor is read-only until its disk takes writes; it can only make an emergency power-off"
     );
-    options.transport = Arc::new(Isolated);
     assemble(options, env, sinks, Box::new(Isolated), opened).await
 }
 
@@ -57,6 +61,32 @@ impl Cluster {
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.inner().write_error.is_some()
+    }
+
+    /// On a read-only member, returns the host names of the other voters that respond, if they are
+    /// a majority and one of them leads.
+    pub(crate) async fn find_majority(&self) -> Option<Vec<String>> {
+        let inner = Some(self.inner()).filter(|_| self.is_read_only())?;
+        let membership = inner.raft.metrics().borrow().membership_config.clone();
+        let client = JoinClient::new(inner.transport.clone(), &inner.host_name);
+        let voters = Vec::from_iter(membership.voter_ids());
+        let mut requests = Vec::new();
+        for id in voters.iter().filter(|id| **id != inner.local.id) {
+            let member = membership.get_node(id)?;
+            let request = client.discover(&member.address, None);
+            requests.push(async move {
+                match tokio::time::timeout(PEER_TIMEOUT, request).await {
+                    Ok(Ok(Discovered::Member(peer))) if peer.cluster == inner.local.cluster => {
+                        Some((member.host.clone(), peer.leads))
+                    }
+                    _ => None,
+                }
+            });
+        }
+        let responses = join_all(requests).await.into_iter().flatten();
+        let (hosts, leads): (Vec<_>, Vec<_>) = responses.unzip();
+        client.close().await;
+        (2 * hosts.len() > voters.len() && leads.contains(&true)).then_some(hosts)
     }
 
     /// Has a read-only process exit as soon as the disk has room for a normal start, and `may_exit`

@@ -124,6 +124,12 @@ impl FileShares {
     }
 }
 
+/// Returns the directory in memory that systemd keeps for this service.
+#[must_use]
+pub fn runtime_directory() -> Option<std::path::PathBuf> {
+    std::env::split_paths(&std::env::var_os("RUNTIME_DIRECTORY")?).next()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

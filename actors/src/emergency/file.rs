@@ -1,6 +1,8 @@
 //! The file that keeps pending power-offs through a restart. It exists only while there are any.
 
+use super::spare::Spare;
 use crate::pending_offs::PendingOffs;
+use baton_config::resources::runtime_directory;
 use baton_engine::emergency::PendingOff;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
@@ -16,7 +18,31 @@ const SAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct PendingFile {
     /// The lock orders the writes, and lets a hung disk block only one thread.
-    directory: Arc<Mutex<PathBuf>>,
+    places: Arc<Mutex<Places>>,
+}
+
+struct Places {
+    directory: PathBuf,
+    /// For a full disk.
+    on_disk: Spare,
+    /// For a read-only disk. It outlasts the process, but no reboot.
+    in_memory: Option<Spare>,
+}
+
+impl Places {
+    fn spares(&self) -> impl Iterator<Item = &Spare> {
+        [&self.on_disk].into_iter().chain(&self.in_memory)
+    }
+
+    fn store(&self, offs: &[PendingOff]) -> io::Result<()> {
+        if write(&self.directory, offs).is_ok() {
+            return self.spares().try_for_each(Spare::clear);
+        }
+        self.on_disk.add(offs).inspect_err(|_| {
+            // The caller reports the first error in any case.
+            drop(self.in_memory.as_ref().map(|spare| spare.add(offs)));
+        })
+    }
 }
 
 impl PendingFile {
@@ -37,16 +63,31 @@ impl PendingFile {
                 "could not read which machines were switched off without a majority; power sync may start them"
             ),
         }
-        let directory = Arc::new(Mutex::new(directory.to_owned()));
-        Self { directory }
+        let places = Places {
+            directory: directory.to_owned(),
+            on_disk: Spare::in_directory(directory),
+            in_memory: runtime_directory().as_deref().map(Spare::in_directory),
+        };
+        for offs in places
+            .spares()
+            .map(Spare::load)
+            .filter(|offs| !offs.is_empty())
+        {
+            pending.add(offs.into_values().collect());
+        }
+        if let Err(error) = places.on_disk.reserve() {
+            tracing::warn!(%error, "could not reserve disk space for an emergency power-off");
+        }
+        let places = Arc::new(Mutex::new(places));
+        Self { places }
     }
 
-    /// Replaces the file atomically and durably.
+    /// Stores the power-offs atomically and durably.
     pub(super) async fn save(&self, pending: &PendingOffs) -> io::Result<()> {
         let saved = async {
-            let directory = self.directory.clone().lock_owned().await;
+            let places = self.places.clone().lock_owned().await;
             let offs = pending.list();
-            tokio::task::spawn_blocking(move || write(&directory, &offs)).await?
+            tokio::task::spawn_blocking(move || places.store(&offs)).await?
         };
         tokio::time::timeout(SAVE_TIMEOUT, saved).await?
     }

@@ -5,6 +5,7 @@
 mod file;
 mod machine;
 pub(crate) mod recovery;
+mod spare;
 
 use self::file::PendingFile;
 use crate::shared::{Lease, Shared};
@@ -96,7 +97,7 @@ pub struct Emergency {
 }
 
 impl Emergency {
-    /// Stores the power-offs that a full disk did not take. Returns whether the process can exit
+    /// Stores the power-offs that the disk did not take. Returns whether the process can exit
     /// without interrupting or forgetting one. If so, no further request begins.
     pub async fn prepare_exit(self: Arc<Self>) -> bool {
         let Ok(idle) = self.running.try_write() else {

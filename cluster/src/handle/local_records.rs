@@ -33,4 +33,8 @@ impl LocalRecords for Cluster {
             state
         })
     }
+
+    fn majority_elsewhere(&self) -> BoxFuture<'_, Option<Vec<String>>> {
+        Box::pin(self.find_majority())
+    }
 }

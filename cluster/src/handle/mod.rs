@@ -112,6 +112,8 @@ pub(crate) struct Inner {
     pub(crate) vault: Arc<LockedStorage>,
     /// Why this member is read-only; see [`crate::read_only`].
     pub(crate) write_error: Option<Box<str>>,
+    /// Reaches the other members even if this one is read-only.
+    pub(crate) transport: Arc<dyn crate::peer::transport::Transport>,
     pub(crate) vitals: Vitals,
     /// Whether an operator wants this conductor to leave the cluster.
     pub(crate) leaving: watch::Sender<Leaving>,

@@ -53,6 +53,7 @@ fn restart(dev: &mut Dev, conductor: u8) {
     let options = [
         (NO_PAUSE.0, Path::new(NO_PAUSE.1)),
         ("BATON__LOG__AUDIT_FILE", &audit),
+        ("RUNTIME_DIRECTORY", config.parent().expect("a directory")),
     ];
     dev.restart_with(
         &format!("{BATON} run --config {}", config.display()),
@@ -301,8 +302,14 @@ fn a_conductor_that_cannot_write_switches_machines_off_and_keeps_them_off_when_i
         let backup = dev.baton(1, &["cluster", "backup", "--stale", "/dev/stdout"]);
         assert!(backup.status.success(), "{backup:?}");
         assert!(nodes(&dev)[round].is_on());
-        output(off(&dev, NAMES[round]), 0);
+        let result = output(off(&dev, NAMES[round]), 0);
+        assert_eq!(result.contains("could not store"), !is_full, "{result}");
         assert!(!nodes(&dev)[round].is_on());
+        if round > 0 {
+            dev.signal_restarted(Signal::KILL);
+            dev.await_restarted_exit();
+            restart(&mut dev, 1);
+        }
 
         let before = edges(&dev, 3);
         if is_full {
@@ -316,4 +323,47 @@ fn a_conductor_that_cannot_write_switches_machines_off_and_keeps_them_off_when_i
         assert_eq!(edges(&dev, 3), before);
     }
     dev.stop();
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_read_only_conductor_acts_alone_only_if_the_others_have_no_majority() {
+    let data = tempfile::tempdir().expect("a directory");
+    let disk = SmallDisk::mount(data.path().join("conductor-1/data"), SMALL_MIB);
+    let mut dev = start(data.path());
+    dev.kill(1);
+    disk.remount("ro");
+    eventually("a leader among the others", || {
+        exchange(dev.api(2), "POST", "/v1/chassis", "{}")
+    });
+    restart(&mut dev, 1);
+    let refusal = output(off(&dev, NAMES[0]), 1);
+    assert!(refusal.contains("Run the same command on"), "{refusal}");
+    assert!(nodes(&dev)[0].is_on());
+    dev.kill(2);
+    output(off(&dev, NAMES[0]), 0);
+    assert!(!nodes(&dev)[0].is_on());
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_call_that_a_hung_audit_log_does_not_take_is_in_the_log_after_a_crash() {
+    let data = tempfile::tempdir().expect("a directory");
+    let mut dev = Dev::start_configured(1, data.path(), &["--conductors=1"], &[]);
+    dev.kill(1);
+    let audit = dev.config(1).with_file_name("audit.log");
+    crate::setup::succeeds(Command::new("mkfifo").arg(audit));
+    restart(&mut dev, 1);
+    let texts = ["first-chassis", "second-chassis"];
+    for text in texts {
+        let body = json!({"description": text, "extra": {"password": "s3cret"}}).to_string();
+        eventually("a chassis", || {
+            exchange(dev.api(1), "POST", "/v1/chassis", &body)
+        });
+    }
+    dev.signal_restarted(Signal::KILL);
+    dev.await_restarted_exit();
+    let log = std::fs::read_to_string(data.path().join("again-0.log")).expect("the log");
+    assert!(texts.iter().all(|text| log.contains(text)), "{log}");
+    assert!(!log.contains("s3cret"), "{log}");
 }

@@ -11,6 +11,10 @@ pub trait LocalRecords: Send + Sync {
     /// that are not known to be committed. After a restart, that is true of at least the last entry
     /// until a leader confirms it, however old the entry is.
     fn newest(&self) -> BoxFuture<'_, ClusterState>;
+
+    /// Returns the host names of a majority that runs without this conductor, because this one is
+    /// read-only. Their records are newer.
+    fn majority_elsewhere(&self) -> BoxFuture<'_, Option<Vec<String>>>;
 }
 
 /// `Ok` if the BMC has reported that the machine is off, with a warning if it might not stay off.

@@ -26,6 +26,10 @@ impl LocalRecords for Cluster {
     fn newest(&self) -> BoxFuture<'_, ClusterState> {
         Box::pin(async { self.state.copy() })
     }
+
+    fn majority_elsewhere(&self) -> BoxFuture<'_, Option<Vec<String>>> {
+        Box::pin(async { None })
+    }
 }
 
 impl LocalPowerOff for Owner {

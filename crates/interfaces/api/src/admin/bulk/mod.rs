@@ -34,7 +34,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
-use without_majority::{NO_MAJORITY, has_majority, until_lost};
+use without_majority::{NO_MAJORITY, lacks_majority, until_lost};
 
 /// How long an action waits for the newest records: an election. With older ones, it takes a recent
 /// intervention for a newer one, and leaves that machine alone.
@@ -200,7 +200,7 @@ pub(super) async fn run(
     if matches!(action, Action::Lockout | Action::Lift) {
         admin.needs(Feature::Protections, "This action")?;
     }
-    let lacks_majority = action.is_emergency_stop() && !has_majority(&admin).await;
+    let lacks_majority = action.is_emergency_stop() && lacks_majority(&admin).await?;
     if lacks_majority && !request.without_majority {
         return Err(AdminError::new(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -28,9 +28,22 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// With a disk that takes this long for a write, the several commits of a power-off time out.
 const HUNG_SYNC_MS: u64 = 2500;
 
+/// Whether this conductor has to act alone. Fails if others would undo its power-off.
+pub(super) async fn lacks_majority(admin: &Admin) -> Result<bool, AdminError> {
+    let Some(hosts) = admin.ports.records.majority_elsewhere().await else {
+        return Ok(!has_majority(admin).await);
+    };
+    let text = format!(
+        "No machine was switched. This conductor is read-only, and the others would start the \
+         machines again. Run the same command on {}.",
+        hosts.join(" or ")
+    );
+    Err(AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text))
+}
+
 /// Whether a majority confirms the records of this conductor and can store changes, at once or
 /// after an election.
-pub(super) async fn has_majority(admin: &Admin) -> bool {
+async fn has_majority(admin: &Admin) -> bool {
     let can_commit = || can_commit(&admin.ports.cluster.report().members);
     let confirmed = async {
         while admin.ports.proposer.barrier().await.is_err() || !can_commit() {
