@@ -46,6 +46,6 @@ pub use response::{
 };
 pub use sensor::{
     Measure, Peaks, Sensor, SensorCounts, SensorDigest, SensorId, SensorKind, SensorPart,
-    SensorReport, SensorSnapshot, SensorSource, Unit,
+    SensorReport, SensorSnapshot, SensorSource, Unit, may_be_meter,
 };
 pub use task::{ListedTask, Task, TaskState};

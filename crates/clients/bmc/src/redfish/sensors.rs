@@ -3,7 +3,7 @@
 //!
 //! The older resources `Thermal` and `Power` return all sensors in two requests. Their successors
 //! (`ThermalSubsystem`, `PowerSubsystem`, `Sensors`) need one request per sensor. So the older
-//! resources are preferred if a chassis has both.
+//! resources are preferred if a chassis has both, except for the machine's power meter.
 
 use super::chassis::{self, Owners};
 use super::conversation::Conversation;
@@ -12,6 +12,7 @@ use super::fault_search::Scope;
 use super::resource::links;
 use baton_model::machine::{
     BmcError, Health, Measure, Sensor, SensorId, SensorKind, SensorPart, SensorSource, Unit,
+    may_be_meter,
 };
 use hyper::Uri;
 use serde_json::Value;
@@ -25,7 +26,9 @@ impl Conversation<'_> {
         scope: Scope,
     ) -> Result<SensorPart, BmcError> {
         let path = match source {
-            SensorSource::Resource(path) | SensorSource::Chassis { path, .. } => path.to_string(),
+            SensorSource::Resource(path)
+            | SensorSource::Meters(path)
+            | SensorSource::Chassis { path, .. } => path.to_string(),
             // DSP0266 prescribes this path, which saves a read of the service root.
             SensorSource::AllChassis => {
                 format!("{}/Chassis", self.target.root.trim_end_matches('/'))
@@ -49,6 +52,16 @@ impl Conversation<'_> {
                 sensors: Vec::new(),
                 more: chassis::listed(&found),
             },
+            SensorSource::Meters(_) => {
+                let mut meters = decode::members(&found);
+                meters.retain(|one| {
+                    one.path()
+                        .rsplit_terminator('/')
+                        .next()
+                        .is_some_and(may_be_meter)
+                });
+                part(Vec::new(), meters)
+            }
             SensorSource::Chassis { is_contained, .. }
                 if !Owners::of(&found, system.path()).include_system(*is_contained) =>
             {
@@ -193,6 +206,9 @@ fn of_resource(resource: &Value, system: &str) -> SensorPart {
     );
     all.sensors.extend(leaks.sensors);
     all.more.extend(leaks.more);
+    let skipped = link_at(resource, "/Thermal").and(link_at(resource, "/Sensors"));
+    all.more
+        .extend(skipped.map(|path| SensorSource::Meters(path.to_string().into())));
     let drive = decode::text(resource, "Name").filter(|_| schema == Some("Drive"));
     for sensor in all.sensors.iter_mut().filter(|one| one.id.is_none()) {
         sensor.key = key(drive.as_ref().unwrap_or(&sensor.name), path);

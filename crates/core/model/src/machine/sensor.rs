@@ -4,6 +4,10 @@
 //! to a BMC at a time. So one call reads only one [`SensorSource`], and its response lists further
 //! sources. Between two such calls, power sync and other operations can use the BMC.
 
+mod meter;
+
+pub use meter::may_be_meter;
+
 use super::event_log::LogReport;
 use super::health::Health;
 use crate::ids::WallMs;
@@ -223,6 +227,8 @@ pub enum SensorSource {
         /// Whether a chassis of this machine contains it.
         is_contained: bool,
     },
+    /// The Redfish `Sensors` collection at this path, of which only the machine's meter is wanted.
+    Meters(Box<str>),
 }
 
 /// The result of reading one source.
@@ -242,6 +248,8 @@ pub type Peaks = [Option<Measure>; Unit::WITH_PEAK.len()];
 pub struct SensorDigest {
     /// The highest values.
     pub peaks: Peaks,
+    /// The power that the whole machine draws.
+    pub consumption: Option<Measure>,
     /// The worst health of each kind, in the order of [`SensorKind::ALL`].
     pub worst: [Option<Health>; SensorKind::ALL.len()],
 }
@@ -259,7 +267,12 @@ impl SensorDigest {
             let of_kind = sensors.iter().filter(|sensor| sensor.kind == kind);
             of_kind.filter_map(|sensor| sensor.health).max()
         });
-        Self { peaks, worst }
+        let consumption = meter::consumption(sensors);
+        Self {
+            peaks,
+            consumption,
+            worst,
+        }
     }
 }
 
@@ -275,11 +288,10 @@ pub struct SensorSnapshot {
 }
 
 impl SensorSnapshot {
-    /// Returns the power that the machine draws. BMCs do not mark which reading is the total, so
-    /// this is the highest one.
+    /// Returns the power that the whole machine draws, if it has a meter.
     #[must_use]
     pub fn consumption(&self) -> Option<Measure> {
-        self.digest?.peaks[Unit::Watts as usize]
+        self.digest?.consumption
     }
 }
 

@@ -49,6 +49,7 @@ impl<'a> SensorCall<'a> {
             SensorSource::All
             | SensorSource::Resource(_)
             | SensorSource::AllChassis
+            | SensorSource::Meters(_)
             | SensorSource::Chassis { .. } => 0,
         };
         let (record, next) = match self.record(id).await {

@@ -73,7 +73,7 @@ proptest! {
             for source in part.more {
                 let path = match source {
                     SensorSource::Resource(path) | SensorSource::Chassis { path, .. } => path,
-                    SensorSource::AllChassis => continue,
+                    SensorSource::AllChassis | SensorSource::Meters(_) => continue,
                     other => panic!("{other:?}"),
                 };
                 prop_assert!(path.starts_with('/') && !path.starts_with("//"), "{}", path);

@@ -276,6 +276,27 @@ async fn ended_tasks_are_read_once_unless_the_bmc_reuses_their_slots() {
 }
 
 #[tokio::test]
+async fn the_meter_is_found_among_the_sensors_beside_thermal() {
+    use baton_model::machine::SensorSource;
+    let resources = json!({
+        "/DGX": {"Thermal": link("/Thermal"), "Sensors": link("/Sensors")},
+        "/Sensors": members(&["/Sensors/PWR_PSU0", "/Sensors/PWR_SYSTEM", "/Sensors/TEMP_SYSTEM"]),
+    });
+    let mut sources = vec![SensorSource::Resource("/DGX".into())];
+    for _ in 0..2 {
+        let read = call(resources.clone(), Call::ReadSensors(sources.remove(0))).await;
+        let Ok(CallResponse::SensorPart(part)) = read else {
+            panic!("{read:?}");
+        };
+        sources = part.more;
+    }
+    assert_eq!(
+        sources,
+        [SensorSource::Resource("/Sensors/PWR_SYSTEM".into())]
+    );
+}
+
+#[tokio::test]
 async fn an_endless_list_is_refused() {
     let endless = json!({"Members": [], "Members@odata.nextLink": "/Tasks"});
     for list in [members(&["/Tasks/1"; 5000]), endless] {
