@@ -99,8 +99,9 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
         lines.extend(ways.iter().map(|way| line(Some((at, way)))));
     }
     let optional: Vec<String> = optional.into_iter().flat_map(spellings).collect();
-    let others: Vec<String> = optional.iter().flat_map(|way| with_values(way)).collect();
-    // Some command lines are accepted only with one more option.
+    let mut others: Vec<String> = optional.iter().flat_map(|way| with_values(way)).collect();
+    others.extend(optional.windows(2).map(|neighbors| neighbors.join(" ")));
+    // Some command lines are accepted only with one more option, or two.
     let complete = |alone: Vec<String>| {
         let pairs = alone
             .iter()

@@ -18,6 +18,7 @@
     expect(clippy::disallowed_methods, reason = "its callers are checked")
 )]
 
+mod boot_files;
 mod compat;
 mod config;
 mod contradictions;
@@ -43,6 +44,7 @@ pub mod tls;
 pub mod user;
 mod views;
 
+pub use boot_files::BootFiles;
 pub use compat::renamed;
 pub use config::Config;
 pub use from_ironic::{FromIronic, from_ironic};

@@ -761,3 +761,27 @@ fn as_root_it_starts_the_services_and_the_next_commands_need_no_options() {
         assert!(printed.contains(line), "{line}: {printed}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn an_agent_for_arm64_is_added_updated_and_put_into_invitations() {
+    let lab = Lab::new();
+    succeeds(&mut lab.first("c1"));
+    fs::write(lab.path("arm"), "old ARM agent").unwrap();
+    let add = "setup --dir c1 --kernel arm --ramdisk arm --architecture";
+    fails(&mut lab.baton(&format!("{add} sparc")), "x86_64 or aarch64");
+    succeeds(&mut lab.baton(&format!("{add} ARM64")));
+    fs::write(lab.path("arm"), "new ARM agent").unwrap();
+    succeeds(&mut lab.baton("setup --dir c1 --update-agent"));
+    succeeds(&mut lab.baton("setup --dir c1 --invite c2=127.0.0.2"));
+    succeeds(&mut lab.baton("setup --dir c2 --join c2.invitation"));
+    assert_eq!(lab.read("c2/images/agent.kernel"), KERNEL);
+    assert_eq!(
+        lab.read("c2/images/agent-aarch64.initramfs"),
+        "new ARM agent"
+    );
+    assert!(
+        lab.read("c2/baton.toml")
+            .contains("c2/images/agent-aarch64.kernel")
+    );
+}

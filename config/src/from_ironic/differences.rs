@@ -72,7 +72,7 @@ pub(super) fn value_for(
                 "dnsmasq" => note(
                     "baton writes no boot options for dnsmasq, so no machine boots from the network until dnsmasq has \
                      `dhcp-boot` lines for iPXE and for baton's `/boot.ipxe`; this option limits them to baton's \
-                     machines. See \"Set up network boot\" in the guide \"Moving from Ironic\"",
+                     machines. See docs/how-to/installers.md",
                 ),
                 "none" => note(
                     "for network boot, your DHCP server must name baton's `/boot.ipxe` in place of Ironic's; with \

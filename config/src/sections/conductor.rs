@@ -217,18 +217,4 @@ impl ConductorSection {
             .chain(self.deploy_kernel_by_arch.values())
             .chain(self.deploy_ramdisk_by_arch.values())
     }
-
-    /// Returns the default kernel and ramdisk for nodes with this `cpu_arch`. As in Ironic, the
-    /// options by architecture count only if both have an entry.
-    #[must_use]
-    pub fn agent_files(&self, cpu_arch: &str) -> (Option<&str>, Option<&str>) {
-        let kernel = self.deploy_kernel_by_arch.get(cpu_arch);
-        match kernel.zip(self.deploy_ramdisk_by_arch.get(cpu_arch)) {
-            Some((kernel, ramdisk)) => (Some(kernel), Some(ramdisk)),
-            None => (
-                self.deploy_kernel.as_deref(),
-                self.deploy_ramdisk.as_deref(),
-            ),
-        }
-    }
 }

@@ -36,6 +36,7 @@ use baton_model::hardware::DeployInterface;
 use baton_model::ids::{ConductorId, NodeId, RequestId};
 use baton_model::machine::{AgentCall, CallResponse, ProvisionCall, ProvisionError};
 use baton_model::nic;
+use baton_model::node::architecture;
 use baton_model::node::live::Source;
 use baton_model::node::ramdisk::{BootMethod, HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
@@ -202,7 +203,7 @@ impl Deployments {
                 append: config.pxe.kernel_append_params.as_str().into(),
                 external_callback_url: config.external_callback_url(),
                 external_http_url: config.external_http_url(),
-                ramdisks: Ramdisks::new(&config.conductor)?,
+                ramdisks: Ramdisks::new(config)?,
                 detects_bootc: has_bootc(&config.default.autodetect_deploy_interfaces)
                     && has_bootc(&config.default.enabled_deploy_interfaces),
                 inspection_append: config.inspector.extra_kernel_params.as_str().into(),
@@ -329,7 +330,9 @@ impl Inner {
             }
             ProvisionCall::PrepareRamdisk => {
                 if is_found_by_bmc(&self.records.state.read(), node) {
-                    self.prepare_boot(node, self.records.for_unknown()).await?;
+                    let is_arm = ramdisks::cpu_arch(node).as_deref() == Some(architecture::ARM64);
+                    self.prepare_boot(node, self.records.for_unknown(is_arm))
+                        .await?;
                 } else if self.boots_own_files(node) {
                     self.prepare_boot(node, self.records.attempt(node)).await?;
                 }
@@ -416,7 +419,7 @@ impl Inner {
             self.boots
                 .prepare(image, parameters, BootMethod::of(node))
                 .await?;
-            let architecture = inventory["cpu"]["architecture"].as_str();
+            let architecture = architecture::certain(node, &inventory);
             self.boots.check_kernel(image, architecture).await
         };
         let failed = |error| format!("could not prepare the boot files: {error}");

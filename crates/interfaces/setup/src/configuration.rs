@@ -61,6 +61,13 @@ fn template(site: &Site, layout: &Layout) -> String {
         }
         false => "",
     };
+    let mut by_arch = String::new();
+    if site.arm_agent_sources.is_some() {
+        for (kind, path) in ["kernel", "ramdisk"].into_iter().zip(layout.arm_agent()) {
+            let path = path.display();
+            by_arch += &format!("deploy_{kind}_by_arch = {{ aarch64 = \"file://{path}\" }}\n");
+        }
+    }
     let mut more = String::new();
     if site.boots_known_only {
         more += &format!("dhcp_hosts_directory = \"{}\"\n", layout.hosts().display());
@@ -82,7 +89,7 @@ enabled_inspect_interfaces = ["redfish", "agent", "no-inspect"]
 [conductor]
 deploy_kernel = "file://{kernel}"
 deploy_ramdisk = "file://{ramdisk}"
-file_url_allowed_paths = ["{images}"]
+{by_arch}file_url_allowed_paths = ["{images}"]
 
 [cluster]
 data_dir = "{data}"

@@ -18,6 +18,7 @@ const INSTALL: &str = "install `dnsmasq-base` and `ipxe` (Debian) or `dnsmasq` a
                        or use --dhcp off";
 
 const SCRIPT: &str = "baton.ipxe";
+const ARM_LOADER: &str = "arm64.efi";
 
 /// iPXE for one kind of firmware.
 struct Loader {
@@ -50,7 +51,7 @@ const LOADERS: [Loader; 3] = [
         ],
     },
     Loader {
-        name: "arm64.efi",
+        name: ARM_LOADER,
         architectures: &[11],
         places: &[
             "/usr/share/ipxe/arm64-efi/snponly.efi",
@@ -77,10 +78,8 @@ pub(super) fn plan(site: &Site, layout: &Layout) -> anyhow::Result<Option<Networ
     let address = site.own().address;
     let network = network::of(address)?;
     let installed = LOADERS.iter().filter_map(|loader| {
-        let place = loader
-            .places
-            .iter()
-            .find(|place| Path::new(place).exists())?;
+        let is_there = layout.tftp().join(loader.name).exists();
+        let place = (loader.places.iter()).find(|place| is_there || Path::new(place).exists())?;
         Some((loader, *place))
     });
     let installed: Vec<_> = installed.collect();
@@ -133,6 +132,13 @@ dhcp-boot={known}tag:ipxe,{SCRIPT},,{address}
         summary += &format!(
             "\n              and for the network of the relay {}",
             relay.router
+        );
+    }
+    if site.arm_agent_sources.is_some() && !installed.iter().any(|(one, _)| one.name == ARM_LOADER)
+    {
+        summary += &format!(
+            "\n              not for ARM64: copy its iPXE to {}, and repeat `baton setup`",
+            layout.tftp().join(ARM_LOADER).display()
         );
     }
     if site.boots_known_only {

@@ -33,8 +33,8 @@ pub(super) struct Header {
     key: String,
     users: Option<String>,
     clouds: Option<String>,
-    /// Size and SHA-256 of the kernel and of the ramdisk.
-    agent: [(u64, String); 2],
+    /// Size and SHA-256 of each of [`Site::agent_files`].
+    agent: Vec<(u64, String)>,
     /// Since 0.4.0, like the following.
     authority: Option<Issued>,
     backup_keys: Option<String>,
@@ -110,15 +110,16 @@ impl Invitation {
     }
 
     pub(super) fn unpack_ramdisk(&mut self, layout: &Layout) -> anyhow::Result<()> {
-        let mut both = Vec::new();
-        for ((bytes, sha256), target) in self.header.agent.iter().zip(layout.agent()) {
+        let mut all = Vec::new();
+        let targets = self.header.site.agent_files(layout);
+        for ((bytes, sha256), target) in self.header.agent.iter().zip(targets) {
             let mut incoming =
                 Incoming::new(&target, format!("the agent in {}", self.name), layout)?;
             incoming.append_all(self.rest.by_ref().take(*bytes))?;
             incoming.verify(sha256)?;
-            both.push(incoming);
+            all.push(incoming);
         }
-        both.into_iter().try_for_each(Incoming::install)
+        all.into_iter().try_for_each(Incoming::install)
     }
 
     /// Leaves out the certificate if `site` has another conductor than the one that it is for.
@@ -241,11 +242,11 @@ impl Header {
             let text = text.replace(&here.api_url(), &site.api_url());
             text.replace(&layout.ca().display().to_string(), CA_PATH)
         });
-        let describe = |path: &Path| {
+        let describe = |path: &PathBuf| {
             let sha256 = ramdisk::sha256_of(path)?;
             anyhow::Ok((path.metadata()?.len(), sha256))
         };
-        let [kernel, initramfs] = layout.agent();
+        let agent = site.agent_files(layout);
         Ok(Self {
             site,
             ca: files::read(&layout.ca())?,
@@ -253,7 +254,7 @@ impl Header {
             key: issued.key,
             users: files::read_optional(&layout.users())?,
             clouds,
-            agent: [describe(&kernel)?, describe(&initramfs)?],
+            agent: agent.iter().map(describe).collect::<Result<_, _>>()?,
             authority: credentials::export_authority(layout)?,
             backup_keys: files::read_optional(&layout.backup_key())?,
             files: BTreeMap::new(),
@@ -274,7 +275,7 @@ impl Header {
             HEADER_BYTES_MAX >> 20
         );
         append(head.as_bytes())?;
-        for (file, (_, sha256)) in layout.agent().iter().zip(&self.agent) {
+        for (file, (_, sha256)) in self.site.agent_files(layout).iter().zip(&self.agent) {
             let (name, mut digest) = (file.display().to_string(), Sha256::new());
             ramdisk::for_each_piece(ramdisk::open(file)?, &name, |piece| {
                 digest.update(piece);

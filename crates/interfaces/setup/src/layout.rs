@@ -131,6 +131,11 @@ impl Layout {
         ["agent.kernel", "agent.initramfs"].map(|name| self.images().join(name))
     }
 
+    /// The kernel and the ramdisk for the ARM64 machines of a mixed fleet.
+    pub(super) fn arm_agent(&self) -> [PathBuf; 2] {
+        ["agent-aarch64.kernel", "agent-aarch64.initramfs"].map(|name| self.images().join(name))
+    }
+
     pub(super) fn tftp(&self) -> PathBuf {
         self.boot.join("tftp")
     }

@@ -29,8 +29,10 @@ use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
 use baton_config::Config;
 use baton_model::env::Clock;
+use baton_model::node::architecture::{self, ARM64, X86_64};
 use baton_provision::boot::Loaders;
 use baton_terminal::output;
+use clap::builder::PossibleValue;
 use files::{Files, Readers};
 use invitation::Invitation;
 use layout::Layout;
@@ -109,6 +111,11 @@ pub struct SetupArgs {
     /// The ramdisk of the deploy agent, which must match `--kernel`.
     #[arg(long, value_name = "FILE_OR_URL", requires = "kernel")]
     ramdisk: Option<String>,
+    /// The architecture of `--kernel` and `--ramdisk`: `x86_64`, or `aarch64` to add a second
+    /// deploy agent for ARM64 machines.
+    #[arg(long, value_name = "NAME", requires = "kernel", ignore_case = true)]
+    #[arg(value_parser = [PossibleValue::new(X86_64).alias("amd64"), PossibleValue::new(ARM64).alias("arm64")])]
+    architecture: Option<String>,
     /// Boot all machines from virtual media, not from the network. All BMCs must then support
     /// Redfish.
     #[arg(long)]
@@ -180,11 +187,11 @@ impl SetupArgs {
         Conductor::new(&name.unwrap_or_else(|| Config::default().host()), address)
     }
 
-    fn agent(&self) -> Option<[String; 2]> {
-        self.kernel
-            .clone()
-            .zip(self.ramdisk.clone())
-            .map(Into::into)
+    /// Returns `--kernel` and `--ramdisk`, if they are for this architecture.
+    fn agent(&self, architecture: &str) -> Option<[String; 2]> {
+        let files = [self.kernel.clone()?, self.ramdisk.clone()?];
+        let given = self.architecture.as_deref().and_then(architecture::parse);
+        (given.unwrap_or(X86_64) == architecture).then_some(files)
     }
 
     /// Returns the settings for this run, and changes nothing.
@@ -271,8 +278,13 @@ impl SetupArgs {
             site.bmc_address = Some(address).filter(|address| *address != site.own().address);
         }
         site.backups = self.keep_backups.map_or(site.backups, NonZeroU16::new);
-        if let Some(sources) = self.agent() {
-            site.agent_sources = Some(sources.map(|source| ramdisk::absolute(&source)));
+        for (architecture, stored) in [
+            (X86_64, &mut site.agent_sources),
+            (ARM64, &mut site.arm_agent_sources),
+        ] {
+            if let Some(sources) = self.agent(architecture) {
+                *stored = Some(sources.map(|source| ramdisk::absolute(&source)));
+            }
         }
         site.virtual_media |= self.virtual_media;
         for text in &self.invite {
@@ -307,8 +319,12 @@ pub async fn run(
         Some(invitation) => invitation.unpack_ramdisk(&layout)?,
         None => {
             let again = site.agent_sources.clone().filter(|_| args.update_agent);
-            let (given, branch) = (args.agent().or(again), site.agent_branch.as_deref());
+            let (given, branch) = (args.agent(X86_64).or(again), site.agent_branch.as_deref());
             ramdisk::provide(&layout, given, branch, args.update_agent).await?;
+            let again = site.arm_agent_sources.clone().filter(|_| args.update_agent);
+            if let Some(given) = args.agent(ARM64).or(again) {
+                ramdisk::install(&layout, layout.arm_agent(), given).await?;
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use baton_terminal::output;
 use sha2::{Digest as _, Sha256};
 use std::fs::File;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The default of Bifrost (`bifrost-ironic-install/defaults/main.yml`), without branch and
@@ -139,7 +139,7 @@ pub(super) async fn provide(
     is_update: bool,
 ) -> anyhow::Result<()> {
     if let Some(given) = given {
-        return install(layout, given).await;
+        return install(layout, layout.agent(), given).await;
     }
     let targets = layout.agent();
     if !is_update && targets.iter().all(|target| target.exists()) {
@@ -157,7 +157,7 @@ async fn install_published(
     let of = |branch| ["kernel", "initramfs"].map(|ending| format!("{base}-{branch}.{ending}"));
     let is_gone = |error: &WebError| error.status == Some(404);
     if let Some(branch) = branch {
-        match install(layout, of(branch)).await {
+        match install(layout, layout.agent(), of(branch)).await {
             // A branch ends, and baton may be installed after that.
             Err(error) if error.downcast_ref().is_some_and(is_gone) => output::warn(&format!(
                 "the deploy agent of {branch} is not published; taking the development build"
@@ -165,13 +165,18 @@ async fn install_published(
             done => return done,
         }
     }
-    install(layout, of("master")).await
+    install(layout, layout.agent(), of("master")).await
 }
 
-async fn install(layout: &Layout, sources: [String; 2]) -> anyhow::Result<()> {
+/// Gets a kernel and its ramdisk from these files or URLs.
+pub(super) async fn install(
+    layout: &Layout,
+    targets: [PathBuf; 2],
+    sources: [String; 2],
+) -> anyhow::Result<()> {
     // They belong together, so neither is installed before both are verified.
     let mut both = Vec::new();
-    for (source, target) in sources.iter().zip(&layout.agent()) {
+    for (source, target) in sources.iter().zip(&targets) {
         let incoming = if WebAddress::has_http_scheme(source) {
             let downloaded = Box::pin(download(source, target, layout)).await;
             downloaded.context(

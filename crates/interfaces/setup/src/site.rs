@@ -180,6 +180,9 @@ pub(super) struct Site {
     /// The last `--kernel` and `--ramdisk`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) agent_sources: Option<[String; 2]>,
+    /// The same with `--architecture aarch64`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) arm_agent_sources: Option<[String; 2]>,
     /// How many daily backups are kept. `None` if none are scheduled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) backups: Option<NonZeroU16>,
@@ -206,6 +209,7 @@ impl Site {
             has_site_defaults: true,
             agent_branch: Some(STABLE_BRANCH.to_owned()),
             agent_sources: None,
+            arm_agent_sources: None,
             backups: NonZeroU16::new(BACKUPS_KEPT),
             is_restoring: false,
         }
@@ -238,6 +242,15 @@ impl Site {
     pub(super) fn save(&self, layout: &Layout) -> anyhow::Result<()> {
         let text = serde_json::to_string_pretty(self)?;
         files::write(&Self::file(layout), &text, Readers::Nobody, layout)
+    }
+
+    /// The kernels and ramdisks of all deploy agents.
+    pub(super) fn agent_files(&self, layout: &Layout) -> Vec<PathBuf> {
+        let arm = self
+            .arm_agent_sources
+            .iter()
+            .flat_map(|_| layout.arm_agent());
+        layout.agent().into_iter().chain(arm).collect()
     }
 
     pub(super) fn own(&self) -> &Conductor {

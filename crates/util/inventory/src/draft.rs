@@ -41,6 +41,8 @@ pub(crate) enum Field {
     RootHint(&'static str),
     BootInterface,
     Architecture,
+    /// Such a column can also name a generation of processors, which is ignored.
+    ArchitectureColumn,
     /// A text field of the node.
     Node(&'static str),
     /// A number in `properties`.
@@ -160,6 +162,11 @@ impl Draft {
                 self.insert("boot_interface", known.ok_or(cause)?);
             }
             Field::Architecture => self.insert_in("properties", "cpu_arch", text),
+            Field::ArchitectureColumn => {
+                if let Some(known) = baton_model::node::architecture::parse(text) {
+                    self.insert_in("properties", "cpu_arch", known);
+                }
+            }
             Field::Node(key) => self.insert(key, text),
             Field::Size(key) => {
                 let size: u64 = whole.parse().ok().ok_or("not a whole number")?;

@@ -150,6 +150,10 @@ fn of_machine(key: &str) -> Option<(Field, Rank)> {
     }
     let field = match key {
         "fqdn" => return Some((Field::Name, Rank::Fallback)),
+        "arch" => return Some((Field::ArchitectureColumn, Rank::Fallback)),
+        "architecture" => return Some((Field::ArchitectureColumn, Rank::Vague)),
+        "cpuarchitecture" => return Some((Field::ArchitectureColumn, Rank::Likely)),
+        "cpuarch" => Field::ArchitectureColumn,
         "host" | "node" | "server" | "machine" | "device" => {
             return Some((Field::Name, Rank::Vague));
         }

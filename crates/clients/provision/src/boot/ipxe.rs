@@ -15,7 +15,7 @@ pub(crate) const FIRST: &str = "\
 #!ipxe
 set tries:int32 0
 :ask
-chain --replace machine.ipxe?mac=${mac:hexhyp}&mac=${net0/mac:hexhyp}&mac=${net1/mac:hexhyp}&mac=${net2/mac:hexhyp}&mac=${net3/mac:hexhyp}&mac=${net4/mac:hexhyp}&mac=${net5/mac:hexhyp}&mac=${net6/mac:hexhyp}&mac=${net7/mac:hexhyp} ||
+chain --replace machine.ipxe?mac=${mac:hexhyp}&mac=${net0/mac:hexhyp}&mac=${net1/mac:hexhyp}&mac=${net2/mac:hexhyp}&mac=${net3/mac:hexhyp}&mac=${net4/mac:hexhyp}&mac=${net5/mac:hexhyp}&mac=${net6/mac:hexhyp}&mac=${net7/mac:hexhyp}&arch=${buildarch} ||
 inc tries
 iseq ${tries} 10 && goto give-up ||
 echo The conductor did not answer, trying again in ${tries} s

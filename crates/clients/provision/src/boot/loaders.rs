@@ -12,11 +12,12 @@
 
 use super::fat::{self, Entry};
 use super::{BootError, BootFile};
-use baton_config::Config;
+use baton_config::{BootFiles, Config};
+use baton_model::node::architecture::ARM64;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Maximum size of a boot loader file. GRUB with all its modules has 4 MiB.
 const LOADER_BYTES_MAX: u64 = 64 << 20;
@@ -67,6 +68,9 @@ const GRUB: &[(&str, Option<&str>)] = &[
     ("/usr/lib/grub/x86_64-efi/monolithic/gcdx64.efi", None),
 ];
 
+/// The same for ARM64, on Debian and Ubuntu.
+const ARM_GRUB: &str = "/usr/lib/grub/arm64-efi/monolithic/gcdaa64.efi";
+
 /// The `grub.cfg` in the EFI system partition, for GRUB builds that look for their configuration
 /// next to their binary. This file only loads the real configuration from the CD.
 const CHAIN_CONFIG: &str =
@@ -76,10 +80,13 @@ const CHAIN_CONFIG: &str =
 #[derive(Clone, Debug)]
 pub struct Loaders {
     pub(super) isolinux: Option<Isolinux>,
-    esp: Option<Esp>,
-    /// Otherwise `esp` is from [`GRUB`], and so for x86-64.
-    is_esp_configured: bool,
-    esp_by_arch: BTreeMap<String, Esp>,
+    files: BootFiles,
+    /// The images that `files` can choose, by their locations.
+    configured: BTreeMap<PathBuf, Esp>,
+    /// From [`GRUB`].
+    x86_grub: Option<Esp>,
+    /// From [`ARM_GRUB`].
+    arm_grub: Option<Esp>,
     /// `[DEFAULT]grub_config_path`
     pub(super) grub_config_path: Box<str>,
     /// The content of `[agent]api_ca_file`.
@@ -123,17 +130,16 @@ impl Loaders {
     pub fn read(config: &Config) -> Result<Self, String> {
         let mut usual = ISOLINUX.iter();
         let isolinux = usual.find_map(|(loader, module)| isolinux(loader, module));
-        let esp = match &config.conductor.bootloader {
-            Some(location) => Some(Esp::open("[conductor]bootloader", location)?),
-            None => GRUB
-                .iter()
-                .find_map(|(grub, shim)| esp(grub, *shim))
-                .map(Esp::Read),
-        };
-        let mut esp_by_arch = BTreeMap::new();
-        for (arch, location) in &config.conductor.bootloader_by_arch {
+        let mut configured = BTreeMap::new();
+        if let Some(location) = &config.conductor.bootloader {
+            configured.insert(
+                location.clone(),
+                Esp::open("[conductor]bootloader", location)?,
+            );
+        }
+        for location in config.conductor.bootloader_by_arch.values() {
             let esp = Esp::open("[conductor]bootloader_by_arch", Path::new(location))?;
-            esp_by_arch.insert(arch.clone(), esp);
+            configured.insert(location.into(), esp);
         }
         let grub_config_path = config.default.grub_config_path.trim_start_matches('/');
         if grub_config_path
@@ -146,9 +152,12 @@ impl Loaders {
         let agent_ca = agent_ca.map(|path| read("[agent]api_ca_file", path));
         Ok(Self {
             isolinux,
-            esp,
-            is_esp_configured: config.conductor.bootloader.is_some(),
-            esp_by_arch,
+            files: BootFiles::of(config),
+            configured,
+            x86_grub: GRUB
+                .iter()
+                .find_map(|(grub, shim)| esp("BOOTX64.EFI", grub, *shim)),
+            arm_grub: esp("BOOTAA64.EFI", ARM_GRUB, None),
             grub_config_path: grub_config_path.into(),
             agent_ca: agent_ca.transpose()?,
         })
@@ -163,12 +172,17 @@ impl Loaders {
 
     /// Returns the EFI system partition for machines with this `cpu_arch`.
     pub(super) fn esp(&self, cpu_arch: Option<&str>) -> Result<Option<&Esp>, BootError> {
-        let of_arch = cpu_arch.and_then(|arch| self.esp_by_arch.get(arch));
-        if of_arch.is_none() && !self.is_esp_configured && cpu_arch == Some("aarch64") {
-            let reason = "the node's cpu_arch is aarch64, for which [conductor]bootloader_by_arch has no loader";
-            return Err(BootError::Medium(reason.into()));
+        match (self.files.media_loader(cpu_arch), cpu_arch) {
+            (Some(location), _) => Ok(self.configured.get(location)),
+            (None, Some(ARM64)) => self.arm_grub.as_ref().map(Some).ok_or_else(|| {
+                let reason = format!(
+                    "the node's cpu_arch is aarch64, and the conductor has neither {ARM_GRUB} nor \
+                     an entry in [conductor]bootloader_by_arch"
+                );
+                BootError::Medium(reason.into())
+            }),
+            (None, _) => Ok(self.x86_grub.as_ref()),
         }
-        Ok(of_arch.or(self.esp.as_ref()))
     }
 }
 
@@ -184,21 +198,21 @@ fn read_usual(path: &str) -> Option<Bytes> {
     read("", Path::new(path)).ok()
 }
 
-/// Builds an EFI system partition with this GRUB.
-fn esp(grub: &str, shim: Option<&str>) -> Option<Bytes> {
+/// Builds an EFI system partition with this GRUB. The firmware starts the file named `first`.
+fn esp(first: &'static str, grub: &str, shim: Option<&str>) -> Option<Esp> {
     let (grub, shim) = (read_usual(grub)?, shim.and_then(read_usual));
     let go_on = Entry::File("GRUB.CFG", CHAIN_CONFIG.as_bytes());
     let files = match &shim {
         // The firmware starts shim, and shim starts the file named `GRUBX64.EFI`.
         Some(shim) => vec![
-            Entry::File("BOOTX64.EFI", shim),
+            Entry::File(first, shim),
             Entry::File("GRUBX64.EFI", &grub),
             go_on,
         ],
-        None => vec![Entry::File("BOOTX64.EFI", &grub), go_on],
+        None => vec![Entry::File(first, &grub), go_on],
     };
     let root = [Entry::Folder("EFI", vec![Entry::Folder("BOOT", files)])];
-    fat::write(&root).map(Bytes::from)
+    fat::write(&root).map(|bytes| Esp::Read(bytes.into()))
 }
 
 fn read(option: &str, path: &Path) -> Result<Bytes, String> {
@@ -217,9 +231,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_arm_machine_never_gets_the_loader_of_the_distribution() {
+    fn an_arm_machine_never_gets_the_loader_for_x86() {
         let mut config = Config::default();
-        let is_refused = |config: &Config, arch| Loaders::read(config).unwrap().esp(arch).is_err();
+        let is_refused = |config: &Config, arch| {
+            let loaders = Loaders {
+                arm_grub: None,
+                ..Loaders::read(config).unwrap()
+            };
+            loaders.esp(arch).is_err()
+        };
         assert!(is_refused(&config, Some("aarch64")) && !is_refused(&config, None));
         config.conductor.bootloader = Some("http://192.0.2.1/arm.img".into());
         assert!(!is_refused(&config, Some("aarch64")));

@@ -92,7 +92,7 @@ pub enum BootError {
     },
     /// The machine cannot run the kernel.
     #[error(
-        "the kernel is for {kernel}, and the machine is {machine}; see `deploy_kernel_by_arch`"
+        "the kernel is for {kernel}, and the machine is {machine}; see `baton setup --architecture` or `deploy_kernel_by_arch`"
     )]
     Architecture {
         /// That of the kernel.
@@ -234,9 +234,7 @@ impl BootPreparer {
         image: &BootImage,
         architecture: Option<&str>,
     ) -> Result<(), BootError> {
-        let (BootImage::Kernel { kernel, .. }, Some(machine @ ("x86_64" | "aarch64"))) =
-            (image, architecture)
-        else {
+        let (BootImage::Kernel { kernel, .. }, Some(machine)) = (image, architecture) else {
             return Ok(());
         };
         let mut file = self.file(kernel).await?.reader(0);

@@ -4,13 +4,13 @@
 //! A `Card` is a NIC or a bond of NICs, which Ironic calls a port or a port group.
 
 use super::ramdisks::cpu_arch;
-use baton_config::Config;
-use baton_config::sections::{NeutronSection, PxeSection};
+use baton_config::sections::NeutronSection;
+use baton_config::{BootFiles, Config};
 use baton_model::authority::authors;
 use baton_model::driver::python::flag;
 use baton_model::hardware::NetworkInterface;
 use baton_model::json::Json;
-use baton_model::machine::{BootMode, Flow, Network, ProvisionError, Tenant};
+use baton_model::machine::{Flow, Network, ProvisionError, Tenant};
 use baton_model::node::boot::{loads_ipxe_over_http, wanted_mode};
 use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
@@ -121,7 +121,8 @@ fn network_of(
 pub(super) struct Neutron {
     pub(super) service: Arc<dyn Networks>,
     options: NeutronSection,
-    pxe: PxeSection,
+    boot_files: BootFiles,
+    tftp_server: Option<String>,
     files_url: Box<str>,
 }
 
@@ -130,7 +131,8 @@ impl Neutron {
         Self {
             service,
             options: config.neutron.clone(),
-            pxe: config.pxe.clone(),
+            boot_files: BootFiles::of(config),
+            tftp_server: config.pxe.tftp_server.clone(),
             files_url: config.files_url().unwrap_or_default(),
         }
     }
@@ -270,18 +272,15 @@ impl Neutron {
 
     fn boot(&self, node: &NodeRecord) -> NetworkBoot {
         let url = self.files_url.parse::<Uri>().unwrap_or_default();
-        let of_arch =
-            cpu_arch(node).and_then(|arch| self.pxe.ipxe_bootfile_name_by_arch.get(&*arch));
-        let file = of_arch.unwrap_or(match wanted_mode(node) {
-            BootMode::Uefi => &self.pxe.uefi_ipxe_bootfile_name,
-            BootMode::Bios => &self.pxe.ipxe_bootfile_name,
-        });
+        let file = self
+            .boot_files
+            .network_loader(cpu_arch(node).as_deref(), wanted_mode(node));
         let (server, loader) = if loads_ipxe_over_http(node) {
             let loader = format!("{}/{file}", self.files_url);
             (url.host(), Loader::Http(loader.into()))
         } else {
-            let server = self.pxe.tftp_server.as_deref().or(url.host());
-            (server, Loader::Tftp(file.as_str().into()))
+            let server = self.tftp_server.as_deref().or(url.host());
+            (server, Loader::Tftp(file.into()))
         };
         NetworkBoot {
             script: format!("{}/boot.ipxe", self.files_url).into(),

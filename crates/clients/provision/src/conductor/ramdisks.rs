@@ -1,13 +1,13 @@
 //! [`Ramdisks`]: chooses the files with the deploy agent that a machine boots.
 
 use crate::boot::{BootFile, BootImage};
-use baton_config::sections::ConductorSection;
+use baton_config::{BootFiles, Config};
 use baton_model::node::ramdisk::{boots_rescue_ramdisk, operator_iso_url};
 use baton_model::node::record::NodeRecord;
 use serde_json::Value;
 
 /// The configured files, for nodes that do not name their own in `driver_info`.
-pub(super) struct Ramdisks(ConductorSection);
+pub(super) struct Ramdisks(BootFiles);
 
 /// Returns the node's processor architecture.
 pub(super) fn cpu_arch(node: &NodeRecord) -> Option<Box<str>> {
@@ -17,7 +17,8 @@ pub(super) fn cpu_arch(node: &NodeRecord) -> Option<Box<str>> {
 
 impl Ramdisks {
     /// Checks the options. An error names the option.
-    pub(super) fn new(options: &ConductorSection) -> Result<Self, String> {
+    pub(super) fn new(config: &Config) -> Result<Self, String> {
+        let options = &config.conductor;
         let check = |key: &str, texts: &mut dyn Iterator<Item = &String>| {
             let mut errors = texts.filter_map(|text| BootFile::parse(text).err());
             errors
@@ -34,17 +35,18 @@ impl Ramdisks {
             "deploy_ramdisk_by_arch",
             &mut options.deploy_ramdisk_by_arch.values(),
         )?;
-        Ok(Self(options.clone()))
+        Ok(Self(BootFiles::of(config)))
     }
 
     /// Whether files are configured for particular architectures.
     pub(super) fn differ_by_arch(&self) -> bool {
-        !self.0.deploy_kernel_by_arch.is_empty()
+        self.0.has_agents_by_arch()
     }
 
     fn configured(&self, cpu_arch: Option<&str>) -> [Option<BootFile>; 2] {
-        let (kernel, ramdisk) = self.0.agent_files(cpu_arch.unwrap_or_default());
-        [kernel, ramdisk].map(|text| BootFile::parse(text?).ok())
+        self.0
+            .agent(cpu_arch)
+            .map(|text| BootFile::parse(text?).ok())
     }
 
     /// Returns the files for the node's current operation. The error is worded for `last_error`.
@@ -81,13 +83,13 @@ impl Ramdisks {
         })
     }
 
-    /// Returns the files for a machine without a node, whose architecture is not known.
-    pub(super) fn for_discovery(&self) -> Option<BootImage> {
-        let [kernel, ramdisk] = self.configured(None);
+    /// Returns the files for a machine without a node.
+    pub(super) fn for_discovery(&self, cpu_arch: Option<&str>) -> Option<BootImage> {
+        let [kernel, ramdisk] = self.configured(cpu_arch);
         Some(BootImage::Kernel {
             kernel: kernel?,
             ramdisk: ramdisk?,
-            cpu_arch: None,
+            cpu_arch: cpu_arch.map(Into::into),
         })
     }
 }
@@ -95,6 +97,7 @@ impl Ramdisks {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use baton_config::sections::ConductorSection;
     use baton_model::json::Json;
 
     fn kernel_of(options: &ConductorSection, arch: &str, info: &str) -> Result<BootFile, String> {
@@ -103,7 +106,9 @@ mod tests {
             driver_info: Json::parse(info).unwrap(),
             ..NodeRecord::default()
         };
-        match Ramdisks::new(options)?.of(&node)? {
+        let mut config = Config::default();
+        config.conductor.clone_from(options);
+        match Ramdisks::new(&config)?.of(&node)? {
             BootImage::Kernel { kernel, .. } => Ok(kernel),
             BootImage::Iso(iso) => panic!("{iso:?}"),
         }

@@ -19,6 +19,7 @@ use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{FirmwareFile, FirmwareSource, Flow};
+use baton_model::node::architecture::ARM64;
 use baton_model::node::jobs;
 use baton_model::node::live::Served;
 use baton_model::node::provision::ProvisionState;
@@ -40,6 +41,8 @@ use uuid::Uuid;
 /// The key in the URLs of the boot files for unknown machines, which have no key of their own. They
 /// share this key, which is safe because these files contain no secrets.
 const DISCOVERY: &str = "discovery";
+/// The same for ARM64 machines.
+const ARM_DISCOVERY: &str = "discovery-aarch64";
 
 /// Maximum length of the error in a report; enough for a URL and its cause.
 const ERROR_CHARS_MAX: usize = 300;
@@ -163,17 +166,20 @@ impl Records {
     /// Returns the boot data for an unknown machine, whose agent then reports the hardware
     /// inventory. It never has the files of a node, because projects can choose those. The error is
     /// worded for `last_error`.
-    pub(super) fn for_unknown(&self) -> Result<Attempt, String> {
+    pub(super) fn for_unknown(&self, is_arm: bool) -> Result<Attempt, String> {
         let options = &self.options;
         let url = &options.files_url;
-        let image = options.ramdisks.for_discovery().ok_or(
-            "the node has no port, so its machine boots the default ramdisk; set deploy_kernel \
+        let image = options
+            .ramdisks
+            .for_discovery(is_arm.then_some(ARM64))
+            .ok_or(
+                "the node has no port, so its machine boots the default ramdisk; set deploy_kernel \
              and deploy_ramdisk in [conductor], or create a port",
-        )?;
+            )?;
         Ok(Attempt {
             node: NodeId(Uuid::nil()),
             name: None,
-            key: DISCOVERY.into(),
+            key: if is_arm { ARM_DISCOVERY } else { DISCOVERY }.into(),
             agent_keys: Vec::new(),
             image,
             parameters: Parameters {
@@ -260,7 +266,10 @@ impl Attempts for Records {
 
     fn find(&self, node: NodeId, key: &str) -> Option<Attempt> {
         if node.0.is_nil() {
-            return self.for_unknown().ok().filter(|_| self.boots_unknown());
+            return self
+                .for_unknown(key == ARM_DISCOVERY)
+                .ok()
+                .filter(|_| self.boots_unknown());
         }
         let node = self.record(node)?;
         if let Some(served) = Served::of(&node).filter(|served| is_same(key, &served.token)) {
@@ -275,10 +284,13 @@ impl Attempts for Records {
         self.state.read().node(node).cloned()
     }
 
-    fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt> {
+    fn find_by_macs(&self, macs: &[Box<str>], is_arm: bool) -> Option<Attempt> {
         let found = self.node_of(macs);
         if found.is_none() && !macs.is_empty() {
-            let attempt = self.for_unknown().ok().filter(|_| self.boots_unknown());
+            let attempt = self
+                .for_unknown(is_arm)
+                .ok()
+                .filter(|_| self.boots_unknown());
             let outcome = match attempt {
                 Some(_) => "got the inspection ramdisk",
                 None => "was sent on to its next boot device",

@@ -88,7 +88,8 @@ pub trait Attempts: Send + Sync {
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>>;
     /// Returns the attempt of the node that has a port with one of these MAC addresses
     /// (`aa:bb:cc:dd:ee:ff`), if that node is currently to boot over the network.
-    fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt>;
+    /// `is_arm` is what iPXE says, and chooses the files for a machine without a node.
+    fn find_by_macs(&self, macs: &[Box<str>], is_arm: bool) -> Option<Attempt>;
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// the network. `Err` has the reason why the script is not available now.
     fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
@@ -386,7 +387,8 @@ impl Files {
             .take(MACS_MAX)
             .map(|mac| mac.to_ascii_lowercase().replace('-', ":").into())
             .collect();
-        let Some(attempt) = self.attempts.find_by_macs(&macs) else {
+        let is_arm = query.split('&').any(|pair| pair == "arch=arm64");
+        let Some(attempt) = self.attempts.find_by_macs(&macs, is_arm) else {
             return match self.attempts.instance_script(&macs).await {
                 None => Ok(text(NOTHING_TO_BOOT)),
                 Some(Ok(script)) => Ok(text(script)),

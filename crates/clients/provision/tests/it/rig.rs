@@ -206,7 +206,7 @@ impl Attempts for SingleNode {
         Some(Arc::clone(&self.1.lock().unwrap()))
     }
 
-    fn find_by_macs(&self, macs: &[Box<str>]) -> Option<Attempt> {
+    fn find_by_macs(&self, macs: &[Box<str>], _: bool) -> Option<Attempt> {
         let found = macs.iter().any(|mac| **mac == *"52:54:00:00:00:01");
         found.then(|| self.0.clone())
     }

@@ -73,9 +73,9 @@ pub(super) async fn examine(
     }
     let verify_ca = config.map(|config| config.default.webserver_verify_ca.clone());
     let verify_ca = verify_ca.unwrap_or_default();
-    let conductor = config.map(|config| &config.conductor);
-    let arch = node["properties"]["cpu_arch"].as_str().unwrap_or_default();
-    let (kernel, ramdisk) = conductor.map_or((None, None), |from| from.agent_files(arch));
+    let files = config.map(baton_config::BootFiles::of);
+    let arch = node["properties"]["cpu_arch"].as_str();
+    let [kernel, ramdisk] = files.as_ref().map_or([None; 2], |files| files.agent(arch));
     let defaults = [("deploy_kernel", kernel), ("deploy_ramdisk", ramdisk)];
     for (key, default) in defaults {
         let own = node["driver_info"][key].as_str();

@@ -4,6 +4,7 @@
 //! The command changes nothing, except for temporary files.
 
 mod anonymous;
+mod boot_servers;
 mod harmless;
 mod machine;
 mod record;
@@ -142,7 +143,11 @@ async fn findings(config: &Config, check_start: CheckStart) -> Vec<Finding> {
         .chain(config.host_security_notes())
         .map(Finding::Note);
     let results = examine(config, check_start).await;
-    notes.chain(results.into_iter().map(Finding::of)).collect()
+    let external_url = boot_servers::external_url(config).await;
+    let all = notes.chain(results.into_iter().map(Finding::of));
+    all.chain(boot_servers::dhcp(config, Path::new("/etc")))
+        .chain(external_url)
+        .collect()
 }
 
 pub(super) async fn lines(config: &Config, check_start: CheckStart) -> Vec<String> {

@@ -1,9 +1,10 @@
-//! Compares what an image contains with what is known of a machine. Only what the machine or its
-//! BMC has reported counts, because properties that people have typed can be wrong without harm.
+//! Compares what an image contains with what is known of a machine. Only what is certain counts,
+//! because most properties that people have typed can be wrong without harm.
 
 use baton_model::hardware::PowerDriver;
 use baton_model::image_facts::ImageFacts;
 use baton_model::machine::BootMode;
+use baton_model::node::architecture;
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::record::NodeRecord;
 use serde_json::Value;
@@ -14,9 +15,9 @@ pub(super) fn check(
     node: &NodeRecord,
     inventory: &Value,
 ) -> Result<(), String> {
-    if let (Some(wanted), Some(own @ ("x86_64" | "aarch64"))) = (
+    if let (Some(wanted), Some(own)) = (
         image.architecture.as_deref(),
-        inventory["cpu"]["architecture"].as_str(),
+        architecture::certain(node, inventory),
     ) && wanted != own
     {
         return Err(format!(
