@@ -32,6 +32,7 @@ nav:
           - docs/how-to/conductor-groups.md
           - docs/how-to/observe.md
           - docs/how-to/from-ironic.md
+          - docs/how-to/installers.md
       - Add machines:
           - docs/how-to/enroll.md
           - docs/how-to/qualify.md
@@ -41,6 +42,8 @@ nav:
       - Deploy machines:
           - docs/how-to/install.md
           - docs/how-to/deployment.md
+          - docs/how-to/arm64.md
+          - docs/how-to/ipv6.md
           - docs/how-to/images.md
           - docs/how-to/deploy-interfaces.md
           - docs/how-to/networks.md

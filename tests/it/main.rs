@@ -26,6 +26,7 @@ mod faults;
 mod fencing;
 mod firmware;
 mod first_rack;
+mod guides;
 mod health;
 mod identity;
 mod image_copies;

@@ -538,6 +538,21 @@ fn three_commands_put_an_ssh_key_on_the_disk_of_a_virtual_machine() {
 
 #[test]
 #[ignore = "needs root"]
+fn a_virtual_machine_is_qualified_with_the_real_agent() {
+    let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129"));
+    rack.start_conductor();
+    rack.enroll(&[]);
+    let qualify = "qualify vm --level boot --yes --config c1/baton.toml";
+    let output = succeeds(&mut rack.command(BATON, qualify));
+    for check in ["network-boot", "media-boot", "restore"] {
+        let has_passed = |line: &str| line.contains(check) && line.contains("passed");
+        assert!(output.lines().any(has_passed), "{output}");
+    }
+    assert!(rack.read("console").contains("the ramdisk is up"));
+}
+
+#[test]
+#[ignore = "needs root"]
 fn three_commands_lead_to_an_ssh_login_with_secure_boot_and_a_dark_first_port() {
     let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129 --virtual-media"));
     build(&rack.tools, "build-cloud-image");
