@@ -191,6 +191,13 @@ async fn restore(config: &Config, file: &Path) -> anyhow::Result<String> {
     let restored = Cluster::restore(options, clocks::env(), &EngineRules, BufReader::new(from))
         .await
         .with_context(|| format!("{} was not restored", file.display()))?;
+    if !restored.users.is_empty() {
+        output::warn(&format!(
+            "the tokens of these users work as they did at the time of the backup: {}. Repeat each \
+             `baton user revoke` since then, also for users of an htpasswd file",
+            restored.users.join(", ")
+        ));
+    }
     Ok(format!(
         "created cluster {} from a backup that {} made of cluster {}, up to log entry {}, with {} nodes\nits only \
          member is conductor {} ({}) at {address}\nmake sure that no conductor of the old cluster is running: both \

@@ -22,6 +22,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "lift",
             "release",
             "rescue",
+            "abort",
+            "adopt",
             "edit",
             "retire",
             "remove",
@@ -31,6 +33,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "lock",
             "ignore-update",
             "import",
+            "api",
         ],
     ),
     (

@@ -8,6 +8,7 @@
 
 use baton_cluster::Cluster;
 use baton_config::{Config, Raw};
+use baton_model::level::Feature;
 use baton_model::port::cluster::HostFacts;
 use baton_setup::{OF_ONE_CONDUCTOR, sha256_of};
 use sha2::{Digest as _, Sha256};
@@ -60,6 +61,8 @@ pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>
     while config.has_changed().is_ok() {
         let config = Arc::clone(&config.borrow());
         let now_s = crate::clocks::env().clock.wall().0 / 1000;
+        // An older conductor could not read the newer facts.
+        let has_level = cluster.state().read().has(Feature::Revocations);
         let round = tokio::task::spawn_blocking(move || {
             let (expiry, checksums) = &mut kept;
             let backups = config.cluster.backup_directory.as_deref();
@@ -69,6 +72,12 @@ pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>
                 agent: agent(&config, checksums),
                 certificate_days: expiry(now_s),
                 backup_days: backups.map(|dir| backup_days(dir, now_s).unwrap_or(u64::MAX)),
+                api_urls: if has_level {
+                    api_urls(&config)
+                } else {
+                    Vec::new()
+                },
+                is_dnsmasq_stopped: has_level && baton_setup::is_dnsmasq_stopped(&config),
             };
             (facts, kept)
         });
@@ -79,6 +88,23 @@ pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>
         cluster.set_host_facts(facts);
         tokio::time::sleep(INTERVAL).await;
     }
+}
+
+fn api_urls(config: &Config) -> Vec<String> {
+    let api = &config.api;
+    let scheme = if api.cert_file.is_some() {
+        "https"
+    } else {
+        "http"
+    };
+    let mut addresses = [api.host_ip, config.cluster.listen.ip()].into_iter();
+    let address = addresses.find(|address| !address.is_unspecified());
+    let address = address.map(|address| std::net::SocketAddr::new(address, api.port).to_string());
+    let places = address
+        .into_iter()
+        .chain([format!("{}:{}", config.host(), api.port)]);
+    let served = places.filter(|_| config.admin.on_api_port);
+    served.map(|place| format!("{scheme}://{place}")).collect()
 }
 
 fn certificate_days(config: &Config) -> impl Fn(u64) -> Option<i64> + use<> {

@@ -43,8 +43,11 @@ impl LogQueue {
             while let Ok(first) = messages.recv() {
                 for message in [first].into_iter().chain(messages.try_iter()) {
                     match message {
-                        // There is no other place to report a failure.
-                        Message::Line(line) => drop(output.write_all(&line)),
+                        Message::Line(line) => {
+                            crate::recent_logs::remember(&line);
+                            // There is no other place to report a failure.
+                            drop(output.write_all(&line));
+                        }
                         Message::Flush(done) => drop(done),
                     }
                 }

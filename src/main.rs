@@ -19,6 +19,7 @@ mod log_queue;
 mod logging;
 mod observe;
 mod prepare;
+mod recent_logs;
 #[cfg(test)]
 mod reference;
 mod run;

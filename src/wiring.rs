@@ -175,6 +175,8 @@ impl Process {
             proposer: member.clone(),
             cluster: member.clone(),
             members: member.clone(),
+            peers: Some(member.clone()),
+            logs: Some(crate::recent_logs::reader(config)),
             departure: member,
             nodes: conductor.nodes(),
             lease,

@@ -198,6 +198,8 @@ pub struct Restored {
     pub nodes: u64,
     /// The host that took the backup.
     pub by: String,
+    /// The names of the users whose tokens work again.
+    pub users: Vec<Box<str>>,
 }
 
 /// What a backup holds.
@@ -340,7 +342,12 @@ fn new_cluster(found: Content, member: Member, env: &Env) -> (NewIdentity, Base,
         conductor,
         founders: BTreeMap::new(),
     };
+    let users = found
+        .state
+        .objects()
+        .after(baton_model::object::Kind::User, None);
     let restored = Restored {
+        users: users.filter_map(|user| user.name.clone()).collect(),
         cluster: newcomer.cluster,
         conductor,
         of: found.of,

@@ -1,4 +1,4 @@
-//! Implements [`Peers`] and [`FilePeers`]: requests over the connections between conductors.
+//! Implements [`Peers`], [`FilePeers`] and [`AdminPeers`]: requests between conductors.
 
 use crate::codec::peer::{PeerCall, Purpose, Request, Response, decode_message, encode_message};
 use crate::handle::Cluster;
@@ -6,6 +6,7 @@ use crate::peer::link::LinkError;
 use crate::raft::core::address_of;
 use baton_model::ids::ConductorId;
 use baton_model::port::BoxFuture;
+use baton_model::port::admin::{AdminCall, AdminHandler, AdminPeers, AdminResult};
 use baton_model::port::node::{NodeError, NodeResponse};
 use baton_model::port::peer::{Forwarded, PeerCallError, PeerHandler, Peers};
 use baton_model::port::power::PowerReportResult;
@@ -28,7 +29,7 @@ impl Cluster {
         let body = encode_message(&call).map_err(|error| not_sent(error.to_string()))?;
         let purpose = match call {
             PeerCall::Node(_) | PeerCall::Power { .. } => Purpose::Call,
-            PeerCall::File(_) => Purpose::Files,
+            PeerCall::File(_) | PeerCall::Admin(_) => Purpose::Files,
         };
         let link = self.inner().peers.link(to.0, &address, purpose);
         match link.request(&Request::Call(body.into()), limit).await {
@@ -82,5 +83,21 @@ impl FilePeers for Cluster {
 
     fn set_file_handler(&self, handler: Weak<dyn FileHandler>) {
         self.inner().service.files.set(handler).ok();
+    }
+}
+
+impl AdminPeers for Cluster {
+    fn call_admin(
+        &self,
+        to: ConductorId,
+        call: AdminCall,
+    ) -> BoxFuture<'_, Result<AdminResult, PeerCallError>> {
+        /// Half of what the command line waits for its own request.
+        const TIMEOUT: Duration = Duration::from_secs(10);
+        Box::pin(self.call(to, PeerCall::Admin(call), TIMEOUT))
+    }
+
+    fn set_admin_handler(&self, handler: Weak<dyn AdminHandler>) {
+        self.inner().service.admin.set(handler).ok();
     }
 }

@@ -76,6 +76,18 @@ impl JoinClient {
         }
     }
 
+    /// Asks the member at `address` for the log entry with which this host has last left.
+    pub(crate) async fn departure(&self, address: &str) -> Option<u64> {
+        let request = Request::Departure(self.dialer.host.clone());
+        match self
+            .send_request(address, &request, DISCOVERY_TIMEOUT)
+            .await
+        {
+            Ok(Response::Departure(index)) => index,
+            _ => None,
+        }
+    }
+
     /// Probes which process of conductor `id` of `cluster`, if any, runs at `address`.
     pub(crate) async fn find(&self, address: &str, cluster: Uuid, id: RaftId) -> AddressProbe {
         let knock = self.dialer.transport.check_reachable(address);

@@ -21,6 +21,8 @@ use crate::sessions::SessionBook;
 use crate::snapshot_receiver::SnapshotReceiver;
 use crate::storage::Retirement;
 use baton_model::level::Feature;
+use baton_model::object::revocation::Revoked;
+use baton_model::port::admin::AdminHandler;
 use baton_model::port::peer::PeerHandler;
 use baton_model::port::provision::{FileHandler, FileResponse};
 use openraft::ServerState;
@@ -44,6 +46,7 @@ pub(crate) struct PeerService {
     pub(crate) peers: Peers,
     pub(crate) handler: OnceLock<Arc<dyn PeerHandler>>,
     pub(crate) files: OnceLock<Weak<dyn FileHandler>>,
+    pub(crate) admin: OnceLock<Weak<dyn AdminHandler>>,
     pub(crate) sessions: Arc<SessionBook>,
     pub(crate) health: Arc<Health>,
     lease: Arc<LeaderLease>,
@@ -124,6 +127,7 @@ impl PeerService {
             peers,
             handler: OnceLock::new(),
             files: OnceLock::new(),
+            admin: OnceLock::new(),
             sessions,
             health,
             snapshots: SnapshotReceiver::new(store.values().clone()),
@@ -150,7 +154,10 @@ impl PeerService {
             return failed("this conductor is starting");
         };
         let allowed = match request {
-            Request::Join { .. } | Request::Reserve(_) | Request::Look(_) => true,
+            Request::Join { .. }
+            | Request::Reserve(_)
+            | Request::Look(_)
+            | Request::Departure(_) => true,
             Request::Append(_)
             | Request::Vote(_)
             | Request::PreVote(_)
@@ -241,7 +248,8 @@ impl PeerService {
             Request::Call(body) => match self.handler.get() {
                 Some(handler) => {
                     let files = self.files.get().and_then(Weak::upgrade);
-                    handle_call(&**handler, files, caller.id, &body.0).await
+                    let admin = self.admin.get().and_then(Weak::upgrade);
+                    handle_call(&**handler, files, admin, caller.id, &body.0).await
                 }
                 None => failed("this conductor is starting"),
             },
@@ -255,6 +263,10 @@ impl PeerService {
             Request::Renew(session) => self.sessions.renew(raft, session).await,
             Request::Join { .. } | Request::Reserve(_) => self.admit(raft, caller, request).await,
             Request::Look(_) => Response::Standing(self.cluster_info(raft)),
+            Request::Departure(host) => {
+                let since = Revoked::Host(&host).since(&self.sessions.view().read());
+                Response::Departure(since.map(|index| index.0))
+            }
             Request::Health => {
                 let mut report = self.health.report();
                 let is_readable = self.sessions.view().read().has(Feature::StorageHealth);
@@ -416,12 +428,17 @@ async fn propose(raft: &Raft, bytes: Blob) -> Response {
 async fn handle_call(
     handler: &dyn PeerHandler,
     files: Option<Arc<dyn FileHandler>>,
+    admin: Option<Arc<dyn AdminHandler>>,
     from: RaftId,
     body: &[u8],
 ) -> Response {
     let encoded = match decode_message(body) {
         Ok(PeerCall::Node(request)) => encode_message(&handler.forwarded(request).await),
         Ok(PeerCall::Power { worst }) => encode_message(&handler.power_report(worst).await),
+        Ok(PeerCall::Admin(call)) => match admin {
+            Some(admin) => encode_message(&admin.handle(call).await),
+            None => return failed("this conductor is starting"),
+        },
         Ok(PeerCall::File(request)) => encode_message(&match files {
             Some(files) => files.handle(request).await,
             None => FileResponse::NotDeploying,

@@ -236,6 +236,16 @@ impl Cluster {
         Ok(())
     }
 
+    /// Returns the index of the log entry with which the host of `options` has last left, as far as
+    /// the members at `addresses` know and respond.
+    pub async fn last_departure(options: &Options, addresses: &[String]) -> Option<u64> {
+        let client = JoinClient::new(options.transport.clone(), &options.host_name);
+        let requests = Vec::from_iter(addresses.iter().map(|address| client.departure(address)));
+        let responses = futures_util::future::join_all(requests).await;
+        client.close().await;
+        responses.into_iter().flatten().max()
+    }
+
     /// Reserves a member id from the cluster at the addresses in `options.entry`, and stores the
     /// id. At its next start, the conductor asks to be added as a member.
     ///

@@ -9,6 +9,8 @@ from host import IMAGE, MACHINES, TOOLS, request, run, shell, start, start_machi
 CONFIG = """[conductor]
 deploy_kernel = "http://10.0.0.5:8000/agent"
 deploy_ramdisk = "http://10.0.0.5:8000/agent"
+[agent]
+require_tls = false
 [deploy]
 listen = "10.0.0.5:8089"
 """

@@ -232,6 +232,8 @@ def test() -> None:
 
     follow("1. Collect Ironic's settings")
     follow(site.heading, typed="s3cret\n")
+    # Simulated agents have no TLS.
+    shell(r"printf '[agent]\nrequire_tls = false\n' >> changes.conf")
     assert "2 of 2" in follow("2. Observe the fleet")
     follow("3. Start baton")
     assert "1 of 1 nodes were moved" in follow("4. Move the rack")

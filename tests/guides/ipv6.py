@@ -19,16 +19,15 @@ def test() -> None:
     write("/etc/baton/baton.toml", block("ipv6.md", "1. Configure the conductor") + REST)
     write("/etc/dnsmasq.d/baton.conf", block("ipv6.md", "2. Configure dnsmasq"))
     write("/etc/dnsmasq.conf", "port=0\nleasefile-ro\nconf-dir=/etc/dnsmasq.d\n")
-    write("machines.csv", "name,bmc,username,password,boot interface\nvm,https://[fd00:1::21],admin,password,ipxe\n")
+    write("machines.csv", "name,bmc,username,password,boot interface\nvm,https://[::1],admin,password,ipxe\n")
     shell("""
         ip address add fd00::5/64 dev eth1 nodad
-        ip address add fd00:1::21/128 dev lo
         cp -r $TOOLS/{kernel,ramdisk,disk.raw,tftp} /srv
         sudo -u baton baton cluster init --config /etc/baton/baton.toml
         systemctl restart baton dnsmasq
         export IPV6_ONLY=1
     """)
-    start_machines(f"--redfish 1 --address fd00:1::21 --redfish-port 443 --program {REPOSITORY}/tests/machine/boot")
+    start_machines(f"--redfish 1 --address ::1 --redfish-port 443 --program {REPOSITORY}/tests/machine/boot")
     shell("""
         ssh-keygen -q -t ed25519 -f key -N ''
         baton enroll machines.csv --yes

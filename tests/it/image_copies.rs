@@ -114,7 +114,7 @@ impl Site {
             .ok()
     }
 
-    fn machines(&self, part: &str) -> Vec<Value> {
+    pub(crate) fn machines(&self, part: &str) -> Vec<Value> {
         let of = |number| get(self.port + 4, &format!("/v1/machines/{number}/{part}")).unwrap();
         (0..MACHINES).map(of).collect()
     }

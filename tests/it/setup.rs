@@ -5,6 +5,7 @@
 
 mod recovery;
 mod released;
+mod trust;
 
 use crate::namespace::Namespace;
 use crate::rack::Endpoint;

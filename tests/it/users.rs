@@ -3,9 +3,13 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod drills;
+mod export;
+mod revocation;
+
 use crate::image_copies::Site;
 use crate::setup::{outcome, succeeds};
-use crate::support::{BATON, client, eventually, get};
+use crate::support::{BATON, client, eventually, exchange, get};
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -29,6 +33,22 @@ impl Site {
     fn refuses(&self, user: &str, line: &str, cause: &str) {
         let (is_success, printed) = outcome(&mut self.laptop(user, line));
         assert!(!is_success && printed.contains(cause), "{line}: {printed}");
+    }
+
+    fn prints(&self, user: &str, line: &str, wanted: &str) -> String {
+        let printed = succeeds(&mut self.laptop(user, line));
+        assert!(printed.contains(wanted), "{line}: {printed}");
+        printed
+    }
+
+    fn set_fault(&self, machines: &str, kind: &str) {
+        let body = serde_json::json!({"machines": machines, "faults": [{"kind": kind}]});
+        exchange(self.port + 4, "PUT", "/v1/faults", &body.to_string()).unwrap();
+    }
+
+    fn deployment(&self, arguments: &str) -> String {
+        let image = format!("http://127.0.0.1:{}/images/disk.raw", self.port + 4);
+        format!("deploy {arguments} --yes --ssh-key key.pub --image {image}")
     }
 
     /// Adds a user at the first conductor, who logs in at the last. Returns the token.
@@ -55,6 +75,8 @@ impl Site {
         let mut curl = Command::new("curl");
         curl.args("-s -o /dev/null -w %{http_code} -m 20 --noproxy * --cacert".split(' '));
         curl.arg(self.path("c1/ca.pem")).args(["-X", method]);
+        // The body of this response never ends.
+        curl.args(path.ends_with("/watch").then_some("--head"));
         if !token.is_empty() {
             curl.args(["-H", &format!("Authorization: Bearer {token}")]);
         }
@@ -93,7 +115,7 @@ fn users_have_the_rights_of_their_roles_at_all_conductors_until_they_are_revoked
     }
     site.refuses("rita", "release * --erase --dry-run", "denied");
     site.refuses("slurm", "user add eve --role admin", "denied");
-    site.refuses("rita", "user list", "administrators");
+    site.refuses("rita", "user list", "role `admin`");
 
     for (action, power) in [("off", "off"), ("on", "on")] {
         let mut fence = Command::new(BATON);
@@ -152,7 +174,7 @@ fn users_have_the_rights_of_their_roles_at_all_conductors_until_they_are_revoked
 
     site.refuses("ann", "user add rita --role admin", "already exists");
     site.refuses("ann", "user add unix:sam --role admin", "letters");
-    site.refuses("ann", "user revoke admin --yes", "htpasswd");
+    site.refuses("ann", "user revoke nobody --yes", "no user nobody");
     site.refuses("ann", "user revoke rita", "--yes");
     site.refuses("ann", "user revoke ann --yes", "last administrator");
     site.refuses(
@@ -181,14 +203,15 @@ fn users_have_the_rights_of_their_roles_at_all_conductors_until_they_are_revoked
 
 #[test]
 #[ignore = "needs programs"]
-fn the_port_of_the_api_serves_no_admin_route_without_a_login() {
+fn each_admin_route_needs_a_login_with_its_role() {
     let site = Site::start(1, "");
-    let (admin, reader) = (site.add("ann", "admin"), site.add("rita", "reader"));
+    let roles = ["reader", "power", "member", "admin"];
+    let tokens = roles.map(|role| site.add(&format!("a-{role}"), role));
     let shared = fs::read_to_string(site.path("c1/data/admin.token")).unwrap();
     let document = include_str!("../../docs/reference/admin-api.openapi.json");
     let document: Value = document.parse().unwrap();
     for (pattern, methods) in document["paths"].as_object().unwrap() {
-        let path = pattern.replace(['{', '}'], "");
+        let path = pattern.replace("{action}", "off").replace(['{', '}'], "");
         for method in methods
             .as_object()
             .unwrap()
@@ -196,17 +219,31 @@ fn the_port_of_the_api_serves_no_admin_route_without_a_login() {
             .map(|name| name.to_uppercase())
         {
             assert_eq!(site.status("", &method, &path), "401", "{method} {path}");
-            if method != "GET" || path.ends_with("/redfish") {
-                assert_eq!(
-                    site.status(&reader, &method, &path),
-                    "403",
-                    "{method} {path}"
-                );
+            let needed = match (&*method, path.trim_start_matches("/admin/v1/")) {
+                (_, "nodes/node/power/read" | "bulk/off") if method == "POST" => 1,
+                (_, "nodes/node/redfish") => 2,
+                (_, "logs" | "users") => 3,
+                // Users may cancel their own commands.
+                ("GET", _) | (_, "operations/operation/cancel") => 0,
+                _ => 3,
+            };
+            let refusal = format!("needs the role `{}`", roles[needed]);
+            for (role, token) in roles.iter().zip(&tokens) {
+                if roles[..needed].contains(role) {
+                    site.refuses(
+                        &format!("a-{role}"),
+                        &format!("api -X {method} {path} -f select=*"),
+                        &refusal,
+                    );
+                } else {
+                    let status = site.status(token, &method, &path);
+                    assert_ne!(status, "403", "{role}: {method} {path}");
+                }
             }
         }
     }
     assert_eq!(
-        site.status(&admin, "GET", "/admin/v1/cluster/backup"),
+        site.status(&tokens[3], "GET", "/admin/v1/cluster/backup"),
         "401"
     );
     assert_eq!(

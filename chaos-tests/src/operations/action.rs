@@ -77,6 +77,10 @@ pub enum Action {
     Unretire,
     /// `baton remove`
     Remove,
+    /// `baton abort`
+    Abort,
+    /// `baton adopt`
+    Adopt,
 }
 
 impl Action {
@@ -107,6 +111,10 @@ impl Action {
             Self::Lift => NodeEdit::Protect((ProtectionKind::Lockout, None)).apply(node),
             Self::Unretire => node.retired = true,
             Self::Unrescue => node.provision_state = State::Rescue,
+            Self::Abort => {
+                node.provision_state = State::CleanHold;
+                node.target_provision_state = Some(State::Manageable);
+            }
             Self::Enroll => {
                 (node.provision_state, node.power_state) = (State::Enroll, Some(PowerState::Off));
             }
@@ -153,6 +161,8 @@ impl Action {
             Self::Unretire => "bulk/unretire",
             Self::Unrescue => "bulk/unrescue",
             Self::Remove => "bulk/remove",
+            Self::Abort => "bulk/abort",
+            Self::Adopt => "bulk/adopt",
             Self::Rescue => {
                 body["rescue_password"] = "secret".into();
                 "bulk/rescue"
@@ -219,6 +229,8 @@ impl Action {
             Self::Retire => node.retired,
             Self::Unretire => !node.retired,
             Self::Remove => !has_node,
+            Self::Abort => !has_started && node.provision_state == State::CleanFailed,
+            Self::Adopt => !has_started && node.provision_state == State::Active,
             Self::Baseline => hardware.bios()["Hyperthreading"] == "On",
         }
     }

@@ -329,6 +329,8 @@ async fn assemble(
         let (member, vitals) = (Arc::new(cluster.clone()), cluster.vitals());
         let ports = ApiPorts {
             observer: None,
+            peers: Some(member.clone()),
+            logs: None,
             env: cluster.env(),
             state: state.clone(),
             changes,

@@ -70,6 +70,8 @@ table! {
     edit            "edit"        Edit           "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     retire          "retire"      Retire         "done/done  skip/skip  skip/skip   skip/skip   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     unretire        "retire"      Unretire       "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
+    abort           "abort"       Abort          "done/done  skip/skip  skip/skip   skip/skip   skip/skip   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
+    adopt           "adopt"       Adopt          "done/done  skip/skip  skip/skip   skip/skip   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     remove          "retire"      Remove         "done/done  skip/skip  skip/skip   skip/skip   skip/skip   gone/gone   done*/done*  (skip)/(skip)  (skip)/(skip)"
 }
 
@@ -168,8 +170,10 @@ impl Cell {
         let (fleet, nodes) = (world.fleet(), &self.operation.nodes);
         let is_locked = |index: usize| fleet.with(nodes[index].id, |one| one.node().is_locked());
         match self.operation.action {
-            // These take no lock.
-            Action::SetMaintenance
+            // These take no lock, or a short one.
+            Action::Abort
+            | Action::Adopt
+            | Action::SetMaintenance
             | Action::EndMaintenance
             | Action::Lift
             | Action::Sync

@@ -552,6 +552,9 @@ pub enum Request {
     /// Asks for the large field with this SHA-256.
     #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
     Value(Digest),
+    /// Asks whether a host of this name has left the cluster.
+    #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
+    Departure(String),
 }
 
 /// The reason why a request that only the leader handles did not succeed.
@@ -625,6 +628,9 @@ pub enum Response {
     /// To [`Request::Value`]: the text, if the receiver has a good copy.
     #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
     Value(Option<Blob>),
+    /// To [`Request::Departure`]: the index of the log entry that has removed the host.
+    #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
+    Departure(Option<u64>),
 }
 
 /// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants only at
@@ -639,6 +645,9 @@ pub(crate) enum PeerCall {
     /// A request about the files of deployments.
     #[serde(serialize_with = "baton_model::level::Since::<4>::variant")]
     File(FileRequest),
+    /// A request of the admin API.
+    #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
+    Admin(baton_model::port::admin::AdminCall),
 }
 
 /// Encodes a peer message.

@@ -224,6 +224,7 @@ const fn kind_byte(kind: Kind) -> u8 {
         Kind::BiosRegistry => 15,
         Kind::User => 16,
         Kind::HistoryPage => 17,
+        Kind::Revocation => 18,
     }
 }
 

@@ -16,6 +16,7 @@ use crate::raft::types::RaftId;
 use baton_model::command::Command;
 use baton_model::ids::ConductorId;
 use baton_model::level::{self, LEVEL};
+use baton_model::object::revocation::Revoked;
 #[cfg(feature = "next-version")]
 use baton_model::state::Change;
 use baton_model::state::ConductorStatus;
@@ -187,6 +188,11 @@ impl MembershipUpkeep {
         }
         raise_level(cluster).await;
         for gone in strays(cluster) {
+            if let Some(command) = end_invitations(cluster, gone)
+                && cluster.propose(command).await.is_err()
+            {
+                continue;
+            }
             match cluster.propose(Command::ConductorRemove(gone)).await {
                 Ok(_) => {
                     tracing::info!(conductor = %gone, "removed the record of a conductor that is not a member")
@@ -347,6 +353,26 @@ async fn raise_level(cluster: &Cluster) {
     {
         drop(cluster.propose(Command::NextVersion("used".into())).await);
     }
+}
+
+/// Returns the command that ends the invitations of a former member's host, unless the host has
+/// only become a new member, as after the loss of its disk.
+fn end_invitations(cluster: &Cluster, gone: ConductorId) -> Option<Command> {
+    let membership = cluster
+        .raft()
+        .metrics()
+        .borrow_watched()
+        .membership_config
+        .clone();
+    let (state, index) = (cluster.state().copy(), membership.log_id().as_ref()?.index);
+    let host = &state.conductor(gone)?.host;
+    let has_left = membership
+        .membership()
+        .nodes()
+        .all(|(_, member)| member.host != **host);
+    (has_left && state.has(baton_model::level::Feature::Revocations)).then(|| {
+        Revoked::Host(host).command(&state, baton_model::ids::LogIndex(index), &cluster.env())
+    })
 }
 
 /// Returns the conductors that the replicated state records as down and that are no longer Raft

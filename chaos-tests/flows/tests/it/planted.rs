@@ -60,6 +60,8 @@ pub(crate) enum Bug {
     DropStart,
     /// The same for a power-off.
     DropStop,
+    /// A cancellation or a revocation does not reach the operation.
+    IgnoreCancel,
 }
 
 impl Bug {

@@ -7,6 +7,7 @@
 //! converted image, its checksum, the target of a redirect) is kept in separate values.
 
 pub mod agent;
+pub mod agent_logs;
 mod background;
 pub mod boot;
 pub mod conductor;

@@ -203,6 +203,12 @@ pub trait Backend: Send + Sync {
         false
     }
 
+    /// Returns why the caller's operation must begin no further machine: it was cancelled, or the
+    /// caller has lost access.
+    fn stop_reason(&self) -> Option<Box<str>> {
+        None
+    }
+
     /// Checks the caller's permission, carries out the request, and writes the audit log.
     fn send(
         &self,

@@ -4,6 +4,8 @@ use crate::backend::Request;
 use crate::bulk::Summary;
 use crate::kind::{Failure, Kind, Step, View};
 use crate::kinds::Action;
+use crate::kinds::abort::Abort;
+use crate::kinds::adopt::Adopt;
 use crate::kinds::deploy::check_node;
 use crate::kinds::release::{self, Release};
 use crate::kinds::rescue::Rescue;
@@ -55,6 +57,8 @@ impl Action {
             Self::Release | Self::Erase => check_first(&Release { overwrites }, view),
             Self::Rescue => check_first(&Rescue::Begin(""), view),
             Self::Unrescue => check_first(&Rescue::End, view),
+            Self::Abort => check_first(&Abort, view),
+            Self::Adopt => check_first(&Adopt, view),
             Self::Retire => check_first(&Retire::Begin(None), view),
             Self::Remove => check_first(&Retire::Remove, view),
             _ => Ok(()),

@@ -184,7 +184,10 @@ impl Runner {
             is_halted: false,
         };
         let is_cancelled = match &self.origin {
-            Origin::Client { lines, .. } => lines.is_closed() && !K::outlasts_client(stage),
+            Origin::Client { .. } if K::outlasts_client(stage) => false,
+            Origin::Client { lines, .. } => {
+                lines.is_closed() || self.backend.stop_reason().is_some()
+            }
             Origin::Rollout { machine, .. } => {
                 let rollouts = state.rollouts();
                 let status = rollouts
@@ -294,9 +297,11 @@ impl Runner {
         let Some(activity) = activity else { return };
         let reason = match self.send_unguarded(node, Request::ReadLive).await {
             Ok(Response::Live(live)) => live.waiting_for,
-            other => other.err().map(|refused| refused.text),
+            other => other
+                .err()
+                .map(|refused| format!("its conductor ({refused})").into()),
         };
-        let reason = reason.map_or_else(String::new, |reason| format!(": {reason}"));
+        let reason = reason.map_or_else(String::new, |reason| format!(": waits for {reason}"));
         self.report(&format!("{activity} for {} min{reason}", waiting.minutes));
     }
 

@@ -217,6 +217,9 @@ features! {
         StorageHealth,
         /// An import stores the inventory and the internal state of a node.
         Imports,
+        /// Operations can be cancelled from any conductor, tokens expire, and the records say which
+        /// hosts and users of files have lost their access. Conductors report their URLs and logs.
+        Revocations,
     }
 }
 

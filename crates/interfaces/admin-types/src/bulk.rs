@@ -268,6 +268,9 @@ pub struct BulkSummary {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u32")]
     pub rollout: Option<u32>,
+    /// Why the operation was cancelled, if it was. Since 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancelled: Option<Box<str>>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -285,7 +288,9 @@ pub struct Operations {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct ClientOperation {
     pub conductor: Box<str>,
-    /// A bulk action, `enroll` or `passwords`.
+    /// Such as `op-5f3a09c1`. Null below feature level 5.
+    pub id: Option<String>,
+    /// A bulk action, `enroll`, `passwords` or `qualify`.
     pub kind: Box<str>,
     pub user: Option<Box<str>>,
     pub total: usize,

@@ -234,3 +234,23 @@ pub struct BackupQuery {
     #[serde(default)]
     pub stale: bool,
 }
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct LogsQuery {
+    /// Only the lines about this node, and the newest logs of its deploy agent.
+    pub node: Option<String>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Logs {
+    pub conductors: Vec<ConductorLogs>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ConductorLogs {
+    pub conductor: Box<str>,
+    /// The last lines of each log, by its name.
+    pub logs: std::collections::BTreeMap<String, Vec<String>>,
+    /// Why the conductor has not responded.
+    pub error: Option<Box<str>>,
+}

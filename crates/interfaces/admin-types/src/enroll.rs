@@ -74,6 +74,9 @@ pub struct EnrollMachine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
     pub certificate: Option<Certificate>,
+    /// The fields of an existing node that would change. Since 0.5.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

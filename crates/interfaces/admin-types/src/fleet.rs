@@ -154,12 +154,15 @@ pub struct Problem {
     pub since: Option<String>,
     /// The first few.
     pub names: Vec<Box<str>>,
-    /// A selector for the affected nodes.
+    /// A selector that takes exactly the affected nodes.
     pub select: Option<String>,
     pub help: String,
     /// Paths below `/admin/v1/corrections`. Since 0.3.0.
     #[serde(default)]
     pub decisions: Vec<String>,
+    /// The bulk actions that `help` suggests. Since 0.5.0.
+    #[serde(default)]
+    pub actions: Vec<String>,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]

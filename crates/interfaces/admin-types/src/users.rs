@@ -59,6 +59,17 @@ pub struct WhoAmI {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Users {
     pub users: Vec<User>,
+    /// Those of this conductor's `htpasswd` file, unless they are revoked. Their `issued_at` is
+    /// empty. Since 0.5.0.
+    #[serde(default)]
+    pub file_users: Vec<User>,
+}
+
+/// Where a client can reach the site.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Endpoints {
+    /// The URLs of each member, by its host name. A member that does not respond has none.
+    pub conductors: std::collections::BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -67,6 +78,11 @@ pub struct User {
     pub role: Role,
     /// When the user got the current token.
     pub issued_at: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<String>,
+    /// In the response to a revocation: the user's rollouts, which are paused now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paused_rollouts: Vec<u32>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -77,6 +93,9 @@ pub struct UserRequest {
     /// Gives an existing user this role and a new token.
     #[serde(default)]
     pub replace: bool,
+    /// The token stops working after this many seconds. Since 0.5.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_in_s: Option<u32>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -6,7 +6,7 @@ use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
 use crate::admin::{AdminApi, AdminToken, ApiPorts, OnApiPort, page};
-use crate::audit::AuditLog;
+use crate::audit::{AuditLog, log_members};
 use crate::bmc_events::BmcEvents;
 use crate::cluster::Cluster;
 use crate::cluster::changes::Changes;
@@ -149,7 +149,7 @@ where
     if let Err(refused) = refuse_foreign_page(&parts, &[name_of(&parts)]) {
         return refused.into_response();
     }
-    if let Err(refused) = operators.gate.admit(&mut parts, api, is_open).await {
+    if let Err(refused) = operators.admit(&mut parts, api, is_open).await {
         return refused;
     }
     let is_api = parts.uri.path().starts_with("/v1");
@@ -337,6 +337,7 @@ impl Listeners {
             register_notifier_metrics(&mut metrics, ports.notifier.clone());
             register_host_metrics(&mut metrics, config);
             register_power_metrics(&mut metrics, ports.power.clone());
+            let members = log_members(audit.clone(), ports.cluster.clone());
             let observer = ports.observer.clone();
             let token = match observer.clone() {
                 Some(token) => AdminToken::Generated(token),
@@ -440,6 +441,7 @@ impl Listeners {
             servers.push(tokio::spawn(async move {
                 tokio::select! {
                     () = rollouts => {}
+                    () = members => {}
                     _ = stopping.wait_for(|stop| *stop) => {}
                 }
             }));

@@ -1,8 +1,8 @@
 //! The arguments that many commands share.
 
-use super::login::Login;
+use super::endpoints::addresses;
 use super::{AdminClient, ClientError};
-use baton_config::user::names_admin_endpoint;
+use baton_config::user::{login_file, names_admin_endpoint};
 use baton_config::{Config, Environment};
 use baton_terminal::output;
 use clap::Args;
@@ -19,8 +19,8 @@ pub struct AdminArgs {
     /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
     #[arg(long, short, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
-    /// Admin endpoint of any conductor. Default: `[admin] listen` in the configuration. Without
-    /// `--config`, a site from `baton login` comes first.
+    /// Admin endpoint of any conductor, or several with commas between them. Default: `[admin]
+    /// listen` in the configuration. Without `--config`, a site from `baton login` comes first.
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) admin: Option<String>,
 }
@@ -28,18 +28,28 @@ pub struct AdminArgs {
 impl AdminArgs {
     pub(super) fn operator(&self) -> Result<AdminClient, ClientError> {
         let is_named = self.config.is_some() || self.admin.is_some() || names_admin_endpoint();
-        if !is_named && let Some(login) = Login::stored()? {
+        let login = login_file().filter(|file| file.is_named || file.path.exists());
+        if !is_named && let Some(file) = login {
             let requires_yes = load(None)?.admin.require_yes;
             return Ok(AdminClient {
                 requires_yes,
-                ..login.client()?
+                ..AdminClient::logged_in(&file.path)?
             });
         }
-        self.conductor()
+        AdminClient::new(&load(self.config.as_deref())?, self.admin.as_deref())
     }
 
     /// Ignores `baton login`, for the commands that concern one conductor or its configuration.
     pub(super) fn conductor(&self) -> Result<AdminClient, ClientError> {
+        if self
+            .admin
+            .as_deref()
+            .is_some_and(|list| addresses(list).count() > 1)
+        {
+            return Err(ClientError::new(
+                "this command concerns one conductor; name only that one in --admin",
+            ));
+        }
         AdminClient::new(&load(self.config.as_deref())?, self.admin.as_deref())
     }
 }

@@ -27,7 +27,15 @@ impl AdminClient {
             return Ok(());
         }
         print_causes(&summary, print);
-        Outcome::of(&summary).report(print)
+        let result = match &summary.cancelled {
+            Some(reason) => Err(ClientError::new(format!(
+                "{reason}: {} of {} machines succeeded",
+                summary.done, summary.total
+            ))),
+            None => Outcome::of(&summary).report(print),
+        };
+        self.learn_conductors().await;
+        result
     }
 
     /// Has the conductor check the first request for each machine, and puts the refusals into the

@@ -1,6 +1,7 @@
 //! An HTTP client with JSON bodies. It talks to a conductor's admin endpoint, to Ironic, or to a
 //! server of boot files.
 
+use crate::endpoints::Endpoints;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::{OBSERVING_HEADER, UNIX_USER_HEADER};
@@ -9,9 +10,9 @@ use baton_http::{HttpRequest, HttpResponse, NoResponse, Transport, error_text, j
 use baton_model::port::service::{Access, Service};
 use baton_terminal::output;
 use http_body_util::{BodyExt as _, LengthLimitError};
-use hyper::body::Body as _;
+use hyper::body::{Body as _, Incoming};
 use hyper::header::WWW_AUTHENTICATE;
-use hyper::{Method, Request};
+use hyper::{Method, Request, Response};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
@@ -68,11 +69,10 @@ impl ClientError {
     }
 }
 
-/// A JSON client for one server.
+/// A JSON client for one server, or for the conductors of one site.
 pub(crate) struct Client {
     http: Transport,
-    /// The server's URL, without a path.
-    pub(crate) base: String,
+    pub(crate) endpoints: Endpoints,
     /// Name and value of the authentication header.
     credentials: Option<(&'static str, String)>,
     /// Issues and renews the token for [`Self::send`].
@@ -86,42 +86,66 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Creates a client for `base`, such as `http://127.0.0.1:6386`. With `https` it trusts the
+    /// Creates a client for `urls`, such as `http://127.0.0.1:6386`. With `https` it trusts the
     /// system's certificate authorities.
-    pub(crate) fn new(base: String) -> Self {
-        let authorities = if base.starts_with("https:") {
+    pub(crate) fn new(urls: Vec<String>) -> Self {
+        let authorities = if urls.iter().any(|url| url.starts_with("https:")) {
             system_authorities()
         } else {
             RootCertStore::empty()
         };
-        Self::trusting(base, authorities, None)
+        Self::trusting(urls, authorities, None)
     }
 
     /// Creates a client that trusts these certificate authorities. The server's certificate must be
-    /// valid for `name` or, if `name` is `None`, for the host in `base`.
+    /// valid for `name` or, if `name` is `None`, for the host in its URL.
     pub(crate) fn trusting(
-        base: String,
+        urls: Vec<String>,
         authorities: RootCertStore,
         name: Option<ServerName<'static>>,
     ) -> Self {
-        Self::with_tls(base, trusting(authorities).with_no_client_auth(), name)
+        Self::with_tls(urls, trusting(authorities).with_no_client_auth(), name)
     }
 
     /// Like `trusting`, with any TLS configuration.
     pub(crate) fn with_tls(
-        base: String,
+        urls: Vec<String>,
         tls: ClientConfig,
         name: Option<ServerName<'static>>,
     ) -> Self {
         Self {
             http: Transport::new(tls, name, LIMIT, RESPONSE_BYTES_MAX),
-            base,
+            endpoints: Endpoints::new(urls),
             credentials: None,
             keystone: None,
             unix_user: None,
             observer_noted: Once::new(),
             was_refused: AtomicBool::new(false),
         }
+    }
+
+    /// Returns the URL of the server that has got the last request.
+    pub(crate) fn base(&self) -> &str {
+        self.endpoints.current()
+    }
+
+    async fn round_trip(&self, request: HttpRequest) -> Result<HttpResponse, NoResponse> {
+        let attempt = |request| self.http.exchange(request);
+        let response = Box::pin(self.endpoints.send(&self.http, request, attempt)).await?;
+        if response.status == 503 {
+            self.endpoints.forget();
+        }
+        Ok(response)
+    }
+
+    /// Sends a request, and waits at most `limit` for the headers of the response.
+    async fn start(
+        &self,
+        limit: Duration,
+        request: HttpRequest,
+    ) -> Result<Response<Incoming>, NoResponse> {
+        let attempt = |request| async move { timeout(limit, self.http.start(request)).await? };
+        Box::pin(self.endpoints.send(&self.http, request, attempt)).await
     }
 
     /// Authenticates with the token of an admin endpoint.
@@ -150,8 +174,7 @@ impl Client {
     /// Returns the scheme of authentication that the server demands for `path`, in lower case.
     pub(crate) async fn challenge(&self, path: &str) -> Result<Option<String>, NoResponse> {
         let response = self
-            .http
-            .exchange(self.request(&Method::GET, path, &Value::Null))
+            .round_trip(self.request(&Method::GET, path, &Value::Null))
             .await?;
         let header = response.headers.get(WWW_AUTHENTICATE);
         let scheme = header.and_then(|value| value.to_str().ok()?.split(' ').next());
@@ -161,7 +184,7 @@ impl Client {
     /// Sends a request. A token that the server refuses is replaced once.
     async fn exchange(&self, request: impl Fn() -> HttpRequest) -> Result<HttpResponse, Cause> {
         let Some(keystone) = &self.keystone else {
-            return Ok(self.http.exchange(request()).await?);
+            return Ok(self.round_trip(request()).await?);
         };
         let mut refused = None::<Access>;
         loop {
@@ -182,7 +205,7 @@ impl Client {
                     .headers_mut()
                     .insert(KEYSTONE_TOKEN, token.expose().parse()?);
             }
-            let response = self.http.exchange(request).await?;
+            let response = self.round_trip(request).await?;
             if response.status != 401 || refused.replace(access).is_some() {
                 return Ok(response);
             }
@@ -201,7 +224,7 @@ impl Client {
         let path = utf8_percent_encode(path, INVALID);
         let mut request = Request::builder()
             .method(method)
-            .uri(format!("{}{path}", self.base))
+            .uri(path.to_string())
             .header("x-openstack-ironic-api-version", "latest");
         if let Some((name, value)) = &self.credentials {
             request = request.header(*name, value);
@@ -239,8 +262,9 @@ impl Client {
         };
         // The error message omits the query of the URL, because the query can contain a signature.
         let place = path.split('?').next().unwrap_or_default();
-        let what = format!("{method} {}{place}", self.base);
-        exchange.await.map_err(|error| match error.downcast_ref() {
+        let result = exchange.await;
+        let what = format!("{method} {}{place}", self.base());
+        result.map_err(|error| match error.downcast_ref() {
             Some(NoResponse::Body(cause)) if cause.is::<LengthLimitError>() => {
                 let mebibytes = RESPONSE_BYTES_MAX >> 20;
                 let mut text = format!("the response to {what} is larger than {mebibytes} MiB");
@@ -263,12 +287,13 @@ impl Client {
     ) -> Result<(u16, Value), ClientError> {
         let request = self.request(&method, path, body);
         let exchange = async {
-            let response = timeout(limit, self.http.start(request)).await??;
+            let response = self.start(limit, request).await?;
             let response = timeout(LIMIT, self.http.read(response)).await??;
             Ok::<_, Cause>((response.status, response.json()?))
         };
-        let what = format!("{method} {}{path} got no response", self.base);
-        exchange.await.map_err(ClientError::because(what))
+        let result = exchange.await;
+        let what = format!("{method} {}{path} got no response", self.base());
+        result.map_err(ClientError::because(what))
     }
 
     /// Sends a `POST` whose response has one JSON document per line, and passes each document to
@@ -282,32 +307,48 @@ impl Client {
         body: &impl Serialize,
         mut on_line: impl FnMut(T),
     ) -> Result<(u16, Value), ClientError> {
-        let request = self.request(&Method::POST, path, &json!(body));
+        let on_lines = |lines: &[u8]| {
+            let mut documents = serde_json::Deserializer::from_slice(lines).into_iter();
+            Ok(documents.try_for_each(|line| line.map(&mut on_line))?)
+        };
+        self.stream(LIMIT, Method::POST, path, &json!(body), on_lines)
+            .await
+    }
+
+    /// Passes the whole lines of a successful response to `on_lines` as they arrive, at most
+    /// `pause` apart. Returns the HTTP status and the rest of the body.
+    pub(crate) async fn stream(
+        &self,
+        pause: Duration,
+        method: Method,
+        path: &str,
+        body: &Value,
+        mut on_lines: impl FnMut(&[u8]) -> Result<(), Cause>,
+    ) -> Result<(u16, Value), ClientError> {
+        let request = self.request(&method, path, body);
         // A list of machines must be sent and read first, so each MiB gets the time of a request.
         let mebibytes = request.body().size_hint().lower() >> 20;
-        let limit = LIMIT * (1 + u32::try_from(mebibytes).unwrap_or_default());
+        let limit = pause + LIMIT * u32::try_from(mebibytes).unwrap_or_default();
         let exchange = async {
-            let response = timeout(limit, self.http.start(request)).await??;
+            let response = self.start(limit, request).await?;
             let (status, mut body) = (response.status(), response.into_body());
             let mut pending = Vec::new();
-            while let Some(frame) = timeout(LIMIT, body.frame()).await? {
+            while let Some(frame) = timeout(pause, body.frame()).await? {
                 pending.extend_from_slice(&frame?.into_data().unwrap_or_default());
                 if pending.len() > RESPONSE_BYTES_MAX {
                     return Err("a line of the response is too long".into());
                 }
                 let end = pending.iter().rposition(|byte| *byte == b'\n');
                 if let Some(end) = end.filter(|_| status.is_success()) {
-                    let lines: Vec<u8> = pending.drain(..=end).collect();
-                    for line in serde_json::Deserializer::from_slice(&lines).into_iter() {
-                        on_line(line?);
-                    }
+                    on_lines(pending.drain(..=end).as_slice())?;
                 }
             }
             let rest = serde_json::from_slice(&pending).unwrap_or_default();
             Ok::<_, Cause>((status.as_u16(), rest))
         };
-        let what = format!("POST {}{path} got no complete response", self.base);
-        exchange.await.map_err(ClientError::because(what))
+        let result = exchange.await;
+        let what = format!("{method} {}{path} got no complete response", self.base());
+        result.map_err(ClientError::because(what))
     }
 
     /// Downloads the response to a new file, atomically, or into a pipe. Returns its size in bytes.
@@ -321,11 +362,11 @@ impl Client {
             return Err(ClientError::new(what));
         }
         let request = self.request(&Method::GET, path, &Value::Null);
-        let response = timeout(LIMIT, self.http.start(request)).await;
-        let unanswered = || format!("{} did not respond", self.base);
-        let response = response
-            .map_err(ClientError::because(unanswered()))?
-            .map_err(ClientError::because(unanswered()))?;
+        let response = self.start(LIMIT, request).await;
+        let response = response.map_err(ClientError::because(format!(
+            "{} did not respond",
+            self.base()
+        )))?;
         let status = response.status();
         if !status.is_success() {
             let response = self.http.read(response).await.ok();
@@ -373,7 +414,7 @@ mod tests {
     #[tokio::test]
     async fn a_list_that_is_too_large_gets_an_error_with_the_remedy() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let client = Client::new(format!("http://{}", listener.local_addr().unwrap()));
+        let client = Client::new(vec![format!("http://{}", listener.local_addr().unwrap())]);
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);

@@ -1,5 +1,6 @@
 //! The commands that send requests to a running conductor.
 
+use super::api::ApiArgs;
 use super::args::{AdminArgs, FormatArgs, ReportArgs, load, names};
 use super::baseline::BaselineArgs;
 use super::console::ConsoleArgs;
@@ -133,8 +134,8 @@ pub enum FleetCommand {
         )]
         record: Option<PathBuf>,
     },
-    /// Write diagnostic data to a new file. The file contains names, addresses and console output,
-    /// but none of baton's passwords.
+    /// Write diagnostic data to a new file. The file contains logs, names, addresses and console
+    /// output, but none of baton's passwords.
     SupportBundle {
         /// The conductor to connect to.
         #[command(flatten)]
@@ -144,7 +145,20 @@ pub enum FleetCommand {
         form: FormatArgs,
         /// The file to create.
         file: PathBuf,
+        /// Include the records, histories and agent logs of these nodes. Default: a few nodes for
+        /// each problem in `baton status`.
+        #[arg(add = ArgValueCompleter::new(names))]
+        nodes: Vec<String>,
     },
+    /// Send any request to the Bare Metal API or the admin API. The command asks for no
+    /// confirmation, and prints the response. Exits with 1 if the request is refused.
+    #[command(after_help = "Examples:
+  # Show the ports of a node.
+  baton api /v1/nodes/r1-07/ports
+
+  # Inspect a node.
+  baton api -X PUT /v1/nodes/r1-07/states/provision -f target=inspect")]
+    Api(ApiArgs),
     /// List the locks of nodes, or break a lock and make its operation fail.
     #[command(subcommand)]
     Lock(LockCommand),
@@ -262,9 +276,9 @@ pub enum FleetCommand {
         #[command(flatten)]
         form: FormatArgs,
     },
-    /// Show, pause, resume and cancel rollouts. A rollout applies a baseline or a detached
+    /// Show and cancel rollouts and running commands. A rollout applies a baseline or a detached
     /// deployment to many machines. The cluster continues a rollout without a client.
-    #[command(args_conflicts_with_subcommands = true)]
+    #[command(args_conflicts_with_subcommands = true, alias = "operations")]
     Rollout {
         /// The conductor and the output format.
         #[command(flatten)]
@@ -428,12 +442,14 @@ impl FleetCommand {
                 Self::Status { report, check } => {
                     let operator = report.admin.operator()?;
                     let (text, is_well) = operator.fleet(report.form.is_json()).await?;
+                    print(&text);
+                    operator.learn_conductors().await;
                     if check && !is_well {
-                        print(&text);
                         return Err(ClientError::new("something needs attention"));
                     }
-                    text
+                    return Ok(());
                 }
+                Self::Api(args) => return args.run(print).await,
                 Self::Lifecycle(command) => return command.run(print, warn).await,
                 Self::Node {
                     admin,
@@ -507,10 +523,13 @@ impl FleetCommand {
                     return doctor::examine_nodes(&operator, known, &nodes, form.output(print))
                         .await;
                 }
-                Self::SupportBundle { admin, form, file } => {
-                    let config = load(admin.config.as_deref())?;
-                    let operator = admin.conductor()?;
-                    let text = support::write(&operator, &config, check_start, &file).await?;
+                Self::SupportBundle {
+                    admin,
+                    form,
+                    file,
+                    nodes,
+                } => {
+                    let text = support::write(&admin, nodes, check_start, &file).await?;
                     form.either(&json!({"file": file.to_string_lossy()}), text)
                 }
                 Self::Lock(LockCommand::List(ReportArgs { admin, form })) => {

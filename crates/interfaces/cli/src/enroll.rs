@@ -147,7 +147,7 @@ fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
             one.bmc,
             one.protocol,
             one.rack,
-            one.action
+            format!("{} {}", display_text(&one.action), one.changes.join(", ")).trim_end()
         ]
     }));
     let mut text = columns(&rows);

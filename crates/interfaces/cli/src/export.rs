@@ -5,6 +5,7 @@ use super::nodes::{self, Node};
 use super::status::{columns, display_text};
 use super::{AdminClient, ClientError, with_query};
 use baton_admin_types as wire;
+use baton_terminal::output;
 use clap::ValueEnum;
 use clap_complete::engine::ArgValueCompleter;
 use serde_json::{Map, Value, json};
@@ -55,9 +56,11 @@ enum Format {
     Table,
     /// A JSON list with one object for each node.
     Json,
-    /// CSV for a spreadsheet, without credentials. `baton enroll` can read the output if you omit
-    /// `--columns`.
+    /// CSV for a spreadsheet, without credentials. `baton enroll` can read the output.
     Csv,
+    /// JSON with all settings and ports but no passwords, from which `baton enroll` creates the
+    /// same nodes on another site.
+    Inventory,
     /// An Ansible inventory in YAML, with a group for each rack and each provision state.
     Ansible,
 }
@@ -242,6 +245,30 @@ impl AdminClient {
         }
     }
 
+    /// Formats the whole records of nodes as an inventory file.
+    async fn full_inventory(&self, rows: &[Row]) -> Result<String, ClientError> {
+        let mut nodes = Vec::new();
+        for (_, details) in rows {
+            let uuid = details.uuid.as_deref().unwrap_or_default();
+            let node = self.get(&format!("/v1/nodes/{uuid}")).await?;
+            let ports = self
+                .list_all("ports", &format!("detail=true&node={uuid}"))
+                .await?;
+            if ports.iter().any(|port| !port["portgroup_uuid"].is_null()) {
+                output::warn(&format!(
+                    "{}: the export lacks its port groups",
+                    details.name
+                ));
+            }
+            nodes.push(baton_inventory::write_entry(
+                &node,
+                &ports,
+                details.rack.as_deref(),
+            ));
+        }
+        Ok(format!("{:#}", json!({"nodes": nodes})))
+    }
+
     /// Formats nodes with their details. Without `chosen` columns, a format has its own.
     async fn export(
         &self,
@@ -272,6 +299,8 @@ impl AdminClient {
         let keys: Vec<String> = chosen.iter().map(|column| column.key()).collect();
         let values = |row| chosen.iter().map(move |column| column.of(row));
         let text = match format {
+            Format::Inventory if chosen.is_empty() => self.full_inventory(&rows).await?,
+            Format::Inventory => return Err(ClientError::new("this format takes no --columns")),
             Format::Csv if chosen.is_empty() => inventory_file(&rows),
             Format::Csv => {
                 let cells = rows

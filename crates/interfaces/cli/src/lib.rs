@@ -6,6 +6,7 @@
     expect(clippy::disallowed_methods, reason = "is no part of a conductor")
 )]
 
+mod api;
 mod args;
 mod baseline;
 mod batch;
@@ -18,6 +19,7 @@ mod corrections;
 mod deploy;
 mod doctor;
 mod dry_run;
+mod endpoints;
 mod enroll;
 mod export;
 pub mod fence;
@@ -71,7 +73,7 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Read as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio::try_join;
@@ -93,7 +95,7 @@ const BMC_LIMIT: Duration = Duration::from_secs(150);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A client of the admin endpoint of one conductor or, for an import, of Ironic's API.
+/// A client of the admin API of a site or, for an import, of Ironic's API.
 struct AdminClient {
     client: Client,
     /// The error message for a server that does not respond.
@@ -104,8 +106,8 @@ struct AdminClient {
     lock_wait: Duration,
     /// `[admin] require_yes`
     requires_yes: bool,
-    /// It comes from `baton login`, so this host lacks the files and networks of a conductor.
-    is_remote: bool,
+    /// The file of `baton login`. With it, this host lacks the files and networks of a conductor.
+    login: Option<PathBuf>,
 }
 
 /// Reads the token that a conductor has generated. Root may be reading, and baton's user owns the
@@ -121,20 +123,11 @@ fn read_token(path: &Path) -> Option<Secret<String>> {
 }
 
 impl AdminClient {
-    /// Creates a client for the admin endpoint at `other` or, if `other` is `None`, for the
+    /// Creates a client for the admin endpoints in `other` or, if `other` is `None`, for the
     /// conductor of this configuration.
     fn new(config: &Config, other: Option<&str>) -> Result<Self, ClientError> {
         let admin = &config.admin;
-        let address = match other {
-            // Also accept a URL, because `baton dev` prints the address as one.
-            Some(address) => {
-                let address = address.trim_end_matches('/');
-                let bare = address.strip_prefix("http://");
-                let bare = bare.or_else(|| address.strip_prefix("https://"));
-                bare.unwrap_or(address).to_owned()
-            }
-            None => reachable(admin.listen).to_string(),
-        };
+        let address = other.map_or_else(|| reachable(admin.listen).to_string(), str::to_owned);
         let own = admin.cert_file.as_deref();
         let signers: Vec<&Path> = match admin.ca_file.as_deref() {
             Some(file) => vec![file],
@@ -145,6 +138,11 @@ impl AdminClient {
                 .chain(config.cluster.ca_file.as_deref().filter(|_| own.is_some()))
                 .collect(),
         };
+        let scheme = if other.is_none() { "http://" } else { "" };
+        let urls = endpoints::admin_urls(&format!("{scheme}{address}"), !signers.is_empty());
+        let urls = urls.ok_or_else(|| {
+            ClientError::new("write --admin as HOST:PORT, with commas between several conductors")
+        })?;
         let mut client = match signers.as_slice() {
             [_, ..] => {
                 // The local admin endpoint is contacted by IP address, but its certificate is
@@ -155,18 +153,18 @@ impl AdminClient {
                         format!("`[DEFAULT] host` = {host} cannot be the name in a certificate");
                     ServerName::try_from(host).map_err(ClientError::because(what))
                 });
-                let base = format!("https://{address}");
                 let mut roots = RootCertStore::empty();
                 for file in signers {
                     roots.roots.extend(trusted_in(file)?.roots);
                 }
-                Client::trusting(base, roots, name.transpose()?)
+                Client::trusting(urls, roots, name.transpose()?)
             }
-            [] if other.is_some_and(|url| url.starts_with("https://")) => {
-                Client::new(format!("https://{address}"))
-            }
-            [] => Client::new(format!("http://{address}")),
+            [] => Client::new(urls),
         };
+        if other.is_none() {
+            // The token does not leave this host.
+            client.endpoints.clear_text_noted.call_once(|| ());
+        }
         let token = match other {
             // Use only a configured token. The token that the local conductor has generated must
             // never be sent to another conductor.
@@ -187,7 +185,7 @@ impl AdminClient {
             login_advice: NEEDS_LOGIN,
             lock_wait: Duration::ZERO,
             requires_yes: admin.require_yes,
-            is_remote: false,
+            login: None,
         })
     }
 
@@ -220,14 +218,16 @@ impl AdminClient {
         if (200..300).contains(&status) {
             return Ok(body);
         }
-        let unknown = || format!("{} responded with {status}: {body}", self.client.base);
+        let unknown = || format!("{} responded with {status}: {body}", self.client.base());
         let error = error_text(&body).unwrap_or_else(unknown);
         if compat::is_unknown_path(status, &body) {
             let text = format!("{error} The conductor may run an older version than this program.");
             return Err(ClientError::new(text));
         }
-        let advice = if status == 401 { self.login_advice } else { "" };
-        Err(ClientError::new(format!("{error}{advice}")))
+        Err(ClientError::new(match status {
+            401 => format!("{}.{}", error.trim_end_matches('.'), self.login_advice),
+            _ => error,
+        }))
     }
 
     async fn request(

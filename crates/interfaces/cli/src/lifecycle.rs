@@ -1,5 +1,5 @@
-//! The commands for a machine after its first day: maintenance, release, rescue, edit, retire and
-//! remove. Each previews a bulk action, asks, and follows it.
+//! The commands for a machine after its first day: maintenance, release, rescue, abort, adopt,
+//! edit, retire and remove. Each previews a bulk action, asks, and follows it.
 
 use super::args::{AdminArgs, FormatArgs, names};
 use super::batch::{describe, end_dry_run, refusals};
@@ -112,6 +112,15 @@ pub enum LifecycleCommand {
         #[arg(long, conflicts_with = "password_file")]
         end: bool,
     },
+    /// Make a waiting cleaning, deployment, inspection, rescue or servicing fail. A step that is
+    /// not safe to interrupt ends first.
+    #[command(after_help = "Example:
+  # End a cleaning whose machine does not boot.
+  baton abort r1-07")]
+    Abort(Selection),
+    /// Make nodes `active` whose machines already run a system. The command does not change the
+    /// power state or the disks of the machines.
+    Adopt(Selection),
     /// Change the name, the BMC address or other fields of the selected nodes.
     #[command(after_help = "Examples:
   # Rename a node.
@@ -168,8 +177,8 @@ fn pointer(field: &str) -> String {
     format!("/{}", field.trim_start_matches('/'))
 }
 
-/// Parses `FIELD=TEXT` or `FIELD:=JSON` into an operation of a JSON patch.
-fn assignment(text: &str) -> Result<Value, String> {
+/// Parses `FIELD=TEXT` or `FIELD:=JSON`.
+pub(super) fn field_and_value(text: &str) -> Result<(String, Value), String> {
     let (field, value) = text.split_once('=').ok_or("write FIELD=VALUE")?;
     let (field, value) = match field.strip_suffix(':') {
         Some(field) => (
@@ -180,7 +189,13 @@ fn assignment(text: &str) -> Result<Value, String> {
         ),
         None => (field, Value::from(value)),
     };
-    Ok(json!({"op": "add", "path": pointer(field), "value": value}))
+    Ok((field.to_owned(), value))
+}
+
+/// Parses a field and its value into an operation of a JSON patch.
+fn assignment(text: &str) -> Result<Value, String> {
+    let (field, value) = field_and_value(text)?;
+    Ok(json!({"op": "add", "path": pointer(&field), "value": value}))
 }
 
 /// From how many machines a command asks.
@@ -198,6 +213,7 @@ impl LifecycleCommand {
     ) -> Result<(), ClientError> {
         use Asks::{Always, ForSeveral};
         let mut body = wire::BulkRequest::new(String::new());
+        let edited;
         let (machines, action, what, asks) = match self {
             Self::Maintenance {
                 state,
@@ -262,8 +278,11 @@ impl LifecycleCommand {
                     Ok::<_, ClientError>(wire::MovedBmc { address, password })
                 };
                 let bmc = bmc.map(moved).transpose()?;
+                let fields = set.iter().filter_map(|one| one["path"].as_str()?.get(1..));
+                let fields = fields.chain(bmc.as_ref().map(|_| "the BMC address"));
+                edited = format!("edit {}", Vec::from_iter(fields).join(", "));
                 body.edit = Some(wire::EditRequest { patch: set, bmc });
-                (machines, "edit", "edit", ForSeveral)
+                (machines, "edit", &*edited, ForSeveral)
             }
             Self::Retire {
                 machines,
@@ -276,6 +295,8 @@ impl LifecycleCommand {
                 body.reason = reason;
                 (machines, "retire", "retire", ForSeveral)
             }
+            Self::Abort(machines) => (machines, "abort", "abort", ForSeveral),
+            Self::Adopt(machines) => (machines, "adopt", "adopt", ForSeveral),
             Self::Remove(machines) => (machines, "remove", "delete the nodes", Always),
         };
         machines.run(action, (what, asks), body, print, warn).await

@@ -2,20 +2,24 @@
 
 use super::client::Client;
 use super::cloud::Cloud;
+use super::endpoints::is_local;
 use super::screen::{ask_hidden, password_in};
 use super::{AdminClient, ClientError, parse, trusted_in};
-use baton_admin_types::{TOKEN_PREFIX, WhoAmI};
+use baton_admin_types::{Endpoints, TOKEN_PREFIX, WhoAmI};
 use baton_config::{text_file, user};
 use hyper::{Method, Uri};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
-use std::net::IpAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const WHOAMI: &str = "/admin/v1/whoami";
+
+/// A conductor has the URLs of the members in memory, and the user's command is already done.
+const LEARN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// `baton login`
 #[derive(Debug, clap::Args)]
@@ -44,8 +48,10 @@ pub struct LoginArgs {
 /// The content of the login file.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Login {
+struct Login {
     endpoint: String,
+    /// The URLs of each conductor, as the site has last reported them.
+    conductors: BTreeMap<String, Vec<String>>,
     username: Option<String>,
     password: String,
     cacert: Option<PathBuf>,
@@ -62,9 +68,7 @@ fn base_url(text: &str) -> Result<String, ClientError> {
     let url: Uri = format!("{scheme}{text}").parse().map_err(|_| invalid())?;
     let authority = url.authority().filter(|all| !all.as_str().contains('@'));
     let (scheme, authority) = url.scheme_str().zip(authority).ok_or_else(invalid)?;
-    let host = authority.host().trim_matches(['[', ']']);
-    let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    if scheme != "https" && !(scheme == "http" && is_local) {
+    if scheme != "https" && !(scheme == "http" && is_local(text)) {
         return Err(ClientError::new(
             "a login needs https://, because others could read the password",
         ));
@@ -97,16 +101,12 @@ fn login_file() -> Result<PathBuf, ClientError> {
 }
 
 impl Login {
-    pub(super) fn stored() -> Result<Option<Self>, ClientError> {
-        let file = user::login_file().filter(|file| file.is_named || file.path.exists());
-        let Some(file) = file.map(|file| file.path) else {
-            return Ok(None);
-        };
+    fn read(file: &Path) -> Result<Self, ClientError> {
         let damaged = format!(
             "{} is damaged; run `baton login` or `baton logout`",
             file.display()
         );
-        serde_json::from_str(&read(&file)?).map_err(|_| ClientError::new(damaged))
+        serde_json::from_str(&read(file)?).map_err(|_| ClientError::new(damaged))
     }
 
     fn of_cloud(cloud: &Cloud) -> Result<Self, ClientError> {
@@ -120,14 +120,28 @@ impl Login {
             username: cloud.get("username"),
             password: cloud.get("password").unwrap_or_default(),
             cacert: cloud.ca_file(),
+            conductors: BTreeMap::new(),
         })
     }
 
-    pub(super) fn client(&self) -> Result<AdminClient, ClientError> {
-        let base = base_url(&self.endpoint)?;
+    /// Returns the URL of the login, and then those of the conductors that are as safe to use. A
+    /// loopback address of another host would lead to whatever runs here.
+    fn urls(&self) -> Result<Vec<String>, ClientError> {
+        let first = base_url(&self.endpoint)?;
+        let kind = |url: &str| (url.starts_with("https:"), is_local(url));
+        let others = self
+            .conductors
+            .values()
+            .flatten()
+            .filter_map(|url| base_url(url).ok());
+        let others = others.filter(|url| *url != first && kind(url) == kind(&first));
+        Ok([first.clone()].into_iter().chain(others).collect())
+    }
+
+    fn client(&self, file: &Path) -> Result<AdminClient, ClientError> {
         let mut client = match &self.cacert {
-            Some(file) => Client::trusting(base, trusted_in(file)?, None),
-            None => Client::new(base),
+            Some(file) => Client::trusting(self.urls()?, trusted_in(file)?, None),
+            None => Client::new(self.urls()?),
         };
         match (&self.username, self.password.trim()) {
             (Some(user), _) => client.authenticate_as(user, &self.password),
@@ -146,13 +160,13 @@ impl Login {
         Ok(AdminClient {
             unreachable_message: format!(
                 "could not connect to {}; `baton login` takes another conductor, and the site's CA with --ca-file",
-                client.base
+                client.base()
             ),
             client,
             login_advice: " Run `baton login` with valid credentials.",
             lock_wait: Duration::ZERO,
             requires_yes: false,
-            is_remote: true,
+            login: Some(file.to_owned()),
         })
     }
 
@@ -199,7 +213,7 @@ impl LoginArgs {
             let missing = || ClientError::new("without a terminal, give --password-file");
             login.password = ask_hidden(question).ok_or_else(missing)?;
         }
-        let client = login.client()?;
+        let client = login.client(&file)?;
         let (status, body) = client.send(Method::GET, WHOAMI, None).await?;
         if status == 404 {
             return Err(ClientError::new(format!(
@@ -232,16 +246,54 @@ pub(super) fn logout() -> Result<String, ClientError> {
 }
 
 impl AdminClient {
+    /// Creates the client for a file of `baton login`.
+    pub(super) fn logged_in(file: &Path) -> Result<Self, ClientError> {
+        Login::read(file)?.client(file)
+    }
+
+    /// Updates the conductors in the login file, if that is possible.
+    pub(super) async fn learn_conductors(&self) -> Option<()> {
+        let file = self.login.as_deref()?;
+        // The new file would belong to the caller.
+        let uid = rustix::process::geteuid().as_raw();
+        file.symlink_metadata()
+            .ok()
+            .filter(|found| found.is_file() && found.uid() == uid)?;
+        let response = tokio::time::timeout(LEARN_TIMEOUT, self.fetch("/admin/v1/endpoints"));
+        let Endpoints { mut conductors } = response.await.ok()?.ok()?;
+        let login = Login::read(file).ok()?;
+        for (host, urls) in conductors.iter_mut().filter(|(_, urls)| urls.is_empty()) {
+            *urls = login.conductors.get(host).cloned().unwrap_or_default();
+        }
+        // The user may have logged in to another site while this command ran.
+        let is_same_site = login
+            .urls()
+            .ok()?
+            .iter()
+            .any(|url| url == self.client.base());
+        (is_same_site && conductors != login.conductors)
+            .then(|| {
+                Login {
+                    conductors,
+                    ..login
+                }
+                .store(file)
+            })?
+            .ok()
+    }
+
     pub(super) async fn whoami(&self, json: bool) -> Result<String, ClientError> {
         let render = |WhoAmI { user, role, .. }: &WhoAmI| {
             let user = user.as_deref().unwrap_or("not logged in");
             format!(
                 "you are {user} at {}, with the role {}",
-                self.client.base,
+                self.client.base(),
                 role.as_str()
             )
         };
-        self.report(WHOAMI, json, render).await
+        let text = self.report(WHOAMI, json, render).await?;
+        self.learn_conductors().await;
+        Ok(text)
     }
 }
 

@@ -93,6 +93,31 @@ fn operation(lock: &wire::Lock) -> String {
     }
 }
 
+/// Returns the fields of a record that `baton edit --set` can change, in the form of that option.
+fn settings(record: &serde_json::Value) -> Vec<String> {
+    use serde_json::Value::{Array, Null, Object, String as Text};
+    let assignment = |field: &str, value: &serde_json::Value| match value {
+        Null => None,
+        Array(items) if items.is_empty() => None,
+        Text(text) => (!text.is_empty()).then(|| format!("{field}={text}")),
+        other => Some(format!("{field}:={other}")),
+    };
+    let (mut lines, mut interfaces) = (Vec::new(), Vec::new());
+    for (field, value) in record.as_object().into_iter().flatten() {
+        match value {
+            _ if field.ends_with("_interface") => interfaces.extend(assignment(field, value)),
+            _ if !baton_inventory::is_setting(field) && !field.starts_with("protected") => {}
+            Object(map) => lines.extend(
+                map.iter()
+                    .filter_map(|(key, value)| assignment(&format!("{field}/{key}"), value)),
+            ),
+            _ => lines.extend(assignment(field, value)),
+        }
+    }
+    lines.extend(interfaces.chunks(3).map(|some| some.join(" ")));
+    lines
+}
+
 /// Formats the state, running operation and recent events of a node. `record` is the node in the
 /// Bare Metal API, or null.
 pub(super) fn node(
@@ -214,6 +239,9 @@ pub(super) fn node(
         for (row, text) in texts.iter().enumerate() {
             line(if row == 0 { name } else { "" }, text.clone());
         }
+    }
+    for (row, text) in settings(record).into_iter().enumerate() {
+        line(if row == 0 { "settings" } else { "" }, text);
     }
     for event in &live.timeline {
         let [at, what] = cells![event.at, event.what];

@@ -1,18 +1,22 @@
 //! `baton rollout`: shows, follows, pauses, resumes and cancels rollouts. A rollout runs a baseline
-//! or a deployment on many machines, in the cluster.
+//! or a deployment on many machines, in the cluster. The command also lists and cancels the
+//! operations that conductors run for other commands.
 
 use super::args::{AdminArgs, FormatArgs, Output, ReportArgs};
 use super::batch::Outcome;
+use super::compat::is_unknown_path;
 use super::status::{cells, columns, display_text};
-use super::{AdminClient, ClientError, with_query};
+use super::{AdminClient, ClientError, parse, with_query};
 use baton_admin_types as wire;
 use baton_admin_types::RolloutStatus::{Cancelled, Paused, Running, Stopped};
 use clap::{Args, Subcommand};
+use hyper::Method;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 const PATH: &str = "/admin/v1/rollouts";
+const OPERATIONS: &str = "/admin/v1/operations";
 
 /// How long `follow_rollout` waits for news. The cluster limits the time of each machine, so this
 /// matters only for a rollout that has been paused and forgotten.
@@ -21,7 +25,7 @@ const NEWS_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
 /// `baton rollout`
 #[derive(Debug, Subcommand)]
 pub enum RolloutCommand {
-    /// List the rollouts, the newest first. This is the default.
+    /// List the rollouts, the newest first, and the running commands. This is the default.
     List(ReportArgs),
     /// Show a rollout, and list the machines that are in progress or have failed.
     Show {
@@ -43,9 +47,15 @@ pub enum RolloutCommand {
     /// Continue a rollout that is paused, or that has stopped after failures. The rollout does not
     /// retry failed machines.
     Resume(RolloutArgs),
-    /// Cancel a rollout permanently. The rollout finishes the machines in progress, and leaves the
-    /// other machines unchanged.
-    Cancel(RolloutArgs),
+    /// Cancel a rollout or a running command permanently. baton finishes the work that has begun,
+    /// and leaves the other machines unchanged.
+    Cancel {
+        /// The conductor and the output format.
+        #[command(flatten)]
+        report: ReportArgs,
+        /// Number of the rollout, or ID of the running command, such as `op-5f3a09c1`.
+        id: String,
+    },
 }
 
 /// Arguments that name a rollout.
@@ -95,6 +105,34 @@ fn overview(report: &wire::Rollouts) -> String {
     }
 }
 
+fn commands(operations: &[wire::ClientOperation]) -> String {
+    let mut rows = vec![cells![
+        "ID",
+        "COMMAND",
+        "USER",
+        "CONDUCTOR",
+        "TOTAL",
+        "WAITING",
+        "RUNNING",
+        "DONE",
+        "FAILED"
+    ]];
+    for one in operations {
+        rows.push(cells![
+            one.id,
+            one.kind,
+            one.user,
+            one.conductor,
+            one.total,
+            one.waiting,
+            one.running,
+            one.done,
+            one.failed
+        ]);
+    }
+    columns(&rows)
+}
+
 fn detail(wire::RolloutDetail { rollout, machines }: &wire::RolloutDetail) -> String {
     let mut head = table(std::slice::from_ref(rollout));
     if let Some(image) = &rollout.image {
@@ -131,10 +169,18 @@ impl RolloutCommand {
         };
         let text = match self {
             Self::List(ReportArgs { admin, form }) => {
-                admin
-                    .operator()?
-                    .report(PATH, form.is_json(), overview)
-                    .await?
+                let operator = admin.operator()?;
+                let mut report = operator.get(PATH).await?;
+                let mut text = overview(&parse(&report)?);
+                let (status, body) = operator.send(Method::GET, OPERATIONS, None).await?;
+                if !is_unknown_path(status, &body) {
+                    let wire::Operations { operations } = parse(&operator.checked(status, body)?)?;
+                    if !operations.is_empty() {
+                        text = format!("{}\n\n{}", text.trim_end(), commands(&operations));
+                    }
+                    report["operations"] = json!(operations);
+                }
+                form.either(&report, text)
             }
             Self::Show { report, id, all } => {
                 let path = path_of(id, all.then_some(wire::ListedMachines::All));
@@ -150,7 +196,20 @@ impl RolloutCommand {
             }
             Self::Pause(args) => order(args, "pause").await?,
             Self::Resume(args) => order(args, "resume").await?,
-            Self::Cancel(args) => order(args, "cancel").await?,
+            Self::Cancel {
+                report: ReportArgs { admin, form },
+                id,
+            } => match id.parse() {
+                Ok(id) => order(RolloutArgs { admin, form, id }, "cancel").await?,
+                Err(_) => {
+                    let path = format!("{OPERATIONS}/{id}/cancel");
+                    let cancelled = admin.operator()?.post(&path, json!({})).await?;
+                    let text = format!(
+                        "cancelled {id}; `baton abort NAME` ends the work that has begun on a machine"
+                    );
+                    form.either(&cancelled, text)
+                }
+            },
         };
         print(&text);
         Ok(())

@@ -1,21 +1,22 @@
 //! `baton user`: the people and programs that can log in at all conductors.
 
-use super::ClientError;
 use super::args::ReportArgs;
 use super::screen::ask;
 use super::status::{cells, columns};
+use super::{ClientError, parse};
 use baton_admin_types::{self as wire, Role};
 use clap::Subcommand;
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use std::time::Duration;
 
 const USERS: &str = "/admin/v1/users";
 
 /// `baton user`
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
-    /// List the users that `baton user add` has created. Users of Keystone and of `htpasswd` files
-    /// are not listed. This is the default.
+    /// List the users of `baton user add` and of the `htpasswd` file. Users of Keystone are not
+    /// listed. This is the default.
     List(ReportArgs),
     /// Add a user for a person or a program, and print the user's token. The token is also the
     /// user's password.
@@ -32,8 +33,12 @@ pub enum UserCommand {
         /// Replace the token and the role of an existing user. The old token stops working.
         #[arg(long)]
         replace: bool,
+        /// The token stops working after this time, such as `12h` or `30d`. Default: never.
+        #[arg(long, value_name = "TIME", value_parser = baton_model::duration::parse)]
+        expires: Option<Duration>,
     },
-    /// Delete a user. The user's token stops working.
+    /// Delete a user. The user's token or password stops working, the user's running commands
+    /// begin no further machine, and the user's rollouts pause.
     #[command(alias = "remove", alias = "delete")]
     Revoke {
         /// The conductor and the output format.
@@ -47,13 +52,13 @@ pub enum UserCommand {
     },
 }
 
-fn table(wire::Users { users }: &wire::Users) -> String {
-    let mut rows = vec![cells!["NAME", "ROLE", "ISSUED"]];
-    rows.extend(
-        users
-            .iter()
-            .map(|user| cells![user.name, user.role.as_str(), user.issued_at]),
-    );
+fn table(wire::Users { users, file_users }: &wire::Users) -> String {
+    let row = |user: &wire::User, issued: &str| {
+        cells![user.name, user.role.as_str(), issued, user.expires_at]
+    };
+    let mut rows = vec![cells!["NAME", "ROLE", "ISSUED", "EXPIRES"]];
+    rows.extend(users.iter().map(|user| row(user, &user.issued_at)));
+    rows.extend(file_users.iter().map(|user| row(user, "(htpasswd)")));
     columns(&rows)
 }
 
@@ -68,11 +73,13 @@ impl UserCommand {
                 name,
                 role,
                 replace,
+                expires,
             } => {
                 let request = wire::UserRequest {
                     name,
                     role: Role::named(&role),
                     replace,
+                    expires_in_s: expires.map(|time| time.as_secs().try_into().unwrap_or(u32::MAX)),
                 };
                 let added: wire::UserAdded = report.admin.operator()?.call(USERS, &request).await?;
                 Ok(report.form.either(&added, added.token.clone()))
@@ -89,7 +96,12 @@ impl UserCommand {
                     .operator()?
                     .request(Method::DELETE, &path, None)
                     .await?;
-                Ok(report.form.either(&revoked, format!("revoked {name}")))
+                let mut text = format!("revoked {name}");
+                for id in parse::<wire::User>(&revoked)?.paused_rollouts {
+                    text +=
+                        &format!("\npaused rollout {id}; `baton rollout resume {id}` continues it");
+                }
+                Ok(report.form.either(&revoked, text))
             }
         }
     }

@@ -170,7 +170,7 @@ pub(super) fn open(path: &Path, key: Option<&Path>, layout: &Layout) -> anyhow::
     ramdisk::for_each_piece(reader()?, &path.display().to_string(), |_| Ok(()))?;
     let backup = Invitation::read(path, Box::new(reader()?))?;
     ensure!(
-        backup.is_of_this_site(layout)?,
+        !layout.ca().exists() || credentials::has_ever_trusted(&backup.header.ca, layout)?,
         "{} is a backup of another site: this host has another certificate authority. {}",
         path.display(),
         layout.how_to_start_over()
@@ -215,6 +215,14 @@ pub(super) fn site(
             .retain(|edit| !OF_ONE_CONDUCTOR.contains(&edit.name()));
         warn_of_former_host(&site);
         site.bmc_address = earlier.and_then(|earlier| earlier.bmc_address);
+    }
+    if !layout.users().exists() {
+        let lines = backup.header.users.iter().flat_map(|text| text.lines());
+        let names = Vec::from_iter(lines.filter_map(|line| Some(line.split_once(':')?.0)));
+        output::warn(&format!(
+            "the backup brings back its certificate authority, and the passwords of these users: {}",
+            names.join(", ")
+        ));
     }
     (site.conductors, site.position) = (vec![own], 0);
     site.backups = earlier.and_then(|earlier| earlier.backups).or(site.backups);

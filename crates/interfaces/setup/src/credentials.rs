@@ -20,14 +20,14 @@ const PASSWORD_CHARS: usize = 24;
 const BCRYPT_COST: u32 = 8;
 
 /// A certificate and its private key, in PEM format.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Issued {
     pub(super) certificate: String,
     pub(super) key: String,
 }
 
 /// The directory of the certificate authority. Only the caller can read it, not the conductor.
-fn authority(layout: &Layout) -> PathBuf {
+pub(super) fn authority(layout: &Layout) -> PathBuf {
     layout.etc.join("authority")
 }
 
@@ -44,6 +44,26 @@ fn make(dir: &Path, conductor: Option<&Conductor>, now: WallMs) -> anyhow::Resul
     Ok(())
 }
 
+/// Creates an authority in `dir`, unless that directory exists.
+pub(super) fn provide_authority(dir: &Path, now: WallMs) -> anyhow::Result<()> {
+    if !dir.exists() {
+        let draft = dir.with_added_extension("part");
+        drop(fs::remove_dir_all(&draft));
+        make(&draft, None, now)?;
+        fs::rename(&draft, dir).with_context(|| format!("could not create {}", dir.display()))?;
+        report("wrote", dir);
+    }
+    Ok(())
+}
+
+/// Whether this host trusts all these authorities, or has done so before `--rotate-ca`.
+pub(super) fn has_ever_trusted(certificates: &str, layout: &Layout) -> anyhow::Result<bool> {
+    let former = files::read_optional(&layout.former_cas())?.unwrap_or_default();
+    let known = files::read(&layout.ca())? + &former;
+    let mut each = certificates.split_inclusive("-----END CERTIFICATE-----");
+    Ok(each.all(|one| known.contains(one.trim())))
+}
+
 /// Checks that this host can issue certificates.
 pub(super) fn check_authority(layout: &Layout) -> anyhow::Result<()> {
     let key = authority(layout).join("ca.key");
@@ -58,25 +78,31 @@ pub(super) fn check_authority(layout: &Layout) -> anyhow::Result<()> {
 
 /// Returns the certificate authority, if this host has its key.
 pub(super) fn export_authority(layout: &Layout) -> anyhow::Result<Option<Issued>> {
-    let read = |name| files::read_optional(&authority(layout).join(name));
+    read_authority(&authority(layout))
+}
+
+pub(super) fn read_authority(dir: &Path) -> anyhow::Result<Option<Issued>> {
+    let read = |name| files::read_optional(&dir.join(name));
     let both = read("ca.pem")?.zip(read("ca.key")?);
     Ok(both.map(|(certificate, key)| Issued { certificate, key }))
 }
 
-/// Stores the certificate authority, unless this host has one.
+/// Stores the certificate authority, unless this host has one, or no longer trusts this one.
 pub(super) fn import_authority(ca: &Issued, layout: &Layout) -> anyhow::Result<()> {
-    let dir = authority(layout);
-    if check_authority(layout).is_err() {
-        layout::create_directory(&dir, 0o700, None, None)?;
-        files::write(
-            &dir.join("ca.pem"),
-            &ca.certificate,
-            Readers::Nobody,
-            layout,
-        )?;
-        files::write(&dir.join("ca.key"), &ca.key, Readers::Nobody, layout)?;
-        report("wrote", &dir);
+    let former = files::read_optional(&layout.former_cas())?.unwrap_or_default();
+    if check_authority(layout).is_ok() || former.contains(&ca.certificate) {
+        return Ok(());
     }
+    store_authority(ca, layout)
+}
+
+pub(super) fn store_authority(ca: &Issued, layout: &Layout) -> anyhow::Result<()> {
+    let dir = authority(layout);
+    layout::create_directory(&dir, 0o700, None, None)?;
+    for (name, text) in [("ca.pem", &ca.certificate), ("ca.key", &ca.key)] {
+        files::write(&dir.join(name), text, Readers::Nobody, layout)?;
+    }
+    report("wrote", &dir);
     Ok(())
 }
 
@@ -106,25 +132,30 @@ pub(super) fn provide_backup_key(layout: &Layout) -> anyhow::Result<()> {
 }
 
 /// Gives this conductor a new certificate and key.
-fn renew(site: &Site, files: &mut Files<'_>, layout: &Layout, now: WallMs) -> anyhow::Result<()> {
-    let issued = issue(site.own(), layout, now)?;
+pub(super) fn install(
+    issued: &Issued,
+    files: &mut Files<'_>,
+    layout: &Layout,
+) -> anyhow::Result<()> {
     // After an interruption, the old certificate must not stay beside the new key.
     files::remove(&layout.certificate())?;
-    files::remove(&layout.key())?;
-    files.update(&layout.key(), &issued.key, Readers::Conductor)?;
-    files.update(&layout.certificate(), &issued.certificate, Readers::All)?;
-    Ok(())
+    files.replace(&layout.key(), &issued.key, Readers::Conductor)?;
+    files.replace(&layout.certificate(), &issued.certificate, Readers::All)
 }
 
 /// Issues a new certificate. No copy of its key stays with the authority.
 pub(super) fn issue(conductor: &Conductor, layout: &Layout, now: WallMs) -> anyhow::Result<Issued> {
     check_authority(layout)?;
-    let dir = authority(layout);
+    issue_by(&authority(layout), conductor, now)
+}
+
+/// Like [`issue`], with the authority in `dir`.
+pub(super) fn issue_by(dir: &Path, conductor: &Conductor, now: WallMs) -> anyhow::Result<Issued> {
     let [certificate, key] =
         ["pem", "key"].map(|kind| dir.join(format!("{}.{kind}", conductor.name)));
     let clear = || files::remove(&certificate).and_then(|()| files::remove(&key));
     clear()?;
-    make(&dir, Some(conductor), now)?;
+    make(dir, Some(conductor), now)?;
     let issued = Issued {
         certificate: files::read(&certificate)?,
         key: files::read(&key)?,
@@ -144,13 +175,8 @@ pub(super) fn provide(
 ) -> anyhow::Result<()> {
     let dir = authority(layout);
     if !layout.ca().exists() {
-        if !dir.exists() && site.conductors.len() == 1 {
-            let draft = dir.with_added_extension("part");
-            drop(fs::remove_dir_all(&draft));
-            make(&draft, None, now)?;
-            fs::rename(&draft, &dir)
-                .with_context(|| format!("could not create {}", dir.display()))?;
-            report("wrote", &dir);
+        if site.conductors.len() == 1 {
+            provide_authority(&dir, now)?;
         }
         check_authority(layout)?;
         files.update(
@@ -175,7 +201,7 @@ pub(super) fn provide(
     if !renews && layout.certificate().exists() && layout.key().exists() {
         report("kept", &layout.certificate());
     } else {
-        renew(site, files, layout, now)?;
+        install(&issue(site.own(), layout, now)?, files, layout)?;
     }
     if layout.users().exists() {
         report("kept", &layout.users());

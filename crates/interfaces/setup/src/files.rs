@@ -107,6 +107,14 @@ pub(super) fn read_optional(path: &Path) -> anyhow::Result<Option<String>> {
     path.exists().then(|| read(path)).transpose()
 }
 
+fn checksum(text: &str) -> String {
+    digits(Sha256::new_with_prefix(text))
+}
+
+fn name_of(path: &Path) -> String {
+    path.file_name().unwrap_or_default().display().to_string()
+}
+
 /// The files whose content follows from the settings, and which operators may edit.
 pub(super) struct Files<'a> {
     layout: &'a Layout,
@@ -127,6 +135,26 @@ impl<'a> Files<'a> {
         Ok(Self { layout, generated })
     }
 
+    /// Whether a file has other content than `baton setup` has given it.
+    pub(super) fn is_edited(&self, path: &Path) -> anyhow::Result<bool> {
+        let found = read_optional(path)?.as_deref().map(checksum);
+        Ok(found.is_some() && found.as_ref() != self.generated.get(&name_of(path)))
+    }
+
+    /// Gives a file this content, even if the operator has edited it.
+    pub(super) fn replace(
+        &mut self,
+        path: &Path,
+        text: &str,
+        readers: Readers,
+    ) -> anyhow::Result<()> {
+        self.generated.insert(name_of(path), checksum(text));
+        self.save()?;
+        write(path, text, readers, self.layout)?;
+        report("wrote", path);
+        Ok(())
+    }
+
     /// Gives a file this content, unless the operator has edited it. Returns whether an existing
     /// file was replaced.
     pub(super) fn update(
@@ -135,11 +163,9 @@ impl<'a> Files<'a> {
         text: &str,
         readers: Readers,
     ) -> anyhow::Result<bool> {
-        let checksum = |text: &str| digits(Sha256::new_with_prefix(text));
-        let name = path.file_name().unwrap_or_default().display().to_string();
         let wanted = Some(checksum(text));
         let found = read_optional(path)?.as_deref().map(checksum);
-        let earlier = self.generated.insert(name, checksum(text));
+        let earlier = self.generated.insert(name_of(path), checksum(text));
         let is_outdated = found != wanted && found == earlier;
         if found.is_none() || is_outdated {
             write(path, text, readers, self.layout)?;
@@ -158,13 +184,17 @@ impl<'a> Files<'a> {
                 ));
             }
         }
+        self.save()?;
+        Ok(found.is_some() && is_outdated)
+    }
+
+    fn save(&self) -> anyhow::Result<()> {
         let list = serde_json::to_string_pretty(&self.generated)?;
         write(
             &Self::list(self.layout),
             &list,
             Readers::Nobody,
             self.layout,
-        )?;
-        Ok(found.is_some() && is_outdated)
+        )
     }
 }

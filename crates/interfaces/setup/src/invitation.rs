@@ -7,8 +7,11 @@ use crate::credentials::{self, Issued};
 use crate::files::{self, Draft, Files, Readers, report};
 use crate::layout::{self, Layout};
 use crate::ramdisk::{self, Incoming};
+use crate::services;
 use crate::site::{Conductor, Site};
 use anyhow::{Context as _, ensure};
+use baton_cluster::{Cluster, Options};
+use baton_config::Config;
 use baton_model::ids::WallMs;
 use baton_terminal::output;
 use serde::{Deserialize, Serialize};
@@ -28,18 +31,21 @@ const CA_PATH: &str = "@CA@";
 #[derive(Serialize, Deserialize)]
 pub(super) struct Header {
     pub(super) site: Site,
-    ca: String,
+    pub(super) ca: String,
     certificate: String,
     key: String,
-    users: Option<String>,
+    pub(super) users: Option<String>,
     clouds: Option<String>,
     /// Size and SHA-256 of each of [`Site::agent_files`].
     agent: Vec<(u64, String)>,
     /// Since 0.4.0, like the following.
     authority: Option<Issued>,
     backup_keys: Option<String>,
-    /// In a backup: further files that options name, by their paths in the configuration's
-    /// directory.
+    /// The position of the cluster's log at the time of the invitation, or 0. Since 0.5.0.
+    #[serde(default)]
+    log_index: u64,
+    /// Further files, by their paths in the configuration's directory. A backup has those that
+    /// options name.
     #[serde(default)]
     pub(super) files: BTreeMap<PathBuf, String>,
 }
@@ -79,9 +85,32 @@ impl Invitation {
     }
 
     /// Whether this host has the same certificate authority, or none.
-    pub(super) fn is_of_this_site(&self, layout: &Layout) -> anyhow::Result<bool> {
+    fn is_of_this_site(&self, layout: &Layout) -> anyhow::Result<bool> {
         let ca = files::read_optional(&layout.ca())?;
         Ok(ca.is_none_or(|ca| ca.contains(&self.header.ca)))
+    }
+
+    /// Asks the other conductors whether the invited one has left since the invitation.
+    pub(super) async fn check_not_ended(&self, layout: &Layout) -> anyhow::Result<()> {
+        let (header, folder) = (&self.header, tempfile::tempdir_in(&layout.etc)?);
+        let Conductor { name, address } = header.site.own();
+        let file = |name: &str, text: &str| {
+            let path = folder.path().join(name);
+            files::write(&path, text, Readers::Nobody, layout).map(|()| Some(path))
+        };
+        let mut config = Config::default();
+        config.default.host = Some(name.clone());
+        config.cluster.ca_file = file("ca", &header.ca)?;
+        config.cluster.cert_file = file("certificate", &header.certificate)?;
+        config.cluster.key_file = file("key", &header.key)?;
+        let options = Options::from_config(&config)?;
+        ensure!(
+            Cluster::last_departure(&options, &header.site.others()).await
+                <= Some(header.log_index),
+            "{name} has left the cluster, which has ended {}. For a new one, run `baton setup --invite {name}={address}` on a running conductor",
+            self.name
+        );
+        Ok(())
     }
 
     pub(super) const fn has_authority(&self) -> bool {
@@ -226,7 +255,11 @@ fn write(
         .retain(|edit| !OF_ONE_CONDUCTOR.contains(&edit.name()));
     let issued = credentials::issue(site.own(), layout, now)?;
     let mut draft = Draft::new(path, Readers::Nobody, layout)?;
-    Header::new(site, issued, inviter, layout)?.write(layout, |piece| draft.append(piece))?;
+    let mut header = Header::new(site, issued, inviter, layout)?;
+    header.log_index = services::status(layout).unwrap_or_default()["applied"]
+        .as_u64()
+        .unwrap_or(0);
+    header.write(layout, |piece| draft.append(piece))?;
     draft.commit()
 }
 
@@ -247,6 +280,7 @@ impl Header {
             anyhow::Ok((path.metadata()?.len(), sha256))
         };
         let agent = site.agent_files(layout);
+        let former = files::read_optional(&layout.former_cas())?;
         Ok(Self {
             site,
             ca: files::read(&layout.ca())?,
@@ -257,7 +291,8 @@ impl Header {
             agent: agent.iter().map(describe).collect::<Result<_, _>>()?,
             authority: credentials::export_authority(layout)?,
             backup_keys: files::read_optional(&layout.backup_key())?,
-            files: BTreeMap::new(),
+            log_index: 0,
+            files: BTreeMap::from_iter(former.map(|text| (layout::FORMER_CAS.into(), text))),
         })
     }
 

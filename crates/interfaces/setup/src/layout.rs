@@ -14,6 +14,8 @@ pub(super) const USER: &str = "baton";
 /// The directory of the configuration, without `--dir`.
 pub(super) const ETC: &str = "/etc/baton";
 
+pub(super) const FORMER_CAS: &str = "former-cas.pem";
+
 /// The ids of [`USER`].
 #[derive(Clone, Copy)]
 pub(super) struct Account {
@@ -80,7 +82,12 @@ impl Layout {
         ] {
             create_directory(path, mode, uid, gid)?;
         }
-        let lock = File::open(&self.etc)?;
+        self.lock()
+    }
+
+    pub(super) fn lock(&self) -> anyhow::Result<File> {
+        let lock = File::open(&self.etc)
+            .with_context(|| format!("could not open {}", self.etc.display()))?;
         lock.try_lock()
             .context("another `baton setup` is running")?;
         Ok(lock)
@@ -104,6 +111,11 @@ impl Layout {
 
     pub(super) fn ca(&self) -> PathBuf {
         self.etc.join("ca.pem")
+    }
+
+    /// The authorities that `--rotate-ca` has replaced. They identify the site's older backups.
+    pub(super) fn former_cas(&self) -> PathBuf {
+        self.etc.join(FORMER_CAS)
     }
 
     pub(super) fn certificate(&self) -> PathBuf {

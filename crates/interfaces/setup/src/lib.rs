@@ -17,6 +17,7 @@ mod invitation;
 mod layout;
 mod network;
 mod ramdisk;
+mod rotation;
 mod sealed;
 mod services;
 mod site;
@@ -24,6 +25,7 @@ mod uninstall;
 
 pub use configuration::OF_ONE_CONDUCTOR;
 pub use ramdisk::sha256_of;
+pub use services::is_dnsmasq_stopped;
 
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
@@ -134,6 +136,17 @@ pub struct SetupArgs {
     /// Give this conductor a new certificate. The conductor needs no restart.
     #[arg(long, conflicts_with = "join")]
     renew: bool,
+    /// Replace the certificate authority and the certificates of all conductors, while the cluster
+    /// serves. All clients then need the new `ca.pem`. After an interruption, repeat the command.
+    #[arg(long, conflicts_with_all = ["backup", "uninstall"], conflicts_with_all = CHANGES, conflicts_with_all = INVITATION_OPTIONS)]
+    rotate_ca: bool,
+    /// With `--rotate-ca`: the shell command that runs `baton setup` as root on the conductor with
+    /// `{name}` and `{address}`. Default: `ssh root@{address} baton setup`.
+    #[arg(long, value_name = "COMMAND", requires = "rotate_ca")]
+    via: Option<String>,
+    /// Take the step of another conductor's `--rotate-ca` that is on standard input.
+    #[arg(long, hide = true)]
+    rotation_step: bool,
     /// Make a backup each day, and keep this many backups. 0 turns the daily backup off. Default
     /// for a new cluster: 7.
     #[arg(long, value_name = "COUNT")]
@@ -308,12 +321,28 @@ pub async fn run(
     if args.uninstall {
         return uninstall::run(&layout, args.yes).await;
     }
+    if args.rotation_step {
+        return rotation::take_step(&layout);
+    }
+    if args.rotate_ca {
+        let via = args
+            .via
+            .as_deref()
+            .unwrap_or("ssh root@{address} baton setup");
+        return rotation::run(via, &layout, clock.wall()).await;
+    }
     let mut invitation = match &args.restore {
         Some(file) => Some(backup::open(file, args.key.as_deref(), &layout)?),
         None => args.join.as_deref().map(Invitation::open).transpose()?,
     };
     let _lock = layout.create()?;
     let mut site = args.site(invitation.as_ref(), &layout)?;
+    if let Some(invitation) = invitation
+        .as_ref()
+        .filter(|_| !site.is_restoring && !layout::is_member(&layout.data))
+    {
+        invitation.check_not_ended(&layout).await?;
+    }
     let boot = dnsmasq::plan(&site, &layout)?;
     match &mut invitation {
         Some(invitation) => invitation.unpack_ramdisk(&layout)?,

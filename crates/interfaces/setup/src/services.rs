@@ -1,7 +1,7 @@
 //! Creates the cluster, and starts the conductor, its dnsmasq and its backups.
 
 use crate::dnsmasq;
-use crate::layout::{Layout, USER, for_shell};
+use crate::layout::{ETC, Layout, USER, for_shell};
 use crate::site::{Conductor, Site};
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
@@ -85,24 +85,66 @@ pub(super) fn stream(
     // A failure closes the pipe, which ends the command.
     let consumed = crate::ramdisk::for_each_piece(printed, what, consume);
     let ended = child.wait_with_output()?;
-    consumed.and(check(&ended))?;
+    consumed.and_then(|()| check_and_warn(&ended))
+}
+
+/// Runs a command with this standard input. Prints the command's warnings.
+pub(super) fn feed(command: &mut Command, input: &mut impl Read) -> anyhow::Result<()> {
+    command.stdin(Stdio::piped()).stdout(Stdio::null());
+    let mut child = command.stderr(Stdio::piped()).spawn()?;
+    let sent = std::io::copy(input, &mut child.stdin.take().context("no pipe")?);
+    check_and_warn(&child.wait_with_output()?)?;
+    Ok(sent.map(drop)?)
+}
+
+fn check_and_warn(ended: &Output) -> anyhow::Result<()> {
+    check(ended)?;
     String::from_utf8_lossy(&ended.stderr)
         .lines()
         .for_each(baton_terminal::output::print_error);
     Ok(())
 }
 
+/// Returns the output of `baton cluster status --json`.
+pub(super) fn status(layout: &Layout) -> anyhow::Result<Value> {
+    Ok(serde_json::from_slice(&run(
+        cluster("status", layout)?.arg("--json")
+    )?)?)
+}
+
+/// Returns the members in a [`status`]. One whose name or address setup cannot use is `None`.
+pub(super) fn members(status: &Value) -> impl Iterator<Item = Option<Conductor>> {
+    status["members"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|member| {
+            let address: SocketAddrV4 = member["address"].as_str()?.parse().ok()?;
+            Conductor::new(member["host"].as_str()?, *address.ip()).ok()
+        })
+}
+
+/// Whether setup has enabled a dnsmasq for this conductor, and nothing serves TFTP on this host.
+/// The conductor's user can read neither the settings of the site nor other users' processes.
+#[must_use]
+pub fn is_dnsmasq_stopped(config: &Config) -> bool {
+    /// Port 69 of a socket without a peer.
+    const TFTP: &str = ":0045 00000000:0000";
+    let enabled = Path::new("/etc/systemd/system/multi-user.target.wants").join(DNSMASQ);
+    config
+        .cluster
+        .ca_file
+        .as_deref()
+        .is_some_and(|file| file.starts_with(ETC))
+        && enabled.is_symlink()
+        && std::fs::read_to_string("/proc/self/net/udp")
+            .is_ok_and(|sockets| !sockets.contains(TFTP))
+}
+
 /// Adds the members that other conductors have invited, so that no further one gets their part of
 /// the DHCP range. A conductor that is not running can invite too, and then adds none.
 pub(super) fn add_members(site: &mut Site, layout: &Layout) {
-    let printed = cluster("status", layout).and_then(|mut status| run(status.arg("--json")));
-    let status: Value = serde_json::from_slice(&printed.unwrap_or_default()).unwrap_or_default();
-    let members = status["members"].as_array().into_iter().flatten();
-    let members = members.filter_map(|member| {
-        let address: SocketAddrV4 = member["address"].as_str()?.parse().ok()?;
-        Conductor::new(member["host"].as_str()?, *address.ip()).ok()
-    });
-    for member in members {
+    for member in members(&status(layout).unwrap_or_default()).flatten() {
         let is_it =
             |known: &Conductor| known.name == member.name || known.address == member.address;
         if !site.conductors.iter().any(is_it) {
@@ -134,13 +176,8 @@ pub(super) fn enter_cluster(site: &Site, config: &Config, layout: &Layout) -> an
 
 /// Creates a cluster from the `records` of a backup.
 pub(super) fn restore_cluster(records: &mut impl Read, layout: &Layout) -> anyhow::Result<()> {
-    let mut restore = cluster_as_user("restore", layout)?;
-    restore.arg("-").stdin(Stdio::piped()).stdout(Stdio::null());
-    let mut child = restore.stderr(Stdio::piped()).spawn()?;
-    let sent = std::io::copy(records, &mut child.stdin.take().context("no pipe")?);
-    check(&child.wait_with_output()?)
+    feed(cluster_as_user("restore", layout)?.arg("-"), records)
         .context("the records were not restored; correct this, and repeat the command")?;
-    sent?;
     output::print("restored the records");
     Ok(())
 }

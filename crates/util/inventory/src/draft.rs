@@ -269,7 +269,10 @@ impl Draft {
             (64, 128)
         };
         let cause = "the netmask differs from the prefix length of the IP address";
-        let prefix = agreed(prefix, self.netmask, cause)?.unwrap_or(usual);
+        let prefix = agreed(prefix, self.netmask, cause)?;
+        let is_bare =
+            (prefix, self.gateway, self.vlan) == (None, None, None) && self.nameservers.is_empty();
+        let prefix = prefix.unwrap_or(usual);
         if prefix > longest {
             return Err("the prefix length of the IP address is above 32");
         }
@@ -286,6 +289,7 @@ impl Draft {
             nameservers: std::mem::take(&mut self.nameservers),
             mac: self.address_mac.take(),
             vlan: self.vlan,
+            is_bare,
         }))
     }
 }

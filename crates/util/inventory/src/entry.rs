@@ -7,6 +7,7 @@ use crate::list::{List, joined};
 use crate::machine::{Machine, Protocol};
 use crate::title::{self, Rank};
 use baton_model::hardware::{HardwareType, Slot};
+use baton_model::mask::MASK;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
@@ -41,6 +42,47 @@ const PORT_FIELDS: &[&str] = &[
     "uuid",
     "vendor",
 ];
+
+/// Whether an entry can set this field of a node, apart from its name and UUID.
+#[must_use]
+pub fn is_setting(field: &str) -> bool {
+    NODE_FIELDS.contains(&field)
+        || field.ends_with("_interface")
+        || [
+            "conductor_group",
+            "driver",
+            "driver_info",
+            "properties",
+            "resource_class",
+        ]
+        .contains(&field)
+}
+
+/// Returns the entry that creates this node and these ports of the Bare Metal API on another site.
+/// It lacks the instance, the chassis, and each value that the API has masked.
+#[must_use]
+pub fn write_entry(node: &Value, ports: &[Value], rack: Option<&str>) -> Value {
+    let copy = |record: &Value, is_wanted: fn(&str) -> bool| {
+        let mut fields = record.as_object().cloned().unwrap_or_default();
+        fields.retain(|key, value| is_wanted(key) && !value.is_null() && *value != "");
+        for map in fields.values_mut().filter_map(Value::as_object_mut) {
+            map.retain(|_, value| !value.to_string().contains(MASK));
+        }
+        fields.retain(|_, value| !value.as_object().is_some_and(Map::is_empty));
+        fields
+    };
+    let mut entry = copy(node, |key| match key {
+        "name" | "uuid" => true,
+        "instance_info" | "chassis_uuid" => false,
+        _ => is_setting(key),
+    });
+    let ports = ports
+        .iter()
+        .map(|port| copy(port, |key| key == "address" || PORT_FIELDS.contains(&key)));
+    entry.insert("ports".into(), ports.collect());
+    entry.extend(rack.map(|rack| ("rack".into(), rack.into())));
+    entry.into()
+}
 
 /// The prefixes of the keys in `driver_info` that describe a BMC, the preferred one first.
 const PREFIXES: [&str; 6] = ["redfish", "ipmi", "drac", "ilo", "irmc", "ibmc"];

@@ -71,6 +71,8 @@ pub struct StaticAddress {
     pub mac: Option<String>,
     /// The VLAN, if the network is tagged.
     pub vlan: Option<u16>,
+    /// Whether the row has only the address, as `baton nodes --columns address` writes it.
+    pub is_bare: bool,
 }
 
 /// A machine. A row has at least a name or the address of a BMC.

@@ -55,6 +55,12 @@ impl Site<'_> {
                 let operation = FleetOperation::qualify(self.conductor());
                 self.operations.push((event, operation));
             }
+            Event::Cancel | Event::Revoke if matches!(world.bug, Some(Bug::IgnoreCancel)) => {}
+            Event::Cancel | Event::Revoke => {
+                for (_, operation) in &self.operations {
+                    operation.stop(event == Event::Revoke);
+                }
+            }
             Event::BreakLock => world.break_lock(),
             Event::NovaPower(request) if node.provision_state.is_deployed() => {
                 self.ask(event, power(request, Caller::Compute));
@@ -183,6 +189,9 @@ impl Site<'_> {
     /// Serves a request of a fleet operation. A new kind of request does not compile until it is
     /// listed here.
     pub(super) fn serve(&mut self, event: Event, sent: Sent) {
+        if matches!(sent.request, Request::Provision(..) | Request::Power(..)) {
+            self.now.judge.note_request_of(event);
+        }
         let responder = Some(sent.responder);
         let bug = self.now.world.bug;
         let edits = |site: &mut Self, edits| match site.now.world.edit(edits) {

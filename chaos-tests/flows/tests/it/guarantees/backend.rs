@@ -17,7 +17,7 @@ use baton_model::port::machine::Machines;
 use baton_model::rollout::Guard;
 use baton_model::state::{ClusterState, StateView};
 use serde_json::json;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -41,6 +41,9 @@ pub(super) struct Conductor {
     last_id: AtomicU64,
     changed: Notify,
     sent: Mutex<Vec<Sent>>,
+    is_stopped: AtomicBool,
+    /// Closes the client's connection.
+    disconnect: Notify,
 }
 
 impl Backend for Conductor {
@@ -58,6 +61,10 @@ impl Backend for Conductor {
 
     fn request_id(&self) -> RequestId {
         RequestId(format!("fleet-{}", self.last_id.fetch_add(1, Relaxed)).into())
+    }
+
+    fn stop_reason(&self) -> Option<Box<str>> {
+        self.is_stopped.load(Relaxed).then(|| "cancelled".into())
     }
 
     fn barrier(&self) -> BoxFuture<'_, Result<(), Refused>> {
@@ -131,6 +138,8 @@ impl Conductor {
             last_id: (number << 32).into(),
             changed: Notify::new(),
             sent: Mutex::default(),
+            is_stopped: AtomicBool::new(false),
+            disconnect: Notify::new(),
         })
     }
 
@@ -176,16 +185,42 @@ impl FleetOperation {
         let (confirmed, items) = (state.confirm([&**node], now), vec![Item::of(node, NODE)]);
         let (operation, mut lines) =
             Operation::new(conductor.clone(), confirmed, Limits::NONE, items);
+        let client = conductor.clone();
         let run = Box::pin(async move {
             let each = operation.run_each(|node, runner| action.run(runner, node, &arguments));
-            each.await;
+            let disconnect = async {
+                client.disconnect.notified().await;
+                lines.close();
+                std::future::pending().await
+            };
+            tokio::select! {
+                biased;
+                () = disconnect => {}
+                () = each => {}
+            }
             let result = std::iter::from_fn(|| lines.try_recv().ok()).find_map(|line| match line {
                 BulkLine::Result(result) => Some(result),
                 _ => None,
             });
-            result.expect("a result").error.map_or(Ok(()), Err)
+            result
+                .ok_or("the client has no result")?
+                .error
+                .map_or(Ok(()), Err)
         });
         Self { conductor, run }
+    }
+
+    /// Cancels the operation. A revocation also `disconnects` its client.
+    pub(super) fn stop(&self, disconnects: bool) {
+        self.conductor.is_stopped.store(true, Relaxed);
+        self.conductor.changed.notify_waiters();
+        if disconnects {
+            self.conductor.disconnect.notify_one();
+        }
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.conductor.is_stopped.load(Relaxed)
     }
 
     /// Lets the operation run until it waits. Returns its result if it has ended.

@@ -25,6 +25,10 @@ pub(super) enum Event {
     Resume,
     /// `baton lock break`
     BreakLock,
+    /// `baton operations cancel`, for all operations that run.
+    Cancel,
+    /// `baton user revoke`, for the user of all operations that run. It also ends their streams.
+    Revoke,
     /// `baton qualify --level erase`
     Qualify,
     /// A tenant starts, stops or reboots their server.
@@ -60,6 +64,8 @@ impl Event {
             Self::Accept,
             Self::Resume,
             Self::BreakLock,
+            Self::Cancel,
+            Self::Revoke,
             Self::Qualify,
             Self::NovaSpawn,
             Self::Metal3,
@@ -93,6 +99,8 @@ impl Event {
             | Action::Erase
             | Action::Rescue
             | Action::Unrescue
+            | Action::Abort
+            | Action::Adopt
             | Action::Retire
             | Action::Unretire => vec![Self::Selected(action)],
             // The fake machine treats these like their hard forms.
@@ -124,11 +132,21 @@ impl Event {
 
     /// Whether the event asks for provision work, which can start the machine.
     pub(super) const fn asks_for_work(self) -> bool {
-        use Action::{Deploy, Erase, Release, Rescue, Retire, Unrescue, Unretire};
+        use Action::{Abort, Adopt, Deploy, Erase, Release, Rescue, Retire, Unrescue, Unretire};
         matches!(self, Self::Provision(_) | Self::NovaSpawn | Self::Qualify)
             || matches!(
                 self.action(),
-                Some(Deploy | Release | Erase | Rescue | Unrescue | Retire | Unretire)
+                Some(
+                    Abort
+                        | Adopt
+                        | Deploy
+                        | Release
+                        | Erase
+                        | Rescue
+                        | Unrescue
+                        | Retire
+                        | Unretire
+                )
             )
     }
 }

@@ -23,10 +23,11 @@ pub(super) enum Guarantee {
     StopIsEnforced,
     HealthyObeys,
     StopIsImmediate,
+    CancelledStops,
 }
 
 impl Guarantee {
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::FencedStaysOff,
         Self::LockedOutStaysOff,
         Self::LeakingStaysOff,
@@ -38,6 +39,7 @@ impl Guarantee {
         Self::StopIsEnforced,
         Self::HealthyObeys,
         Self::StopIsImmediate,
+        Self::CancelledStops,
     ];
 }
 
@@ -98,6 +100,10 @@ struct Asked {
     obedience: Option<bool>,
     /// While an emergency stop has not reached the machine: whether time has passed since.
     stop_has_waited: Option<bool>,
+    /// Whether a release has sent a request. It then takes its machine to the end.
+    has_begun_release: bool,
+    /// After a cancellation, until the next operation begins: whether an operation has gone on.
+    has_ignored_cancel: Option<bool>,
 }
 
 #[derive(Clone, Hash, Debug, Default)]
@@ -134,6 +140,11 @@ impl Judge {
             return;
         }
         asked.obedience = None;
+        if matches!(event, Event::Cancel | Event::Revoke) {
+            asked.has_ignored_cancel = Some(false);
+        } else if event.action().is_some() {
+            asked.has_ignored_cancel = None;
+        }
         asked.start |= starts && matches!(event, Event::NovaPower(_) | Event::Metal3);
         asked.work |= event.asks_for_work();
         asked.named_start |=
@@ -191,6 +202,27 @@ impl Judge {
             let target = event.power_request().map(PowerRequest::target);
             self.asked.obedience = Some(target == Some(PowerState::On));
         }
+    }
+
+    /// Notes that the fleet operation of `event` sends a power or provision request.
+    pub(super) fn note_request_of(&mut self, event: Event) {
+        let asked = &mut self.asked;
+        let may_go_on = match event.action() {
+            Some(Action::Release | Action::Erase) => {
+                std::mem::replace(&mut asked.has_begun_release, true)
+            }
+            // A qualification restores the machine's settings.
+            Some(Action::Unfence) | None => true,
+            Some(_) => false,
+        };
+        asked.has_ignored_cancel = asked.has_ignored_cancel.map(|has| has || !may_go_on);
+    }
+
+    pub(super) fn check_requests(&self) -> Result<(), Guarantee> {
+        ensure(
+            self.asked.has_ignored_cancel != Some(true),
+            Guarantee::CancelledStops,
+        )
     }
 
     pub(super) const fn deployed(&mut self) {

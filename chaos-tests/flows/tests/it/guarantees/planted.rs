@@ -59,6 +59,11 @@ fn case(guarantee: Guarantee) -> (Bug, &'static [Event], Vec<Event>) {
             vec![FENCE, Event::PowerButton],
         ),
         Guarantee::StopIsImmediate => (Bug::DropStop, DEPLOYED, vec![FENCE]),
+        Guarantee::CancelledStops => (
+            Bug::IgnoreCancel,
+            DEPLOYED,
+            vec![Event::Overwrite, Event::Revoke],
+        ),
         Guarantee::HealthyObeys => (
             Bug::DropStart,
             DEPLOYED,

@@ -258,6 +258,7 @@ impl<'a> Site<'a> {
         } = &mut self.now;
         let (node, journal) = (world.node(), world.machine.journal());
         judge.check_assumptions(node, &world.machine);
+        judge.check_requests()?;
         for (_, seen) in &journal[std::mem::replace(judged, journal.len())..] {
             judge.judge(seen)?;
         }
@@ -287,7 +288,11 @@ impl<'a> Site<'a> {
         );
         let backup = backup.as_ref();
         let backup = backup.and_then(|one| Some((describe(one.state.node(NODE)?), one.promises)));
-        let running = Vec::from_iter(self.operations.iter().map(|(event, _)| event));
+        let running = Vec::from_iter(
+            self.operations
+                .iter()
+                .map(|(event, one)| (event, one.is_stopped())),
+        );
         let running = format!("{running:?} {}", self.pending.len());
         (
             describe(self.node()),

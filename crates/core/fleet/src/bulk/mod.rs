@@ -123,10 +123,10 @@ impl<T> Operation<T> {
         self.counts.subscribe()
     }
 
-    /// Whether its client has disconnected.
+    /// Whether it was cancelled, or its client has disconnected.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
-        self.lines.is_closed()
+        self.lines.is_closed() || self.backend.stop_reason().is_some()
     }
 
     /// Sends the client a line about one machine.
@@ -155,15 +155,18 @@ impl<T> Operation<T> {
 
     /// Runs `work` for each machine.
     pub async fn run_each<W: Future<Output = Result<(), Failure>>>(
-        self,
+        mut self,
         work: impl Fn(T, Runner) -> W,
     ) {
         let (total, limits, mut summary) = (self.items.len(), self.limits, Summary::default());
-        let (mut rest, mut running) = (self.items.into_iter(), FuturesUnordered::new());
+        let (mut rest, mut running) = (
+            std::mem::take(&mut self.items).into_iter(),
+            FuturesUnordered::new(),
+        );
         loop {
             while running.len() < limits.at_once.clamp(1, AT_ONCE_MAX)
                 && summary.counted <= limits.failures
-                && (limits.is_emergency || !self.lines.is_closed())
+                && (limits.is_emergency || !self.is_cancelled())
                 && let Some(Item { name, place, value }) = rest.next()
             {
                 let runner = Runner {
@@ -203,9 +206,8 @@ impl<T> Operation<T> {
             drop(self.lines.try_send(BulkLine::Result(result)));
         }
         let is_stopped = summary.counted > limits.failures;
-        drop(
-            self.lines
-                .try_send(BulkLine::Summary(summary.line(total, is_stopped))),
-        );
+        let mut line = summary.line(total, is_stopped);
+        line.cancelled = self.backend.stop_reason().filter(|_| line.done < total);
+        drop(self.lines.try_send(BulkLine::Summary(line)));
     }
 }

@@ -61,6 +61,7 @@ impl Summary {
             stopped: is_stopped,
             causes: causes.collect(),
             rollout: None,
+            cancelled: None,
         }
     }
 }

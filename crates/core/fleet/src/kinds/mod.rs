@@ -1,6 +1,8 @@
 //! The kinds of fleet operations. Each file has a row in the table of interferences, in
 //! `chaos-tests`.
 
+pub(crate) mod abort;
+pub(crate) mod adopt;
 pub(crate) mod baseline;
 pub mod deploy;
 mod edit;
@@ -51,10 +53,12 @@ pub enum Action {
     Retire,
     Unretire,
     Remove,
+    Abort,
+    Adopt,
 }
 
 /// The actions by their names.
-pub const ACTIONS: [(&str, Action); 22] = [
+pub const ACTIONS: [(&str, Action); 24] = [
     ("on", Action::Power(PowerRequest::On)),
     ("off", Action::Power(PowerRequest::Off)),
     ("reboot", Action::Power(PowerRequest::Reboot)),
@@ -77,6 +81,8 @@ pub const ACTIONS: [(&str, Action); 22] = [
     ("retire", Action::Retire),
     ("unretire", Action::Unretire),
     ("remove", Action::Remove),
+    ("abort", Action::Abort),
+    ("adopt", Action::Adopt),
 ];
 
 /// What some actions need.
@@ -176,6 +182,8 @@ impl Action {
                 runner.run(node, &Rescue::Begin(password)).await
             }
             Self::Unrescue => runner.run(node, &Rescue::End).await,
+            Self::Abort => runner.run(node, &abort::Abort).await,
+            Self::Adopt => runner.run(node, &adopt::Adopt).await,
             Self::Edit => {
                 runner
                     .run(node, &edit::Edit(request.edit.as_ref().ok_or("no edit")?))

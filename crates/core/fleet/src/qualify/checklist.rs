@@ -135,6 +135,8 @@ impl Checklist {
         let node = self.subject.node()?;
         if self.lines.is_closed() {
             return Err(not_tried("the client has disconnected"));
+        } else if let Some(reason) = self.subject.qualifier.backend.stop_reason() {
+            return Err(not_tried(&*reason));
         }
         if self.options.level > Level::Read {
             self.subject.check_undisturbed(&node)?;
@@ -160,8 +162,14 @@ impl Checklist {
     /// Waits until `is_reached` is true for the node, or the checks must end.
     pub(super) async fn until(&self, is_reached: fn(&NodeRecord) -> bool) -> Result<(), NotPassed> {
         let subject = &self.subject;
-        let checked =
-            |node: &NodeRecord| subject.check_undisturbed(node).map(|()| is_reached(node));
+        let checked = |node: &NodeRecord| {
+            subject.check_undisturbed(node).and_then(|()| {
+                match subject.qualifier.backend.stop_reason() {
+                    Some(reason) => Err(Refused::new(412, &*reason)),
+                    None => Ok(is_reached(node)),
+                }
+            })
+        };
         tokio::select! {
             biased;
             () = self.lines.closed() => self.go_on(),

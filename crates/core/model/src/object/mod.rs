@@ -9,6 +9,7 @@
 pub mod allocation;
 pub mod history;
 pub(crate) mod history_page;
+pub mod revocation;
 pub mod rules;
 pub mod runbook;
 mod store;
@@ -86,11 +87,14 @@ pub enum Kind {
     /// Several older rows of a node's history.
     #[serde(serialize_with = "Since::<4>::unit_variant")]
     HistoryPage,
+    /// The end of an access that a file grants.
+    #[serde(serialize_with = "Since::<5>::unit_variant")]
+    Revocation,
 }
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::Port,
         Self::Portgroup,
         Self::Chassis,
@@ -108,6 +112,7 @@ impl Kind {
         Self::BiosRegistry,
         Self::User,
         Self::HistoryPage,
+        Self::Revocation,
     ];
 
     /// The noun of messages, as in `Port X could not be found.`
@@ -130,6 +135,7 @@ impl Kind {
             Self::Firmware => "Firmware components",
             Self::Report => "Inspection report",
             Self::User => "User",
+            Self::Revocation => "Revocation",
         }
     }
 }
@@ -245,6 +251,7 @@ impl Object {
             | Kind::BiosRegistry
             | Kind::Firmware
             | Kind::Report
+            | Kind::Revocation
             | Kind::User => None,
         }
     }

@@ -88,6 +88,7 @@ pub(crate) fn check_replace(
             | Kind::BiosRegistry
             | Kind::Firmware
             | Kind::Report
+            | Kind::Revocation
             | Kind::User => {}
         }
     }
@@ -157,6 +158,7 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
         | Kind::BiosRegistry
         | Kind::Firmware
         | Kind::Report
+        | Kind::Revocation
         | Kind::User => {}
     }
     check_lock(state, node)

@@ -18,7 +18,10 @@ pub(super) fn is_admin(object: &Object) -> bool {
 
 /// Refuses to take the role from the last administrator. Those of an `htpasswd` file do not count,
 /// because each conductor has a file of its own.
-pub(super) fn check_not_last_admin(state: &ClusterState, user: &Object) -> Result<(), Refusal> {
+///
+/// # Errors
+/// `user` is the last administrator.
+pub fn check_not_last_admin(state: &ClusterState, user: &Object) -> Result<(), Refusal> {
     let mut users = state.objects().after(Kind::User, None);
     if !is_admin(user) || users.any(|other| other.id != user.id && is_admin(other)) {
         return Ok(());

@@ -128,6 +128,13 @@ pub struct HostFacts {
     /// The age of the newest backup in `backup_directory`, in whole days. `u64::MAX` if the
     /// directory cannot be read.
     pub backup_days: Option<u64>,
+    /// Where `baton login` can reach it: by address and by name, because a certificate may have
+    /// only one of them.
+    #[serde(with = "crate::level::Since::<5>")]
+    pub api_urls: Vec<String>,
+    /// Whether the dnsmasq of `baton setup` should run there, and does not.
+    #[serde(with = "crate::level::Since::<5>")]
+    pub is_dnsmasq_stopped: bool,
 }
 
 /// A large field that a member cannot read, and that no other member has supplied.

@@ -2,6 +2,7 @@
 //! implemented in the crate that has the necessary I/O, and they are wired together in
 //! `src/wiring.rs`.
 
+pub mod admin;
 pub mod broker;
 pub mod cluster;
 pub mod compute;

@@ -51,6 +51,9 @@ pub struct OperationReport {
     pub since: WallMs,
     /// Its progress.
     pub counts: Counts,
+    /// A random number, with which it is cancelled.
+    #[serde(with = "Since::<5>")]
+    pub id: Option<u32>,
 }
 
 /// Lists the operations of this conductor.

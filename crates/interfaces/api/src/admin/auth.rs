@@ -8,20 +8,18 @@
 //!
 //! The token of a user works in either case, with the rights of the user's role.
 
-use super::caller::SET_POWER;
 use super::error::AdminError;
-use super::{bulk, enroll, rollouts};
+use super::rights::{LocalLogin, Right};
 use crate::audit::AuditedCall;
 use crate::http::error::ApiError;
-use crate::http::identity::users::{NAME_CHARS_MAX, UserToken};
+use crate::http::identity::users::{Grant, NAME_CHARS_MAX, UserToken};
 use crate::http::identity::{Identity, token_of};
-use crate::http::policy::{Access, Action, PUBLIC, Policy, ResourceOwnership};
 use crate::http::service::PublicApi;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use baton_admin_types::{Role, UNIX_USER_HEADER};
+use baton_admin_types::UNIX_USER_HEADER;
 use baton_model::secret::Secret;
 use bytes::Bytes;
 use std::net::IpAddr;
@@ -45,12 +43,6 @@ pub(super) const NEEDS_TOKEN: &str = "This requires a token. Run `baton` on the 
 #[derive(Clone, Copy)]
 pub(crate) struct OnApiPort;
 
-pub(super) const WHOAMI: &str = "/admin/v1/whoami";
-pub(super) const USERS: &str = "/admin/v1/users";
-
-const READ: Action = "baremetal:node:get:driver_info";
-const ADMINISTER: Action = "baremetal:node:delete";
-
 impl AdminToken {
     /// Admits a request, or returns the error response.
     pub(super) fn check(&self, request: &Parts) -> Result<(), AdminError> {
@@ -72,9 +64,10 @@ impl AdminToken {
 
     /// Authenticates and authorizes a request, and adds its [`Identity`] unless the caller needs no
     /// login here. `is_open` means that the API needs no authentication.
-    pub(crate) async fn admit(
+    pub(super) async fn admit(
         &self,
         request: &mut Parts,
+        right: Right,
         api: &PublicApi,
         is_open: bool,
     ) -> Result<(), Response> {
@@ -89,10 +82,18 @@ impl AdminToken {
                     .insert(Identity::Admin(unix_user(headers)));
                 return Ok(());
             }
-            if !needs_login(
-                request,
-                api.has_projects() || api.options().admin_requires_login,
-            ) {
+            let is_required = api.has_projects() || api.options().admin_requires_login;
+            let has_keystone_token = headers.contains_key("x-auth-token");
+            let needs_login = match right.local_login {
+                LocalLogin::Never => false,
+                LocalLogin::ForTenants => is_required && has_keystone_token,
+                LocalLogin::IfOffered => {
+                    has_keystone_token || headers.contains_key(header::AUTHORIZATION)
+                }
+                LocalLogin::IfRequired => is_required,
+                LocalLogin::Always => true,
+            };
+            if !needs_login {
                 return Ok(());
             }
         }
@@ -100,7 +101,7 @@ impl AdminToken {
             .identify(request)
             .await
             .map_err(ApiError::into_response)?;
-        if let Err(refused) = authorize(api.policy(), &identity, action(request, may_be_remote)) {
+        if let Err(refused) = right.check(api.policy(), &identity, !may_be_remote) {
             let (mut response, body) = (refused.into_response(), Bytes::new());
             response
                 .extensions_mut()
@@ -108,6 +109,9 @@ impl AdminToken {
             return Err(response);
         }
         request.extensions.insert(identity);
+        if let Some(grant) = Grant::of(&request.headers) {
+            request.extensions.insert(grant);
+        }
         Ok(())
     }
 
@@ -125,69 +129,6 @@ impl AdminToken {
         let (Self::Configured(token) | Self::Generated(token)) = self;
         token_of(headers).is_some_and(|shown| shown.ct_eq(token.expose().as_bytes()).into())
     }
-}
-
-/// Whether a local caller without a token has to log in. The API decides that for its own paths.
-fn needs_login(request: &Parts, requires_login: bool) -> bool {
-    let (path, has) = (request.uri.path(), |name| {
-        request.headers.contains_key(name)
-    });
-    if path.starts_with("/v1") {
-        false
-    } else if path == WHOAMI {
-        has("x-auth-token") || has("authorization")
-    } else if path.starts_with(USERS) || bulk::is_authorized_by_api(path) {
-        true
-    } else if request.method.is_safe() {
-        // Monitoring scripts are allowed to read without a login. Raw Redfish resources are an
-        // exception, because secrets in them are not masked.
-        requires_login && (has("x-auth-token") || path.ends_with("/redfish"))
-    } else {
-        // A rollout uses the API as an administrator, so it must not be a way around its login.
-        // The preview of an enrollment connects to any host, as a new node would. Whoever chooses
-        // the password of a BMC knows it.
-        requires_login
-            || path.starts_with(rollouts::PATH)
-            || path.ends_with("/qualify")
-            || path.starts_with(super::import::PATH)
-            || enroll::is_enrollment(path)
-            || path.starts_with(bulk::passwords::PATH)
-    }
-}
-
-/// Returns the policy action that a caller who has logged in must be allowed for all nodes.
-fn action(request: &Parts, may_be_remote: bool) -> Action {
-    let path = request.uri.path();
-    if path.starts_with("/v1") {
-        PUBLIC
-    } else if may_be_remote && path.ends_with("/redfish") {
-        "baremetal:node:update:driver_info"
-    } else if request.method.is_safe() || bulk::is_authorized_by_api(path) {
-        READ
-    } else if path.ends_with("/power/read") {
-        SET_POWER
-    } else if enroll::is_enrollment(path) {
-        "baremetal:node:create"
-    } else {
-        ADMINISTER
-    }
-}
-
-fn authorize(policy: &Policy, identity: &Identity, action: Action) -> Result<(), ApiError> {
-    Access::new(policy, identity, action)?.check_also(action, ResourceOwnership::unknown)
-}
-
-/// Returns the role that describes best what the policy allows this caller.
-pub(super) fn role_of(policy: &Policy, identity: &Identity) -> Role {
-    let typical = [
-        (Role::Admin, ADMINISTER),
-        (Role::Member, "baremetal:node:set_provision_state"),
-        (Role::Power, SET_POWER),
-    ];
-    let found = typical
-        .into_iter()
-        .find(|(_, action)| authorize(policy, identity, action).is_ok());
-    found.map_or(Role::Reader, |(role, _)| role)
 }
 
 /// Returns the name that an administrator without a login claims. No name of HTTP Basic has a

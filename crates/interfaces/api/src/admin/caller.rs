@@ -3,11 +3,13 @@
 
 use super::error::AdminError;
 use super::openapi::Describe;
+use super::rights::{SET_POWER, naming_role};
 use super::{Admin, baselines, locks, racks};
 use crate::audit::{AuditLog, AuditedCall};
 use crate::cluster::{Cluster, node_tenancy};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::identity::users::Grant;
 use crate::http::identity::{Identity, Peer, forwarded_user};
 use crate::http::patch::Patch;
 use crate::http::policy::{Access, Action};
@@ -39,12 +41,10 @@ use baton_model::port::node::NodeRequest;
 use baton_model::rollout::Guard;
 use baton_model::state::StateView;
 use serde_json::{Map, Value, json};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::futures::Notified;
 use tokio::time::timeout;
-
-pub(super) const SET_POWER: Action = "baremetal:node:set_power_state";
 
 /// An emergency power-off waits for this request, and repeats it each second.
 const IGNORE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -60,6 +60,9 @@ pub(super) struct Caller {
     pub(super) user: Option<Box<str>>,
     peer: Option<Peer>,
     log: Option<Arc<AuditLog>>,
+    grant: Option<Grant>,
+    /// Why the caller's operation was cancelled.
+    pub(super) cancellation: Arc<OnceLock<Box<str>>>,
 }
 
 impl Describe for Caller {}
@@ -77,6 +80,7 @@ impl FromRequestParts<Arc<Admin>> for Caller {
         let mut caller = Self::new(admin, api, parts.extensions.get().cloned()).with(identity);
         caller.user = caller.user.or_else(|| forwarded_user(parts));
         caller.peer = parts.extensions.get().copied();
+        caller.grant = parts.extensions.get().cloned();
         Ok(caller)
     }
 }
@@ -168,6 +172,8 @@ impl Caller {
             identity: Identity::Anonymous,
             user: None,
             peer: None,
+            grant: None,
+            cancellation: Arc::default(),
             log,
         }
     }
@@ -207,13 +213,15 @@ impl Caller {
 
     /// Checks that the policy allows an action on a node.
     pub(super) fn check(&self, action: Action, node: &NodeRecord) -> Result<(), AdminError> {
-        let access = Access::new(&self.admin.ports.policy, &self.identity, action);
-        access
-            .and_then(|access| access.check(|| node_tenancy(node)))
-            .map_err(|_| {
-                let text = format!("\"{action}\" is disallowed by policy");
-                AdminError::new(StatusCode::FORBIDDEN, text)
-            })
+        let checked = naming_role(&self.identity, |identity| {
+            Access::new(&self.admin.ports.policy, identity, action)
+                .and_then(|access| access.check(|| node_tenancy(node)))
+                .map_err(|_| {
+                    let text = format!("\"{action}\" is disallowed by policy");
+                    ApiError::new(StatusCode::FORBIDDEN, text)
+                })
+        });
+        Ok(checked?)
     }
 
     /// Writes the result of a power-off without a majority to the audit log.
@@ -260,9 +268,7 @@ impl Caller {
         };
         let served = async {
             let is_compute = self.user.is_some() && self.user == self.api.options().compute_user;
-            let access = self
-                .api
-                .access(&self.identity, &method, pattern)?
+            let access = naming_role(&self.identity, |one| self.api.access(one, &method, pattern))?
                 .of_compute(is_compute);
             let mut call = Call::of_operation(
                 method.clone(),
@@ -452,6 +458,15 @@ impl Backend for Caller {
 
     fn is_dry_run(&self) -> bool {
         self.cluster.is_dry_run
+    }
+
+    fn stop_reason(&self) -> Option<Box<str>> {
+        let ended = self
+            .grant
+            .as_ref()
+            .filter(|grant| !self.admin.is_valid(grant));
+        let revocation = ended.map(|_| "cancelled, because its user has lost access".into());
+        self.cancellation.get().cloned().or(revocation)
     }
 
     fn barrier(&self) -> BoxFuture<'_, Result<(), Refused>> {

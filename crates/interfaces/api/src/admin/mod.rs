@@ -26,18 +26,21 @@ mod fleet;
 pub(crate) mod host_metrics;
 mod import;
 mod locks;
+mod logs;
 mod machine_metrics;
 mod members;
 mod nodes;
 mod openapi;
 mod operations;
 pub(crate) mod page;
+mod peers;
 mod pins;
 pub(crate) mod power_metrics;
 mod qualify;
 mod racks;
 mod rebalance;
 mod reported;
+mod rights;
 mod rollouts;
 mod routes;
 mod scrape;
@@ -65,6 +68,7 @@ use crate::cluster::scan::blocking;
 use crate::http::budget::{Account, Budget};
 use crate::http::ident::parse_uuid;
 use crate::http::identity::Identity;
+use crate::http::identity::users::Grant;
 use crate::http::policy::Policy;
 use crate::http::request_id;
 use crate::http::service::PublicApi;
@@ -72,6 +76,7 @@ use crate::options::response_bytes_max;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, State};
+use axum::http::request::Parts;
 use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -81,6 +86,7 @@ use baton_model::env::Env;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
+use baton_model::port::admin::{AdminPeers, ReadLogs};
 use baton_model::port::cluster::{ClusterStatus, Departure, Members, Proposer};
 use baton_model::port::compute::Notifier;
 use baton_model::port::emergency::{LocalPowerOff, LocalRecords};
@@ -97,12 +103,16 @@ use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::registry::Registry;
 use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 use tokio::sync::Semaphore;
 use tower::ServiceExt;
 
 /// Maximum size of the body of an admin request. Bodies are small: for example, a request to break
 /// a lock has only an id and a reason. Only a new rollout and a list of machines can be larger.
 const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// A stream ends within this time after its user has lost access.
+const GRANT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The components that the HTTP listeners need from the rest of the process.
 pub struct ApiPorts {
@@ -134,6 +144,10 @@ pub struct ApiPorts {
     pub records: Arc<dyn LocalRecords>,
     /// Switches machines off without a majority.
     pub power_off: Arc<dyn LocalPowerOff>,
+    /// Reaches the admin APIs of the other conductors, if there can be any.
+    pub peers: Option<Arc<dyn AdminPeers>>,
+    /// Reads the logs of this process and of its deploy agents, if it has any.
+    pub logs: Option<ReadLogs>,
     /// Validates config drives.
     pub drives: Arc<dyn Drives>,
     /// Checks disk images; `None` if this conductor does not deploy.
@@ -231,6 +245,12 @@ impl Admin {
         Err(AdminError::conflict(text))
     }
 
+    fn is_valid(&self, grant: &Grant) -> bool {
+        grant
+            .check(&self.ports.state, self.ports.env.clock.wall())
+            .is_ok()
+    }
+
     /// Sends a request to the conductor of a node, with a new request id.
     async fn request(&self, node: NodeId, request: NodeRequest) -> Result<NodeResponse, NodeError> {
         self.ports
@@ -249,7 +269,8 @@ impl Admin {
 #[derive(Clone)]
 pub struct AdminApi {
     router: Router,
-    pub(crate) gate: Arc<AdminToken>,
+    rights: Arc<rights::Rights>,
+    gate: Arc<AdminToken>,
     admin: Arc<Admin>,
     requests: Budget,
     responses: Budget,
@@ -284,12 +305,16 @@ impl AdminApi {
             .ports
             .power
             .set_operations(Box::new(move || running.reports()));
+        if let Some(peers) = &admin.ports.peers {
+            peers.set_admin_handler(Arc::<Admin>::downgrade(&admin));
+        }
+        let (routes, rights) = routes::router();
         let router = Router::new()
             .route("/", get(async || page::file("index.html")))
             .route("/page/{file}", get(page::show))
             .route("/metrics", get(metrics))
             .route("/metrics/machines", get(machine_metrics::scrape))
-            .merge(routes::router())
+            .merge(routes)
             .fallback(async || AdminError::not_found("Unknown path."))
             .method_not_allowed_fallback(async || {
                 let text = "This path does not support this method.";
@@ -300,6 +325,7 @@ impl AdminApi {
             .with_state(Arc::clone(&admin));
         Self {
             router,
+            rights: Arc::new(rights),
             gate,
             admin,
             requests: Budget::default(),
@@ -335,6 +361,17 @@ impl AdminApi {
         }
     }
 
+    /// Checks that the caller has the right of the route; see [`AdminToken::admit`].
+    pub(crate) async fn admit(
+        &self,
+        request: &mut Parts,
+        api: &PublicApi,
+        is_open: bool,
+    ) -> Result<(), Response> {
+        let right = self.rights.of(&request.method, request.uri.path());
+        self.gate.admit(request, right, api, is_open).await
+    }
+
     /// Handles one request. Errors are returned as responses.
     pub async fn handle<B>(&self, request: Request<B>) -> Response
     where
@@ -365,8 +402,17 @@ impl AdminApi {
             // The passwords in a file cannot be masked. The request for each node is logged too.
             body: if has_file { Bytes::new() } else { body.clone() },
         };
+        let grant = parts.extensions.get::<Grant>().cloned();
         let request = Request::from_parts(parts, Body::from(body));
-        let Ok(response) = self.router.clone().oneshot(request).await;
+        let Ok(mut response) = self.router.clone().oneshot(request).await;
+        if let Some(grant) = grant {
+            let admin = Arc::clone(&self.admin);
+            response = typed::streaming_until(response, async move {
+                while admin.is_valid(&grant) {
+                    tokio::time::sleep(GRANT_CHECK_INTERVAL).await;
+                }
+            });
+        }
         let charged = self.responses.charge(account, &method, response).await;
         let mut response = charged.map_err(AdminError::from).into_response();
         response.extensions_mut().insert(audited);

@@ -13,6 +13,10 @@ use baton_model::ownership::without_route;
 use baton_model::port::power::LiveProblem;
 use baton_model::state::ClusterState;
 
+/// When a system that has not reported its start is a problem, in minutes after its deployment. It
+/// begins with the default of `baton deploy --wait`, and ends because some images never report.
+const SILENT_SYSTEM_MINUTES: std::ops::Range<u64> = 20..24 * 60;
+
 /// Returns the health of a machine if it is worse than `Ok`. Nodes in maintenance are excluded,
 /// because an operator already attends to them, and power sync does not refresh their health.
 pub(super) fn bad_health(node: &NodeRecord) -> Option<Health> {
@@ -57,6 +61,8 @@ pub(super) enum NodeProblem<'a> {
     Log,
     /// The deploy agent does not call in this provision state.
     Boot(&'static str),
+    /// The system that `baton deploy` has installed has not reported its start.
+    SilentSystem,
     Update,
     Silent,
     /// The power state is older than this many seconds.
@@ -121,6 +127,15 @@ pub(super) fn findings<'a>(
     if has_log_alarm(node) {
         let since = node.log_alarm.as_ref().map(|alarm| alarm.at);
         add(NodeProblem::Log, since, None);
+    }
+    if let (Some(system), Some(since)) = (&node.system, node.provision_updated_at)
+        && system.started.is_none()
+        && (node.provision_state, node.power_state)
+            == (ProvisionState::Active, Some(PowerState::On))
+        && !node.maintenance
+        && SILENT_SYSTEM_MINUTES.contains(&(now.0.saturating_sub(since.0) / 60_000))
+    {
+        add(NodeProblem::SilentSystem, Some(since), None);
     }
     if let Some((since, problem)) = reported.problems.get(&node.id) {
         let (kind, text) = match problem {
@@ -197,6 +212,7 @@ impl NodeProblem<'_> {
             Self::OverdueLock => "lock beyond its time limit".to_owned(),
             Self::Boot(state) => format!("stuck in {state}"),
             Self::Update => "not switched while the BMC runs an update".to_owned(),
+            Self::SilentSystem => "installed system has not reported its start".to_owned(),
             Self::Silent => "unresponsive BMC".to_owned(),
             Self::Stale(seconds) => format!("power state not read for {seconds} s"),
             Self::Login => "login refused by the BMC".to_owned(),
@@ -219,9 +235,8 @@ impl NodeProblem<'_> {
             Self::NoRoute(_) => "route=broken".to_owned(),
             Self::PreviousPassword => "login=previous".to_owned(),
             Self::OverdueLock => "locked=yes".to_owned(),
-            Self::Silent => "maintenance=no".to_owned(),
-            Self::Update | Self::Stale(_) => String::new(),
-            Self::Login => "error=*refused*".to_owned(),
+            Self::Silent | Self::SilentSystem | Self::Update | Self::Stale(_) => String::new(),
+            Self::Login => "login=refused".to_owned(),
             Self::Fault(fault) => format!("fault={}", fault.replace(' ', "-")),
             Self::Failed(state) | Self::Boot(state) => format!("state={}", state.replace(' ', "-")),
             Self::NotVerified => "state=enroll error!=".to_owned(),
@@ -242,6 +257,24 @@ impl NodeProblem<'_> {
         }
     }
 
+    /// Returns the bulk actions that [`Self::help`] suggests.
+    pub(super) fn actions(self) -> &'static [&'static str] {
+        use ProvisionState::{CleanFailed, DeployFailed, RescueFailed, UnrescueFailed};
+        let is = |state: ProvisionState| self == Self::Failed(state.as_str());
+        match self {
+            Self::Boot(_) => &["abort"],
+            Self::SilentSystem => &["reboot", "deploy"],
+            Self::Health(_) => &["set-maintenance"],
+            Self::Silent => &["sync"],
+            Self::Held(HoldReason::Restore, _) => &["adopt"],
+            Self::Protected(ProtectionKind::Erasure) => &["erase"],
+            _ if is(CleanFailed) => &["end-maintenance", "release"],
+            _ if is(DeployFailed) => &["deploy", "release"],
+            _ if is(RescueFailed) || is(UnrescueFailed) => &["rescue", "unrescue"],
+            _ => &[],
+        }
+    }
+
     pub(super) fn help(self) -> &'static str {
         match self {
             Self::Protected(kind) => kind.remedy(),
@@ -256,7 +289,10 @@ impl NodeProblem<'_> {
                 "`baton lock list` shows the operation; `baton lock break` ends it."
             }
             Self::Boot(_) => {
-                "`baton node NAME` shows the details. When the cause is corrected, the boot goes on or is repeated once."
+                "`baton node NAME` shows the details. baton repeats the boot once. `baton abort NAME` ends the wait."
+            }
+            Self::SilentSystem => {
+                "`baton console NAME` shows its boot. Reboot it, or deploy another image. For an image that cannot report, this ends after a day."
             }
             Self::Update => {
                 "Wait for the end of the task. If it hangs, `baton ignore-update NAME` overrides it."
@@ -278,7 +314,7 @@ impl NodeProblem<'_> {
                 "They ran before their BMCs stopped responding. When power and cooling are stable, `baton corrections resume` starts them; `baton corrections accept` leaves them off."
             }
             Self::Held(HoldReason::Restore, _) => {
-                "They cannot be allocated, cleaned or deployed. Adopt those that are in use; `baton corrections accept NAME` frees the others."
+                "They cannot be allocated, cleaned or deployed. Run `baton adopt NAME` for those that are in use; `baton corrections accept NAME` frees the others."
             }
             Self::Login => {
                 "Store the right password with `baton password set`. If the BMC was corrected instead, run `baton maintenance on NAME`, then `off`."
@@ -320,5 +356,30 @@ pub(super) const fn power_word(state: Option<PowerState>) -> &'static str {
         Some(PowerState::On) => "on",
         Some(PowerState::Off) => "off",
         Some(PowerState::Error) | None => "unknown",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_system_that_never_reports_is_a_problem_for_a_day() {
+        let node = NodeRecord {
+            provision_state: ProvisionState::Active,
+            provision_updated_at: Some(WallMs(0)),
+            power_state: Some(PowerState::On),
+            system: serde_json::from_value(json!({"token": "a"})).unwrap(),
+            ..NodeRecord::default()
+        };
+        let (state, reported) = (ClusterState::default(), Reported::default());
+        let is_reported = |minutes: u64| {
+            let found = findings(&state, &node, &reported, WallMs(minutes * 60_000));
+            found
+                .iter()
+                .any(|one| one.kind == NodeProblem::SilentSystem)
+        };
+        assert_eq!([19, 20, 1440].map(is_reported), [false, true, false]);
     }
 }

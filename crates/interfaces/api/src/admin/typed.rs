@@ -101,6 +101,18 @@ impl<T: Serialize + 'static> Lines<T> {
     }
 }
 
+/// If the response is a stream of lines or events, ends it when `end` returns.
+pub(super) fn streaming_until(
+    response: Response,
+    end: impl Future<Output = ()> + Send + 'static,
+) -> Response {
+    let kind = response.headers().get(CONTENT_TYPE);
+    if !kind.is_some_and(|kind| kind == NDJSON || kind == EVENT_STREAM) {
+        return response;
+    }
+    response.map(|body| Body::from_stream(body.into_data_stream().take_until(end)))
+}
+
 fn kept_alive(parts: impl Stream<Item = String> + Send + 'static) -> Body {
     Body::from_stream(unfold(parts.boxed(), |mut parts| async move {
         let part = timeout(KEEP_ALIVE, parts.next()).await;

@@ -1,18 +1,22 @@
 //! The users that all conductors share, and the identity of the caller.
 
+use super::caller::Caller;
 use super::error::AdminError;
 use super::openapi::Describe;
 use super::typed::{JsonBody, JsonReply, JsonResult};
-use super::{Admin, AdminState, auth};
+use super::{Admin, AdminState, rights};
 use crate::http::error::ApiError;
 use crate::http::identity::Identity;
-use crate::http::identity::users::{NAME_CHARS_MAX, issue, role_of};
+use crate::http::identity::users::{NAME_CHARS_MAX, expiry_of, issue, role_of};
 use crate::http::out::time;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use baton_admin_types::{self as wire, Role};
 use baton_model::command::{Command, Refusal, Reply};
+use baton_model::ids::WallMs;
 use baton_model::level::Feature;
+use baton_model::object::revocation::Revoked;
+use baton_model::object::user::check_not_last_admin;
 use baton_model::object::{Kind, Object, ObjectCommand};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -32,10 +36,37 @@ pub(super) async fn whoami(
         user: identity.user(),
         role: match observing {
             true => wire::Role::Reader,
-            false => auth::role_of(&admin.ports.policy, &identity),
+            false => rights::role_of(&admin.ports.policy, &identity),
         },
         observing,
     })
+}
+
+/// `GET /admin/v1/endpoints`
+pub(super) async fn endpoints(State(admin): AdminState) -> JsonReply<wire::Endpoints> {
+    let members = admin.ports.cluster.report().members.into_iter();
+    let conductors = members.map(|member| {
+        let facts = member.health.and_then(|health| health.host);
+        (member.host.to_string(), facts.unwrap_or_default().api_urls)
+    });
+    JsonReply::of(&wire::Endpoints {
+        conductors: conductors.collect(),
+    })
+}
+
+/// Returns the users of this conductor's `htpasswd` file who are not revoked.
+async fn file_users(caller: &Caller) -> Vec<wire::User> {
+    let all = caller.api.file_users().await.into_iter();
+    let state = caller.admin.ports.state.read();
+    let valid = all.filter(|(name, _)| Revoked::FileUser(name).since(&state).is_none());
+    let describe = |(name, role): (String, _)| wire::User {
+        name: name.into(),
+        role,
+        issued_at: String::new(),
+        expires_at: None,
+        paused_rollouts: Vec::new(),
+    };
+    valid.map(describe).collect()
 }
 
 /// Returns all users. Callers whom the policy limits are refused, because they could add a user
@@ -54,7 +85,7 @@ fn find<'a>(users: &'a [Arc<Object>], name: &str) -> Result<&'a Arc<Object>, Adm
     let found = users.iter().find(|user| user.name.as_deref() == Some(name));
     found.ok_or_else(|| {
         AdminError::not_found(format!(
-            "The cluster has no user {name}. Users of an htpasswd file are changed in that file, on each conductor."
+            "The cluster has no user {name}. `baton user list` shows the users."
         ))
     })
 }
@@ -64,16 +95,13 @@ fn describe(user: &Arc<Object>) -> wire::User {
         name: user.name.clone().unwrap_or_default(),
         role: role_of(user),
         issued_at: time(user.updated_at.unwrap_or(user.created_at)).unwrap_or_default(),
+        expires_at: expiry_of(user).and_then(time),
+        paused_rollouts: Vec::new(),
     }
 }
 
-async fn commit(admin: &Admin, command: ObjectCommand) -> Result<(), AdminError> {
-    match admin
-        .ports
-        .proposer
-        .propose(Command::Object(command))
-        .await?
-    {
+async fn commit(admin: &Admin, command: Command) -> Result<(), AdminError> {
+    match admin.ports.proposer.propose(command).await? {
         Reply::Done { .. } => Ok(()),
         Reply::Refused(Refusal::Rule(refused)) => Err(ApiError::from(refused).into()),
         Reply::Refused(_) => Err(AdminError::conflict(
@@ -82,14 +110,36 @@ async fn commit(admin: &Admin, command: ObjectCommand) -> Result<(), AdminError>
     }
 }
 
+/// Commits a command that takes rights from a user. Returns the user's rollouts, which it pauses:
+/// first, in case this conductor dies, and again for those that the user has started meanwhile.
+async fn take_rights(admin: &Admin, name: &str, command: Command) -> Result<Vec<u32>, AdminError> {
+    let mut paused = admin.pause_rollouts_of(name).await?;
+    commit(admin, command).await?;
+    paused.extend(admin.pause_rollouts_of(name).await?);
+    Ok(paused)
+}
+
+/// Refuses as `apply` would, before any rollout is paused.
+fn keep_an_admin(admin: &Admin, user: &Object) -> Result<(), AdminError> {
+    match check_not_last_admin(&admin.ports.state.read(), user) {
+        Err(Refusal::Rule(refused)) => Err(ApiError::from(refused).into()),
+        _ => Ok(()),
+    }
+}
+
 /// `GET /admin/v1/users`
-pub(super) async fn list(State(admin): AdminState, identity: Identity) -> JsonResult<wire::Users> {
+pub(super) async fn list(
+    State(admin): AdminState,
+    identity: Identity,
+    caller: Caller,
+) -> JsonResult<wire::Users> {
     let users = users(&admin, &identity)
         .await?
         .iter()
         .map(describe)
         .collect();
-    Ok(JsonReply::of(&wire::Users { users }))
+    let file_users = file_users(&caller).await;
+    Ok(JsonReply::of(&wire::Users { users, file_users }))
 }
 
 /// `POST /admin/v1/users`
@@ -102,9 +152,13 @@ pub(super) async fn add(
         name,
         role,
         replace,
+        expires_in_s,
     } = body.parse(r#"{"name": "<name>", "role": "reader"}"#)?;
     let users = users(&admin, &identity).await?;
     admin.needs(Feature::Users, "Adding users")?;
+    if expires_in_s.is_some() {
+        admin.needs(Feature::Revocations, "An expiry")?;
+    }
     let is_name = name.len() <= NAME_CHARS_MAX
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name
@@ -132,7 +186,13 @@ pub(super) async fn add(
         let text = format!("The cluster has {USERS_MAX} users, which is the maximum.");
         return Err(AdminError::conflict(text));
     });
-    let token = issue(&mut object, role, &*env.entropy);
+    let rank = |role| Role::ALL.iter().position(|known| *known == role);
+    let is_demoted = rank(role) < rank(role_of(&object));
+    if is_demoted {
+        keep_an_admin(&admin, &object)?;
+    }
+    let expiry = expires_in_s.map(|seconds| WallMs(env.clock.wall().0 + 1000 * u64::from(seconds)));
+    let token = issue(&mut object, role, expiry, &*env.entropy);
     let command = match replace {
         true => ObjectCommand::Replace {
             expect: object.revision,
@@ -140,7 +200,11 @@ pub(super) async fn add(
         },
         false => ObjectCommand::Create(object),
     };
-    commit(&admin, command).await?;
+    if is_demoted {
+        take_rights(&admin, &name, Command::Object(command)).await?;
+    } else {
+        commit(&admin, Command::Object(command)).await?;
+    }
     Ok(JsonReply::of(&wire::UserAdded { name, role, token }))
 }
 
@@ -149,16 +213,29 @@ pub(super) async fn revoke(
     State(admin): AdminState,
     identity: Identity,
     Path(name): Path<String>,
+    caller: Caller,
 ) -> JsonResult<wire::User> {
-    let users = users(&admin, &identity).await?;
-    let user = find(&users, &name)?;
-    commit(
-        &admin,
-        ObjectCommand::Delete {
-            kind: Kind::User,
-            id: user.id,
-        },
-    )
-    .await?;
-    Ok(JsonReply::of(&describe(user)))
+    let (users, ports) = (users(&admin, &identity).await?, &admin.ports);
+    let (mut revoked, command) = match find(&users, &name) {
+        Ok(user) => {
+            keep_an_admin(&admin, user)?;
+            let (kind, id) = (Kind::User, user.id);
+            (
+                describe(user),
+                Command::Object(ObjectCommand::Delete { kind, id }),
+            )
+        }
+        Err(missing) => {
+            let mut others = file_users(&caller).await.into_iter();
+            let user = others.find(|user| *user.name == name).ok_or(missing)?;
+            admin.needs(Feature::Revocations, "Revoking a user of a file")?;
+            let index = ports.cluster.report().applied;
+            (
+                user,
+                Revoked::FileUser(&name).command(&ports.state.read(), index, &ports.env),
+            )
+        }
+    };
+    revoked.paused_rollouts = take_rights(&admin, &name, command).await?;
+    Ok(JsonReply::of(&revoked))
 }

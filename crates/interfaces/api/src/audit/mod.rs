@@ -6,8 +6,10 @@
 //! that the file does not take in time goes to the conductor's log.
 
 mod file;
+mod members;
 
 pub use file::check;
+pub(crate) use members::log_members;
 
 use crate::http::identity::{Identity, Peer, is_public};
 use crate::http::out::time;

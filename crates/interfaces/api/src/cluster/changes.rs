@@ -62,7 +62,7 @@ impl Changes {
         self.channel_of(node.0).notified()
     }
 
-    fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         for channel in &self.nodes {
             channel.notify_waiters();
         }

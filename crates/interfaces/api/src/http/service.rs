@@ -21,7 +21,7 @@ use axum::http::request::Parts;
 use axum::http::uri::PathAndQuery;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use baton_model::env::Entropy;
+use baton_model::env::Env;
 use baton_model::state::StateView;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
@@ -51,7 +51,7 @@ struct Inner {
     router: Router,
     table: Arc<Table>,
     options: LiveOptions,
-    entropy: Arc<dyn Entropy>,
+    env: Env,
     auth: AuthStrategy,
     state: StateView,
     policy: Policy,
@@ -68,10 +68,10 @@ impl PublicApi {
         (router, table): (Router, Table),
         options: LiveOptions,
         policy: Policy,
-        entropy: Arc<dyn Entropy>,
+        env: Env,
         state: StateView,
     ) -> Self {
-        let seed = std::array::from_fn(|_| entropy.next_u64());
+        let seed = std::array::from_fn(|_| env.entropy.next_u64());
         Self(Arc::new(Inner {
             router,
             table: Arc::new(table),
@@ -79,7 +79,7 @@ impl PublicApi {
             responses: Budget::new(options.get().response_bytes_max),
             policy,
             options,
-            entropy,
+            env,
             state,
             metrics: Metrics::default(),
             budget: Budget::default(),
@@ -137,7 +137,18 @@ impl PublicApi {
 
     /// Authenticates a request.
     pub(crate) async fn identify(&self, request: &Parts) -> Result<Identity, ApiError> {
-        self.0.auth.identify(request, &self.0.state).await
+        self.0
+            .auth
+            .identify(request, &self.0.state, self.0.env.clock.wall())
+            .await
+    }
+
+    /// Returns the users of the `htpasswd` file, with their roles.
+    pub(crate) async fn file_users(&self) -> Vec<(String, baton_admin_types::Role)> {
+        match &self.0.auth {
+            AuthStrategy::HttpBasic(users) => users.list().await,
+            AuthStrategy::NoAuth | AuthStrategy::Keystone(_) => Vec::new(),
+        }
     }
 
     /// Returns the access policy.
@@ -152,7 +163,7 @@ impl PublicApi {
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
         let started = Instant::now();
-        let id = request_id::generate(&*self.0.entropy);
+        let id = request_id::generate(&*self.0.env.entropy);
         let (mut parts, body) = request.into_parts();
         let body = Unread(Body::new(body));
         // As in Ironic, the health check needs neither a login nor a version.
@@ -239,7 +250,11 @@ impl Inner {
         // The admin endpoint may have authenticated the caller already.
         let identity = match parts.extensions.remove::<Identity>() {
             Some(identity) => identity,
-            None => self.auth.identify(&parts, &self.state).await?,
+            None => {
+                self.auth
+                    .identify(&parts, &self.state, self.env.clock.wall())
+                    .await?
+            }
         };
         let audited = audited.insert(AuditedCall {
             identity: identity.clone(),

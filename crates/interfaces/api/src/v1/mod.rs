@@ -34,7 +34,7 @@ impl PublicApi {
     #[must_use]
     pub fn new(deps: Deps, options: ApiOptions) -> Self {
         let options = LiveOptions::new(options);
-        let entropy = Arc::clone(&deps.env.entropy);
+        let env = deps.env.clone();
         let (policy, state) = (deps.policy.clone(), deps.state.clone());
         let cluster = Arc::new(Cluster::new(deps, options.clone()));
         let (router, table) = routes::routes().build();
@@ -43,7 +43,7 @@ impl PublicApi {
             (router.with_state(cluster), table),
             options,
             policy,
-            entropy,
+            env,
             state,
         )
     }

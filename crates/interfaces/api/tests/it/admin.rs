@@ -333,6 +333,8 @@ fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken)
     baton_api::register_power_metrics(&mut registry.lock().expect("fine"), power.clone());
     let ports = ApiPorts {
         observer: None,
+        peers: None,
+        logs: None,
         state: world.cluster.state.clone(),
         proposer: Arc::clone(&world.cluster) as Arc<dyn Proposer>,
         nodes: Arc::clone(&world.owner) as Arc<dyn NodeGateway>,

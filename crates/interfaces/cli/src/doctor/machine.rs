@@ -65,7 +65,7 @@ pub(super) async fn examine(
         0 => Err("deployment: no port; the deploy agent finds its node by a MAC address; run `baton enroll` with its row, or inspect the node".to_owned()),
         count => Ok(format!("ports: {count}")),
     });
-    if operator.is_remote {
+    if operator.login.is_some() {
         found.push(Ok(
             "boot files and image: not checked; run this on a conductor".to_owned(),
         ));
@@ -161,7 +161,7 @@ pub(crate) async fn fetch_with(verify_ca: &VerifyCa, what: &str, url: &str) -> C
     let shown = format!("{what} {base}{}", url.path());
     let path = url.path_and_query().map_or("/", |path| path.as_str());
     let tls = verify_ca.client().map_err(|error| with_causes(&error))?;
-    let client = Client::with_tls(base, tls, None);
+    let client = Client::with_tls(vec![base], tls, None);
     match client.send(Method::HEAD, path, None).await {
         Ok((200..=299 | 405, _)) => Ok(shown),
         // A redirect or a 401 is not a failure. This check follows no redirects and sends no

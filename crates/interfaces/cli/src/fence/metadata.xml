@@ -22,6 +22,11 @@
       <content type="string"/>
       <shortdesc lang="en">Admin endpoints of conductors, separated by commas</shortdesc>
     </parameter>
+    <parameter name="login_file" unique="0" required="0">
+      <getopt mixed="--login-file=[file]"/>
+      <content type="string"/>
+      <shortdesc lang="en">A file of baton login, in place of admin and config</shortdesc>
+    </parameter>
     <parameter name="config" unique="0" required="0">
       <getopt mixed="--config=[file]"/>
       <content type="string"/>

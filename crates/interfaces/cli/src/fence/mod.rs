@@ -7,7 +7,6 @@ use super::batch::Outcome;
 use super::{AdminClient, ClientError, parse};
 use baton_admin_types as wire;
 use baton_model::node::power::PowerState;
-use futures_util::future::select_ok;
 use hyper::Method;
 use options::{Action, Options};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -34,8 +33,12 @@ pub async fn run(print: &dyn Fn(&str), warn: &dyn Fn(&str)) -> Result<ExitCode, 
     let machine = async || Machine::find(&options, warn).await;
     match options.action {
         Action::Metadata => print(include_str!("metadata.xml")),
-        Action::ValidateAll => drop(clients(&options)?),
-        Action::Monitor => drop(connect(&options).await?.get("/admin/v1/cluster").await?),
+        Action::ValidateAll => drop(client(&options)?),
+        Action::Monitor => {
+            let client = connect(&options).await?;
+            client.get("/admin/v1/cluster").await?;
+            client.learn_conductors().await;
+        }
         Action::List => {
             for node in connect(&options).await?.selected("", warn).await? {
                 print(&format!("{},", node.name));
@@ -64,36 +67,23 @@ pub async fn run(print: &dyn Fn(&str), warn: &dyn Fn(&str)) -> Result<ExitCode, 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns a client for each conductor in the options, or else for the local one.
-fn clients(options: &Options) -> Result<Vec<AdminClient>, ClientError> {
-    let config = load(options.config.as_deref())?;
-    let addresses = options
-        .admin
-        .iter()
-        .flat_map(|list| list.split([',', ';', ' ']));
-    let mut addresses: Vec<_> = addresses.filter(|one| !one.is_empty()).map(Some).collect();
-    if addresses.is_empty() {
-        addresses.push(None);
+fn client(options: &Options) -> Result<AdminClient, ClientError> {
+    let admin = options.admin.as_deref().filter(|list| !list.is_empty());
+    match &options.login_file {
+        Some(file) => AdminClient::logged_in(file),
+        None => AdminClient::new(&load(options.config.as_deref())?, admin),
     }
-    let client = |address| AdminClient::new(&config, address);
-    addresses.into_iter().map(client).collect()
 }
 
-/// Returns the conductor that is the first to report a majority. All are asked at once, because one
-/// of them can run on the machine that hangs.
+/// Returns a client whose conductor has a majority.
 async fn connect(options: &Options) -> Result<AdminClient, ClientError> {
-    let ready = |client: AdminClient| {
-        Box::pin(async move {
-            match client.send(Method::HEAD, "/readyz", None).await? {
-                (200..300, _) => Ok(client),
-                _ => Err(ClientError::new(
-                    "no conductor reaches a majority of the cluster",
-                )),
-            }
-        })
-    };
-    let (first, _) = select_ok(clients(options)?.into_iter().map(ready)).await?;
-    Ok(first)
+    let client = client(options)?;
+    match client.send(Method::HEAD, "/readyz", None).await? {
+        (200..300, _) => Ok(client),
+        _ => Err(ClientError::new(
+            "no conductor reaches a majority of the cluster",
+        )),
+    }
 }
 
 struct Machine<'a> {

@@ -43,6 +43,9 @@ pub(super) struct Options {
     /// Configuration file. Default: `/etc/baton/baton.toml`, if it is readable.
     #[arg(long, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
+    /// A file of `baton login`, in place of `--admin` and `--config`.
+    #[arg(long, alias = "login_file", value_name = "FILE", conflicts_with_all = ["admin", "config"])]
+    pub(super) login_file: Option<PathBuf>,
 }
 
 impl Options {
@@ -71,7 +74,15 @@ impl Options {
         let arguments = text.lines().filter_map(|line| {
             let (name, value) = line.split_once('=')?;
             let (name, value) = (name.trim(), value.trim().trim_matches('"'));
-            let known = ["action", "plug", "port", "nodename", "admin", "config"];
+            let known = [
+                "action",
+                "plug",
+                "port",
+                "nodename",
+                "admin",
+                "config",
+                "login_file",
+            ];
             (known.contains(&name) && !value.is_empty()).then(|| format!("--{name}={value}"))
         });
         Self::try_parse_from([NAME.to_owned()].into_iter().chain(arguments))

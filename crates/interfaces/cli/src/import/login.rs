@@ -118,8 +118,8 @@ impl IronicLogin {
         let base = base_url(address)?;
         let cloud = self.cloud(&base, warn);
         let mut client = match cloud.ca_file() {
-            Some(file) => Client::trusting(base.clone(), trusted_in(&file)?, None),
-            None => Client::new(base.clone()),
+            Some(file) => Client::trusting(vec![base.clone()], trusted_in(&file)?, None),
+            None => Client::new(vec![base.clone()]),
         };
         let unreachable_message = format!("Ironic does not respond at {base}");
         let (login, user) = (
@@ -160,7 +160,7 @@ impl IronicLogin {
             login_advice: " For Keystone, source an openrc file, or set OS_CLOUD or OS_TOKEN. For HTTP Basic, set OS_USERNAME and OS_PASSWORD.",
             lock_wait: LOCK_WAIT,
             requires_yes: false,
-            is_remote: false,
+            login: None,
             client,
         })
     }

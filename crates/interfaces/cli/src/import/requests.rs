@@ -25,7 +25,7 @@ impl AdminClient {
         let root = self.get("/v1/").await?;
         let version = root["version"]["version"].as_str();
         let minor = version.and_then(|version| version.strip_prefix("1.")?.parse().ok());
-        let base = &self.client.base;
+        let base = self.client.base();
         minor
             .ok_or_else(|| ClientError::new(format!("{base}/v1/ names no version of Ironic's API")))
     }

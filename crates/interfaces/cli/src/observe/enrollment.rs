@@ -74,7 +74,7 @@ impl Observation {
         }
         if is_first {
             self.started.set(Some(Instant::now()));
-            print_error(&format!("dashboard  {}/", conductor.client.base));
+            print_error(&format!("dashboard  {}/", conductor.client.base()));
         }
         let pending = batch.pending.get_or_insert_default();
         self.add_rows(rows, std::mem::take(&mut batch.listed), pending);

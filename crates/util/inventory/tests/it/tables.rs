@@ -319,6 +319,7 @@ fn eks_anywhere() {
         nameservers: vec![[192, 0, 2, 2].into(), [192, 0, 2, 3].into()],
         mac: None,
         vlan: Some(200),
+        is_bare: false,
     };
     assert_eq!(machine.address, Some(expected));
     assert_eq!(warnings(file), ["these columns are ignored: `labels`"]);

@@ -51,7 +51,14 @@ pub(super) async fn send_request(
     body: Option<&Value>,
     declares: bool,
 ) -> Result<(u16, Bytes), String> {
-    let client = Transport::plain(REQUEST_TIMEOUT, FILE_BYTES_MAX);
+    // Like most BMCs, the machine accepts any certificate.
+    let tls = baton_config::tls::client(None, true).map_err(|error| error.to_string())?;
+    let client = Transport::new(
+        tls.with_no_client_auth(),
+        None,
+        REQUEST_TIMEOUT,
+        FILE_BYTES_MAX,
+    );
     let text = body.map_or_else(Bytes::new, |body| body.to_string().into());
     let mut request = Request::builder().method(method).uri(url);
     if declares {

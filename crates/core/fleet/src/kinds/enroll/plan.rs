@@ -77,6 +77,15 @@ impl Planner {
         let wanted = entry.wanted.as_ref().map_err(Clone::clone)?;
         let node = self.node(entry);
         let node = node.as_deref();
+        // In a file without a column for the BMC, a column `address` takes its place.
+        if let (Some(node), Ok(address)) = (node, wanted.bmc.host.parse())
+            && ports::has_system_address(node, address)
+            && bmc_target(node).is_ok_and(|bmc| bmc.ip() != Some(address))
+        {
+            return Err(format!(
+                "{address} is the address of the node's system; add a column for the BMC"
+            ));
+        }
         let login = Login::new(&self.detector, wanted, node, &self.trust, found).await?;
         let repeated = node.filter(|node| node.driver_info.to_map() == login.info);
         if let Some(error) = repeated.filter(|_| !self.retries_logins).and_then(refusal) {
@@ -135,7 +144,13 @@ impl Planner {
             subject: one.subject,
             trusted: one.is_trusted,
         });
+        let edits = plan
+            .iter()
+            .filter(|_| action == EnrollAction::Update)
+            .flat_map(|plan| &plan.edits);
+        let changes = std::collections::BTreeSet::from_iter(edits.flat_map(changed_fields));
         EnrollMachine {
+            changes: changes.into_iter().map(str::to_owned).collect(),
             place: entry.place.to_string(),
             node: entry.name,
             bmc: entry.bmc,
@@ -177,10 +192,26 @@ pub(super) const fn is_enrolling(node: &NodeRecord) -> bool {
     )
 }
 
+/// Names what a request changes. The values can be passwords.
+fn changed_fields(request: &Request) -> Vec<&str> {
+    match request {
+        Request::Patch(patch) | Request::ChangeDriver(patch) => {
+            let operations = patch.as_array().into_iter().flatten();
+            operations
+                .filter_map(|one| one["path"].as_str()?.strip_prefix('/'))
+                .collect()
+        }
+        Request::CreatePort(_) | Request::PatchPort(..) | Request::DeletePort(_) => vec!["ports"],
+        Request::SetRack(_) => vec!["rack"],
+        Request::SetTraits(_) => vec!["traits"],
+        _ => Vec::new(),
+    }
+}
+
 /// Returns the requests for the rack and the traits that a node lacks.
 fn additions(wanted: &Wanted, node: Option<&NodeRecord>) -> impl Iterator<Item = Request> {
     let rack = wanted.rack.clone();
-    let has_rack = node.is_some_and(|node| node.rack_name == rack);
+    let has_rack = node.is_some_and(|node| Some(&*node.rack()) == rack.as_deref());
     let own = node.iter().flat_map(|node| &node.traits);
     let own: Vec<Value> = own.map(|name| json!(name)).collect();
     let new = wanted.field("traits").as_array().into_iter().flatten();

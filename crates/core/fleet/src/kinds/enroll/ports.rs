@@ -96,6 +96,12 @@ pub(super) fn patch(
         .is_some_and(|mac| port(state, node, mac).is_some());
     let mut extra =
         wanted.extra((has_new_mac || !is_named) && named.as_deref() != Some(nic::NO_PORT));
+    if wanted
+        .bare_address
+        .is_some_and(|address| has_system_address(node, address))
+    {
+        extra.remove(STATIC_ADDRESS);
+    }
     if has_new_hardware && is_inspected_by_bmc(node) {
         extra.insert(CHECK_DUE.to_owned(), true.into());
     }
@@ -103,6 +109,18 @@ pub(super) fn patch(
     changed
         .map(|(key, value)| add(&pointer("/extra", key), value))
         .collect()
+}
+
+/// Whether this is the static address of the node's system, or the address that it has reported.
+pub(super) fn has_system_address(node: &NodeRecord, address: std::net::IpAddr) -> bool {
+    let started = node
+        .system
+        .as_ref()
+        .and_then(|system| system.started.as_ref());
+    let extra = kept(node, "extra");
+    let fixed = extra[STATIC_ADDRESS]["address"].as_str();
+    fixed.and_then(|text| text.split('/').next()?.parse().ok()) == Some(address)
+        || started.is_some_and(|started| started.address == address)
 }
 
 /// Returns the deletion of a node's only port, if an earlier row has named it and this one has

@@ -36,6 +36,8 @@ pub(super) struct Wanted {
     pub(super) ports: Vec<Map<String, Value>>,
     /// The value of `extra.static_address`.
     static_address: Option<Value>,
+    /// Its IP address, if the row says nothing else about the network.
+    pub(super) bare_address: Option<std::net::IpAddr>,
     /// Further fields of the node, as an object.
     pub(super) fields: Secret<Value>,
 }
@@ -57,6 +59,7 @@ impl Wanted {
             password: machine.password.or_else(|| defaults.password.clone()),
             rack: rack.map(|rack| rack::name_for(rack)).transpose()?,
             ports: machine.ports,
+            bare_address: address.filter(|one| one.is_bare).map(|one| one.address),
             static_address,
             fields: Secret::new(machine.fields.expose().clone().into()),
         })

@@ -177,6 +177,10 @@ fn host(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
             "`journalctl -u baton-backup` there shows why. `baton setup --backup` makes one now.";
         found.push((what, help));
     }
+    if own.is_dnsmasq_stopped {
+        let help = "Machines cannot boot from the network through this conductor. Run `systemctl start baton-dnsmasq` there.";
+        found.push(("dnsmasq is stopped".to_owned(), help));
+    }
     let group = report.members.iter().filter_map(facts);
     let group: Vec<_> = group.filter(|other| other.group == own.group).collect();
     let differs = |value: &dyn Fn(&HostFacts) -> Option<u32>| {

@@ -8,6 +8,7 @@ mod conductors;
 mod storage;
 
 use super::reported::Reported;
+use super::select::Selector;
 use super::staleness::reports;
 use super::trouble::{Finding, NodeProblem, findings};
 use super::typed::JsonReply;
@@ -35,6 +36,9 @@ const RACK_MIN: u64 = 3;
 /// `rack!=`. This is the maximum number of excluded racks; a longer selector is impractical to
 /// type.
 const EXCLUDED_MAX: usize = 10;
+/// The filters of this many problems are tried on the fleet, which takes a scan each. Further
+/// problems get the names of their nodes as selector.
+const TRIED_MAX: usize = 20;
 /// Number of characters of a node's last error that are compared and shown.
 const GIST_CHARS_MAX: usize = 500;
 
@@ -76,7 +80,8 @@ impl Group {
             count: self.count,
             since: self.since.and_then(time),
             names: self.names,
-            select: Some(kind.select() + filter).filter(|select| !select.is_empty()),
+            select: Some(kind.select() + filter),
+            actions: kind.actions().iter().map(|&one| one.into()).collect(),
             help: kind.help().into(),
             decisions: kind.decisions().iter().map(|&one| one.into()).collect(),
         })
@@ -226,6 +231,28 @@ fn rank(problems: &mut Vec<Problem>) {
     problems.truncate(PROBLEMS_MAX);
 }
 
+/// Makes the selector of a problem take its nodes and no others. Its filter alone can take more,
+/// such as all nodes of the same state. A problem with too many nodes to name then gets none.
+fn make_exact(problem: &mut Problem, state: &ClusterState, now: WallMs, may_scan: bool) {
+    let Some(filter) = problem.select.take() else {
+        return;
+    };
+    let takes_no_others = |selector: Selector| {
+        let taken = state
+            .nodes()
+            .filter(|node| selector.matches(state, node, now));
+        taken.zip(0..=problem.count).count() as u64 == problem.count
+    };
+    let can_filter = may_scan && !filter.is_empty();
+    problem.select = if can_filter && Selector::parse(&filter).is_ok_and(takes_no_others) {
+        Some(filter)
+    } else {
+        // Without the last comma, a single name would count as consent despite a maintenance.
+        let names = format!("{}, {}", problem.names.join(","), filter.trim());
+        (problem.names.len() as u64 == problem.count).then(|| names.trim_end().to_owned())
+    };
+}
+
 /// `has_outage` says whether [`silent`] reports the unresponsive BMCs.
 fn scan(state: &ClusterState, reported: &Reported, now: WallMs, has_outage: bool) -> Scanned {
     let (mut general, mut others) = (Groups::new(), Groups::new());
@@ -239,8 +266,11 @@ fn scan(state: &ClusterState, reported: &Reported, now: WallMs, has_outage: bool
             }
         }
     }
-    let (general, mut by_cause) = (by_cause(general), by_cause(others));
+    let (mut general, mut by_cause) = (by_cause(general), by_cause(others));
     rank(&mut by_cause);
+    for (number, problem) in general.iter_mut().chain(&mut by_cause).enumerate() {
+        make_exact(problem, state, now, number < TRIED_MAX);
+    }
     Scanned {
         general,
         by_cause,

@@ -67,13 +67,6 @@ fn parse(word: &str) -> Result<Action, AdminError> {
     })
 }
 
-/// Whether `path` names a bulk action for which the caller's permission is checked for each node.
-/// That is every action except `Sync`.
-pub(super) fn is_authorized_by_api(path: &str) -> bool {
-    let action = path.strip_prefix("/admin/v1/bulk/").map(parse);
-    matches!(action, Some(Ok(action)) if !matches!(action, Action::Sync))
-}
-
 /// The nodes that an action affects, sorted by name.
 struct Plan {
     nodes: Vec<Arc<NodeRecord>>,

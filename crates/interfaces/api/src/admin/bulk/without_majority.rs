@@ -2,9 +2,10 @@
 //! available then, so this module checks the policy and writes the audit log for each node.
 
 use super::Admin;
-use crate::admin::caller::{Caller, SET_POWER};
+use crate::admin::caller::Caller;
 use crate::admin::error::AdminError;
 use crate::admin::operations;
+use crate::admin::rights::SET_POWER;
 use crate::admin::typed::Lines;
 use axum::http::StatusCode;
 use baton_admin_types::BulkLine;

@@ -1,8 +1,11 @@
 // What needs attention, and the fleet in numbers.
 
 import { welcome } from './add.js';
+import { ACTIONS, actionButton } from './bulk.js';
 import { corrections, decisions } from './corrections.js';
+import { DEPLOY } from './deploy.js';
 import { ask, count, drawer, el, fleetLink, heading, node, prose, section, since, span } from './draw.js';
+import { panels } from './progress.js';
 import { mark, stage } from './status.js';
 
 const NAMES = 8;
@@ -37,10 +40,7 @@ const states = (summary) => {
 };
 
 const problem = (one) => {
-  const isWhole = one.names.length === one.count;
-  // With spaces between them, the names would make a bulk action switch machines in maintenance.
-  const exact = isWhole ? `${one.names.join(',')}, ${one.select}` : one.select;
-  const select = one.select && fleetLink(exact);
+  const remedies = one.select ? [DEPLOY, ...ACTIONS].filter(({ name }) => one.actions.includes(name)) : [];
   const others = one.count - Math.min(one.names.length, NAMES);
   const [title, error] = one.select ? one.what.split(/: (.*)/) : [one.what];
   return el('li', {},
@@ -50,8 +50,9 @@ const problem = (one) => {
     el('p', { class: 'names' },
       one.names.slice(0, NAMES).map((name) => [one.select ? node(name) : el('span', { class: 'mono' }, name), ' ']),
       one.names.length > 0 && others > 0 && `and ${count(others)} more `,
-      select && el('a', { href: select }, isWhole ? 'Show in the fleet' : 'Show all with this state in the fleet')),
-    one.decisions.length > 0 && el('div', { class: 'actions for-admin' }, decisions(one.decisions, exact)));
+      one.select && el('a', { href: fleetLink(one.select) }, 'Show in the fleet')),
+    remedies.length > 0 && el('div', { class: 'actions for-power' }, remedies.map((action) => actionButton(action, one.select))),
+    one.select && one.decisions.length > 0 && el('div', { class: 'actions for-admin' }, decisions(one.decisions, one.select)));
 };
 
 export const attention = ({ root }) => {
@@ -60,7 +61,7 @@ export const attention = ({ root }) => {
   const drawCorrections = drawer();
   const drawProblems = drawer();
   const drawStates = drawer();
-  root.replaceChildren(heading('Attention'), ...parts);
+  root.replaceChildren(heading('Attention'), panels, ...parts);
   return {
     async refresh() {
       const [problems, summary, stale, report] = await Promise.all(

@@ -23,14 +23,15 @@ const NAMES = 20;
 
 /**
  * @typedef {{ title: string, note?: string, yes?: string, did?: string, first?: string }} Texts
- * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, isEmergency?: boolean, form?: Form }} Action
+ * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, form?: Form } & Dangers} Action
+ * @typedef {{ isEmergency?: boolean, destroys?: boolean }} Dangers
  */
 
 /** @type {Action[]} */
 export const ACTIONS = [
   { name: 'on', title: 'Power on', role: 'power', note: 'Starts are paced for each rack.' },
-  { name: 'off', title: 'Power off', role: 'power' },
-  { name: 'reboot', title: 'Reboot', role: 'power', note: 'Starts are paced for each rack.' },
+  { name: 'off', title: 'Power off', role: 'power', destroys: true },
+  { name: 'reboot', title: 'Reboot', role: 'power', destroys: true, note: 'Starts are paced for each rack.' },
   { name: 'set-maintenance', title: 'Set maintenance', role: 'power', needsReason: true },
   { name: 'end-maintenance', title: 'End maintenance', role: 'power' },
   { name: 'sync', title: 'Read power state', role: 'admin', did: 'requested' },
@@ -50,6 +51,12 @@ export const ACTIONS = [
     note: 'Operations on them will fail. No request starts them until you run `baton lift lockout`.',
   },
 ];
+
+/**
+ * The classes of an action's button. A button that ends systems or erases data looks different.
+ * @param {Action} action
+ */
+export const classes = (action) => `for-${action.role}${action.destroys || action.isEmergency ? ' danger' : ''}`;
 
 /**
  * `3 machines: a, b, c.`
@@ -115,3 +122,10 @@ export const run = async (action, select, onStart, chosen = new Set()) => {
   const send = (fields, warning) => follow({ ...action, warning }, `/admin/v1/bulk/${name}`, { ...body, ...fields }, plan.matching);
   return form ? form.submit(send) : send();
 };
+
+/**
+ * A button that runs an action on these machines.
+ * @type {(action: Action, select: string) => HTMLElement}
+ */
+export const actionButton = (action, select) =>
+  el('button', { type: 'button', class: classes(action), onclick: () => run(action, select, null) }, action.title);

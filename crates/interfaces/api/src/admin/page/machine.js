@@ -1,6 +1,6 @@
 // One machine: what it does, what it waits for, what happened, and what differs from another one.
 
-import { run } from './bulk.js';
+import { actionButton } from './bulk.js';
 import { serialConsole } from './console.js';
 import { DEPLOY } from './deploy.js';
 import { diskSize, disks, eventSource, loadDetails, memory } from './details.js';
@@ -14,19 +14,19 @@ import { CARE, marked, stage } from './status.js';
 
 const VERBS = {
   enroll: ['manage'], manageable: ['inspect'], available: ['manage'], 'clean failed': ['manage'],
-  'inspect failed': ['manage'], 'adopt failed': ['manage'], 'clean wait': ['abort'], 'inspect wait': ['abort'],
-  'deploy failed': ['active'],
-  'clean hold': ['abort', 'unhold'], 'deploy hold': ['unhold'], 'service hold': ['abort', 'unhold'], 'service wait': ['abort'],
+  'inspect failed': ['manage'], 'adopt failed': ['manage'], 'deploy failed': ['active'],
+  'clean hold': ['unhold'], 'deploy hold': ['unhold'], 'service hold': ['unhold'],
 };
 
-const LABELS = { manage: 'Make manageable', inspect: 'Inspect hardware', abort: 'Abort', unhold: 'Continue', active: 'Retry deployment' };
+const LABELS = { manage: 'Make manageable', inspect: 'Inspect hardware', unhold: 'Continue', active: 'Retry deployment' };
 const EFFECTS = { active: 'This overwrites its root disk.' };
 /** The states in which the bulk action `deploy` begins. */
 const DEPLOYABLE = new Set(['enroll', 'manageable', 'available', 'active', 'deploy failed', 'inspect failed']);
 
 /** The actions of `LIFECYCLE` that would change something. The conductor says which of them it would refuse. */
 const lifecycle = ({ provision_state: state, retired }) => {
-  const isPointless = { rescue: state === 'rescue', unrescue: state === 'active', release: state === 'available', retire: retired, unretire: !retired };
+  const isPointless = { rescue: state === 'rescue', unrescue: state === 'active', release: state === 'available', retire: retired, unretire: !retired,
+    abort: !/wait|hold/.test(state), adopt: !['manageable', 'adopt failed'].includes(state) };
   return LIFECYCLE.filter((action) => !isPointless[action.name]);
 };
 
@@ -115,7 +115,7 @@ export const machine = ({ root, rest: name }) => {
 
   const act = (role, text, method, where, body, needsReason) => el('button', {
     type: 'button',
-    class: `for-${role}`,
+    class: `for-${role}${['power off', 'rebooting', 'active'].includes(body?.target) ? ' danger' : ''}`,
     onclick: async () => {
       const agreed = await confirm(`${text}?`, `This applies to node ${name}. ${EFFECTS[body?.target] ?? ''}`, text, needsReason);
       if (!agreed) return;
@@ -139,7 +139,7 @@ export const machine = ({ root, rest: name }) => {
   const form = el('form', { class: 'actions', onsubmit: (event) => { event.preventDefault(); other = event.target.other.value.trim(); compare(); } },
     el('label', {}, 'with ', el('input', { name: 'other', autocomplete: 'off', placeholder: 'another node' })), el('button', {}, 'Compare'));
 
-  const bulk = (action) => el('button', { type: 'button', class: `for-${action.role}`, onclick: () => run(action, uuid, null) }, action.title);
+  const bulk = (action) => actionButton(action, uuid);
 
   const content = el('div', { class: 'contents' },
     el('section', {}, title, notices, buttons, el('div', { class: 'columns' }, facts,
@@ -214,7 +214,7 @@ export const machine = ({ root, rest: name }) => {
       ].flat().filter(Boolean));
       const allows = (action) => !known.refusals[action];
       const actions = lifecycle(node).filter((action) => allows(action.name));
-      drawButtons([actions, state, node.power_state, node.maintenance, known.refusals, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
+      drawButtons([uuid, actions, state, node.power_state, node.maintenance, known.refusals, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
         DEPLOYABLE.has(state) && allows('deploy') && bulk(DEPLOY),
         node.power_state !== 'power on' && allows('on') && act('power', 'Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
         node.power_state !== 'power off' && allows('off') && act('power', 'Power off', 'PUT', `${path}/states/power`, { target: 'power off' }),

@@ -1,6 +1,6 @@
 // The table of machines, with check boxes that choose the machines for the bulk actions.
 
-import { ACTIONS, listed, run, selector } from './bulk.js';
+import { ACTIONS, classes, listed, run, selector } from './bulk.js';
 import { DEPLOY } from './deploy.js';
 import { disks, loadDetails, memory } from './details.js';
 import { ask, confirm, count, drawer, el, fleetLink, machines, node, section, table, trouble } from './draw.js';
@@ -58,8 +58,8 @@ export const nodeTable = (select, onChange) => {
     if (rack) await ask('/admin/v1/racks/assign', 'POST', { select: target(), rack }).catch((error) => trouble(error.message));
   };
   const button = (title, kind, act) => el('button', { type: 'button', class: kind, disabled: true, onclick: () => act().then(onChange) }, title);
-  const bulk = (action, kind = '') => button(action.title, `for-${action.role} ${kind}`, () => run(action, target(), null, chosen));
-  const daily = [bulk(DEPLOY, 'primary'), ...ACTIONS.filter((one) => one.role === 'power').map((one) => bulk(one, one.isEmergency && 'danger'))];
+  const bulk = (action) => button(action.title, classes(action), () => run(action, target(), null, chosen));
+  const daily = [DEPLOY, ...ACTIONS.filter((one) => one.role === 'power')].map(bulk);
   const rare = [...ACTIONS.filter((one) => one.role !== 'power').map((one) => bulk(one)), button('Set rack', 'for-admin', setRack)];
   const buttons = [...daily, ...rare];
   const toolbar = el('div', { class: 'actions bulk for-power' }, daily,

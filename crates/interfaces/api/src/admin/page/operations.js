@@ -11,6 +11,7 @@ import { confirm, count, drawer, el, heading, machines, node, prose, section, ta
 const RECENT = 10;
 /** As many as the table of the fleet has. */
 const MACHINES_SHOWN = 200;
+const CANCELLED = 'Machines in progress are finished. No other is started.';
 const HEAD = [['Operation'], ['Status'], ['Progress', 'wrap'], ['Action', 'wrap'], ['Started', 'wrap']];
 /** @type {Partial<Record<RolloutStatus, string>>} */
 const TAGS = { running: 'leader', paused: 'warn', stopped: 'bad' };
@@ -49,7 +50,12 @@ const rolloutRow = (one) => {
 /** @param {ClientOperation} one */
 const clientRow = (one) => {
   const title = ACTIONS.find(({ name }) => name === one.kind)?.title ?? TITLES[one.kind] ?? one.kind;
-  return [`Client of ${one.conductor}`, tag('running', TAGS.running), progress(one), title, started(one)];
+  const onclick = async () => {
+    if (!one.id || !(await confirm(title, el('p', {}, CANCELLED), 'Cancel operation'))) return;
+    await post('/admin/v1/operations/{operation}/cancel', { path: { operation: one.id } }).catch((error) => trouble(error.message));
+  };
+  const cancel = one.id && el('button', { type: 'button', class: 'for-power', onclick }, 'Cancel operation');
+  return [`Client of ${one.conductor}`, [tag('running', TAGS.running), ' ', cancel], progress(one), title, started(one)];
 };
 
 /** @param {Rollout} one */
@@ -65,7 +71,7 @@ const buttons = (one) => {
   const effect = `The waiting machines are ${one.image ? 'erased and deployed' : 'changed and restarted'}.`;
   return [
     one.status === 'running' ? button('pause', 'Pause') : button('resume', 'Resume', effect),
-    button('cancel', 'Cancel rollout', 'Machines in progress are finished. No other is started.'),
+    button('cancel', 'Cancel rollout', CANCELLED),
   ];
 };
 
@@ -127,8 +133,7 @@ export const operations = ({ root, rest }) => {
       const listed = rollouts.filter((one, at) => at < RECENT || isOpen(one) || one.running > 0);
       drawList([listed, clients], () => {
         const rows = [...clients.operations.map(clientRow), ...listed.map(rolloutRow)];
-        const note = clients.operations.length > 0 && 'one that runs for a client is stopped in its terminal or tab';
-        return [section('Operations', note, table(HEAD, rows, 'No deployment, rollout of a baseline or other bulk action is running.'))];
+        return [section('Operations', null, table(HEAD, rows, 'No deployment, rollout of a baseline or other bulk action is running.'))];
       });
       const chosen = rollouts.find((one) => !rest || String(one.id) === rest);
       if (chosen) {

@@ -80,7 +80,7 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
   } catch (error) {
     if (error.status) [problem, refusal] = [error.message, error.status];
   }
-  if (summary) problem = summary.stopped && `Stopped after too many failures. Not started: ${machines(summary.total - summary.done - summary.failed)}.`;
+  if (summary) problem = (summary.stopped || summary.cancelled) && `Stopped${summary.cancelled ? `: ${summary.cancelled}` : ' after too many failures'}. Not started: ${machines(summary.total - summary.done - summary.failed)}.`;
   else if (latest.size > 0) problem += ' Machines in progress may go on. Run the action again for the others.';
   panel.classList.remove('unfinished');
   close.hidden = false;

@@ -59,6 +59,23 @@ impl Admin {
         Ok(summary(state.rollouts(), rollout))
     }
 
+    /// Pauses the running rollouts of a user, and returns their ids.
+    pub(super) async fn pause_rollouts_of(&self, user: &str) -> Result<Vec<u32>, AdminError> {
+        let state = self.ports.state.copy();
+        let rollouts = state.rollouts();
+        let ids: Vec<u32> = (rollouts.iter())
+            .filter(|one| one.settings.user.as_deref() == Some(user))
+            .filter(|one| rollouts.status(one) == Status::Running)
+            .map(|one| one.id)
+            .collect();
+        for id in &ids {
+            // It is refused only if the rollout has ended meanwhile.
+            let pause = Command::Rollout(RolloutCommand::Order(*id, Order::Pause));
+            self.ports.proposer.propose(pause).await?;
+        }
+        Ok(ids)
+    }
+
     async fn change_rollouts(&self, command: RolloutCommand) -> Result<(), AdminError> {
         let command = Command::Rollout(command);
         match self.ports.proposer.propose(command).await? {

@@ -120,6 +120,21 @@ impl Users {
             .transpose()
     }
 
+    /// Returns the names and roles, sorted by name.
+    pub(crate) async fn list(&self) -> Vec<(String, Role)> {
+        // The failure is logged, and must not prevent the management of other users.
+        drop(self.refresh().await);
+        let role = |user: &User| user.role.as_deref().map_or(Role::Admin, Role::named);
+        let mut all = Vec::from_iter(
+            self.known()
+                .users
+                .iter()
+                .map(|(name, user)| (name.clone(), role(user))),
+        );
+        all.sort_by(|one, other| one.0.cmp(&other.0));
+        all
+    }
+
     /// Waits in the queue, then verifies the password with bcrypt. `hash` is `None` for an unknown
     /// user, and the result is then `false`.
     async fn check(

@@ -12,13 +12,14 @@ use axum::http::{HeaderMap, StatusCode, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::Role;
+use baton_model::ids::WallMs;
 use baton_model::state::StateView;
 use htpasswd::Users;
 use keystone::Keystone;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
-use users::UserToken;
+use users::{Grant, UserToken};
 
 /// A request extension with the peer address of the connection.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +61,7 @@ pub(crate) struct Person {
 
 impl Identity {
     /// Returns one of baton's own users, who has the rights of the role in system scope.
-    fn with_role(user: &str, role: Role) -> Option<Self> {
+    pub(crate) fn with_role(user: &str, role: Role) -> Option<Self> {
         let roles: &[&str] = match role {
             Role::Admin => return Some(Self::Admin(Some(user.into()))),
             Role::Member => &["member", "reader"],
@@ -127,9 +128,10 @@ impl AuthStrategy {
         &self,
         request: &Parts,
         state: &StateView,
+        now: WallMs,
     ) -> Result<Identity, ApiError> {
         if let Some(token) = UserToken::of(&request.headers) {
-            return token.authenticate(state);
+            return token.authenticate(state, now);
         }
         match self {
             Self::NoAuth => Ok(Identity::Admin(None)),
@@ -146,7 +148,9 @@ impl AuthStrategy {
                         let (user, password) = credentials(value.as_bytes())?;
                         let from = request.extensions.get::<Peer>().map(|peer| peer.0);
                         let identity = users.authenticate(&user, &password, from).await?;
-                        identity.ok_or_else(|| unauthorized("Incorrect username or password"))
+                        let identity = identity
+                            .ok_or_else(|| unauthorized("Incorrect username or password"))?;
+                        Grant::FileUser(user).check(state, now).map(|()| identity)
                     }
                 }
             }

@@ -8,7 +8,9 @@ use crate::http::error::ApiError;
 use axum::http::{HeaderMap, header};
 use baton_admin_types::{Role, TOKEN_PREFIX};
 use baton_model::env::Entropy;
+use baton_model::ids::WallMs;
 use baton_model::json::Json;
+use baton_model::object::revocation::Revoked;
 use baton_model::object::user::ROLE;
 use baton_model::object::{Kind, Object};
 use baton_model::secret::is_same;
@@ -24,6 +26,9 @@ pub(crate) const NAME_CHARS_MAX: usize = 64;
 /// The key in a user's body that has the hash of the token.
 const HASH: &str = "token_sha256";
 
+/// The key that has the end of the token's validity, in milliseconds since 1970.
+const EXPIRY: &str = "expires_at_ms";
+
 /// Returns 256 random bits, as hexadecimal digits.
 pub(crate) fn random_secret(entropy: &dyn Entropy) -> String {
     let parts = (0..4).map(|_| format!("{:016x}", entropy.next_u64()));
@@ -31,17 +36,23 @@ pub(crate) fn random_secret(entropy: &dyn Entropy) -> String {
 }
 
 /// Gives the user this role and a new token, and returns the token.
-pub(crate) fn issue(user: &mut Object, role: Role, entropy: &dyn Entropy) -> String {
+pub(crate) fn issue(
+    user: &mut Object,
+    role: Role,
+    expiry: Option<WallMs>,
+    entropy: &dyn Entropy,
+) -> String {
     let token = format!(
         "{TOKEN_PREFIX}{}_{}",
         user.id.simple(),
         random_secret(entropy)
     );
-    user.body = Json::from_map(&Map::from_iter([
+    let mut body = Map::from_iter([
         (ROLE.to_owned(), role.as_str().into()),
         (HASH.to_owned(), hash(token.as_bytes()).into()),
-    ]))
-    .into();
+    ]);
+    body.extend(expiry.map(|at| (EXPIRY.to_owned(), at.0.into())));
+    user.body = Json::from_map(&body).into();
     token
 }
 
@@ -61,8 +72,40 @@ pub(crate) fn role_of(user: &Object) -> Role {
     Role::named(&field(user, ROLE))
 }
 
+pub(crate) fn expiry_of(user: &Object) -> Option<WallMs> {
+    user.fields().get(EXPIRY)?.as_u64().map(WallMs)
+}
+
+/// The login of a request, if baton can take it back while the request runs.
+#[derive(Clone)]
+pub(crate) enum Grant {
+    Token(UserToken),
+    FileUser(String),
+}
+
+impl Grant {
+    /// Takes the headers of an authenticated request.
+    pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
+        let basic = credentials(headers.get(header::AUTHORIZATION)?.as_bytes());
+        let file_user = basic.ok().map(|(name, _)| Self::FileUser(name));
+        UserToken::of(headers).map(Self::Token).or(file_user)
+    }
+
+    /// Checks that the login still holds.
+    pub(crate) fn check(&self, state: &StateView, now: WallMs) -> Result<(), ApiError> {
+        match self {
+            Self::Token(token) => token.authenticate(state, now).map(drop),
+            Self::FileUser(name) => match Revoked::FileUser(name).since(&state.read()) {
+                Some(_) => Err(unauthorized("This user is revoked.")),
+                None => Ok(()),
+            },
+        }
+    }
+}
+
 /// Credentials that have the form of a user's token. That is longer than any password of an
 /// `htpasswd` file can be.
+#[derive(Clone)]
 pub(crate) struct UserToken {
     user: Uuid,
     hash: String,
@@ -86,10 +129,21 @@ impl UserToken {
     }
 
     /// Uses this conductor's records as they are, so that logins work without a majority.
-    pub(super) fn authenticate(&self, state: &StateView) -> Result<Identity, ApiError> {
+    pub(super) fn authenticate(
+        &self,
+        state: &StateView,
+        now: WallMs,
+    ) -> Result<Identity, ApiError> {
         let user = state.read().objects().get(Kind::User, self.user).cloned();
-        user.filter(|user| is_same(&field(user, HASH), &self.hash))
-            .filter(|user| self.name.is_none() || self.name.as_deref() == user.name.as_deref())
+        let user = user.filter(|user| is_same(&field(user, HASH), &self.hash));
+        if user
+            .as_deref()
+            .and_then(expiry_of)
+            .is_some_and(|at| at <= now)
+        {
+            return Err(unauthorized("The token has expired."));
+        }
+        user.filter(|user| self.name.is_none() || self.name.as_deref() == user.name.as_deref())
             .and_then(|user| Identity::with_role(user.name.as_deref()?, role_of(&user)))
             .ok_or_else(|| unauthorized("The token is wrong, revoked, or that of another user."))
     }

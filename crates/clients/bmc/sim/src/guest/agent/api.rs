@@ -203,9 +203,7 @@ impl Agent {
             }
             "sync" => State::Succeeded(Value::Null),
             "get_hardware_info" => State::Succeeded(inventory(guest)),
-            "collect_system_logs" => {
-                State::Succeeded(json!({ "system_logs": "H4sIAAAAAAAAAwMAAAAAAAAAAAA=" }))
-            }
+            "collect_system_logs" => State::Succeeded(json!({ "system_logs": LOGS })),
             other => {
                 let text = format!("Invalid command: Unknown command: {other}");
                 return (400, fault(&text));
@@ -294,6 +292,10 @@ impl Agent {
         }))
     }
 }
+
+/// A `.tar.gz` in base64. Its `journal` has the line `Command line: ipa-agent-token=s3cret`.
+const LOGS: &str = "H4sIAAAAAAACA8vKLy3KS8xhoCUwAAIzExMwDQTotIGBiSmCDRY3NzYxZFAwYKADKC0uSSwCWskwMoFz\
+    fm5uYl6KQk5mXqqVQmZBom5iempeiW5JfnZqnm2xcXJRagkXwygYBaNgFIyC4QYAZTfBGgAIAAA=";
 
 /// Writes the image at `url` and the config drive to the disk.
 async fn write(
