@@ -82,6 +82,7 @@ nav:
           - docs/how-to/disk-faults.md
           - docs/how-to/lose-quorum-and-recover.md
           - docs/how-to/overruled.md
+          - docs/how-to/stop-work.md
           - docs/how-to/break-a-lock.md
   - Reference:
       - docs/reference/command-line.md
@@ -186,3 +187,4 @@ nav:
           - docs/adr/0062-keep-large-fields-in-a-value-file.md
           - docs/adr/0063-store-protections-as-a-set.md
           - docs/adr/0064-start-read-only-on-a-full-disk.md
+          - docs/adr/0065-replace-the-authority-over-ssh.md

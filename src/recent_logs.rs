@@ -1,4 +1,4 @@
-//! The logs for a support bundle: the last lines of this process, and the archives of deploy agents.
+//! The logs for a support bundle: the last lines of this process, and the logs of deploy agents.
 
 use baton_config::Config;
 use baton_model::port::admin::{LogLines, ReadLogs};

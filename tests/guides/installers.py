@@ -14,7 +14,21 @@ from typing import Any
 
 import bcrypt
 import openstack
-from host import HERE, IMAGE, LOGS, MACHINES, REPOSITORY, block, request, run, shell, start, start_machines, until, write
+from host import (
+    HERE,
+    IMAGE,
+    LOGS,
+    MACHINES,
+    REPOSITORY,
+    block,
+    request,
+    run,
+    shell,
+    start,
+    start_machines,
+    until,
+    write,
+)
 
 DATABASE = "/run/pod/data/db/ironic.sqlite"
 SCRIPT = "http://10.0.0.5:8090/boot.ipxe"
@@ -173,11 +187,15 @@ class Kolla(Site):
     def rebuild(self) -> None:
         user = {"username": "baton", "password": "password", "project_name": "service"}
         domains = {"user_domain_id": "default", "project_domain_id": "default"}
-        session = openstack.connection.Connection(auth={"auth_url": self.cloud, **user, **domains}, auth_type="v3password").session
+        session = openstack.connection.Connection(
+            auth={"auth_url": self.cloud, **user, **domains}, auth_type="v3password"
+        ).session
         port = f"{session.get_endpoint(service_type='network', interface='internal')}/v2.0/ports/{self.vif}"
         with ThreadPoolExecutor() as threads:
             rebuilt = threads.submit(super().rebuild)
-            options = until("boot options", lambda: rebuilt.done() or session.get(port).json()["port"].get("extra_dhcp_opts"))
+            options = until(
+                "boot options", lambda: rebuilt.done() or session.get(port).json()["port"].get("extra_dhcp_opts")
+            )
             rebuilt.result()
         assert SCRIPT in str(options) and "snponly-x86.efi" in str(options), options
 

@@ -136,6 +136,26 @@ with sync_playwright() as playwright:
     expect(page.locator("#offline")).to_be_hidden()
     assert "web" not in ask("/admin/v1/fleet")["name"]
 
+    # Another client's release is cancelled, and its machine is freed with the buttons of the remedy.
+    ask("/v1/faults", "PUT", {"machines": "all", "faults": [{"kind": "no-boot"}]}, control)
+    body = json.dumps({"select": "sim-00001,"}).encode()
+    erase = urllib.request.Request(open_base + "/admin/v1/bulk/erase", body, {"Content-Type": "application/json"})
+    with urllib.request.urlopen(erase, timeout=60) as lines:
+        page.goto(api + "/dashboard#/node/sim-00001")
+        expect(offered.filter(has_text="Abort")).to_be_visible()
+        page.goto(api + "/dashboard#/operations")
+        press("Cancel operation")
+        page.click("#ask-yes")
+        assert json.loads(lines.read().splitlines()[-1])["cancelled"] == "cancelled by ada"
+    page.goto(api + "/dashboard#/node/sim-00001")
+    act("Abort", {})
+    ask("/v1/faults", "DELETE", None, control)
+    page.goto(api + "/dashboard#/")
+    expect(view.get_by_role("button", name="Erase and release")).to_have_class(re.compile("danger"))
+    act("End maintenance", {})
+    act("Erase and release", {})
+    assert ask("/v1/nodes/sim-00001")["provision_state"] == "available"
+
     # Only the conductor without a login sends events to Nova.
     for server, tiles in ((base, 0), (open_base, 1)):
         page.goto(server)

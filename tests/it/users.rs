@@ -230,10 +230,14 @@ fn each_admin_route_needs_a_login_with_its_role() {
             let refusal = format!("needs the role `{}`", roles[needed]);
             for (role, token) in roles.iter().zip(&tokens) {
                 if roles[..needed].contains(role) {
-                    site.refuses(
-                        &format!("a-{role}"),
-                        &format!("api -X {method} {path} -f select=*"),
-                        &refusal,
+                    let line = format!("api -X {method} {path} -f select=*");
+                    let (is_accepted, printed) =
+                        outcome(&mut site.laptop(&format!("a-{role}"), &line));
+                    // A bulk action is refused for each node.
+                    let is_refused = !is_accepted || printed.contains(r#""done":0"#);
+                    assert!(
+                        is_refused && printed.contains(&refusal),
+                        "{line}: {printed}"
                     );
                 } else {
                     let status = site.status(token, &method, &path);

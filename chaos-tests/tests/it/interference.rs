@@ -70,7 +70,7 @@ table! {
     edit            "edit"        Edit           "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     retire          "retire"      Retire         "done/done  skip/skip  skip/skip   skip/skip   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     unretire        "retire"      Unretire       "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
-    abort           "abort"       Abort          "done/done  skip/skip  skip/skip   skip/skip   skip/skip   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
+    abort           "abort"       Abort          "done/done  skip/skip  done*/done* skip/skip   done*/done* done*/done* done*/done*  (skip)/(skip)  (skip)/(skip)"
     adopt           "adopt"       Adopt          "done/done  skip/skip  skip/skip   skip/skip   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     remove          "retire"      Remove         "done/done  skip/skip  skip/skip   skip/skip   skip/skip   gone/gone   done*/done*  (skip)/(skip)  (skip)/(skip)"
 }

@@ -10,9 +10,10 @@ fn an_export_changes_nothing_and_rebuilds_the_nodes() {
     let node = site.first_node();
     site.add("ann", "admin");
     let run = |line: &str, wanted| site.prints("ann", line, wanted);
+    let bmc = site.json("ann", "nodes --columns bmc")[0]["bmc"].take();
     let save = |text: &str| fs::write(site.path("file"), text).unwrap();
     save(&format!(
-        "Name,OS address,Gateway,VLAN\n{node},192.0.2.7/25,192.0.2.1,7\n"
+        "Name,BMC,OS address,Gateway,VLAN\n{node},{bmc},192.0.2.7/25,192.0.2.1,7\n"
     ));
     run("enroll file --yes", "update extra/");
     let fields = [

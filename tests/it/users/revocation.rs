@@ -62,7 +62,7 @@ fn a_revocation_ends_commands_and_streams_and_pauses_rollouts() {
     let mut events = BufReader::new(watch.0.stdout.take().unwrap()).lines();
     assert!(events.next().is_some());
     site.run("user revoke max --yes --config c1/baton.toml");
-    site.assert_ends_with_first_machine(release, "lost access");
+    site.assert_ends_with_first_machine(release, "revoked");
     eventually("the end of the stream", || watch.0.try_wait().unwrap());
 
     // The user of `baton setup` is like any other.

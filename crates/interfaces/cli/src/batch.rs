@@ -1,9 +1,11 @@
 //! Follows a bulk action, which a conductor runs, and reports its outcome.
 
 use super::args::Output;
+use super::login::WHOAMI;
 use super::status::display_text;
 use super::{AdminClient, ClientError};
 use baton_admin_types as wire;
+use hyper::Method;
 use serde::Serialize;
 
 /// Number of machines that the summary names for each cause: what fits on a line.
@@ -81,6 +83,12 @@ impl AdminClient {
         );
         let (status, refusal) = response.map_err(ClientError::because(lost.clone()))?;
         self.checked(status, refusal)?;
+        // A conductor ends the stream of a user who has lost access.
+        if summary.is_none()
+            && let Ok((401, refusal)) = self.send(Method::GET, WHOAMI, None).await
+        {
+            self.checked(401, refusal)?;
+        }
         summary.ok_or_else(|| ClientError::new(lost))
     }
 }

@@ -16,7 +16,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const WHOAMI: &str = "/admin/v1/whoami";
+pub(super) const WHOAMI: &str = "/admin/v1/whoami";
 
 /// A conductor has the URLs of the members in memory, and the user's command is already done.
 const LEARN_TIMEOUT: Duration = Duration::from_secs(2);

@@ -128,8 +128,10 @@ pub(super) fn members(status: &Value) -> impl Iterator<Item = Option<Conductor>>
 /// The conductor's user can read neither the settings of the site nor other users' processes.
 #[must_use]
 pub fn is_dnsmasq_stopped(config: &Config) -> bool {
-    /// Port 69 of a socket without a peer.
-    const TFTP: &str = ":0045 00000000:0000";
+    const TFTP_PORT: u16 = 69;
+    let port = |socket: &str| {
+        u16::from_str_radix(socket.split_whitespace().nth(1)?.split_once(':')?.1, 16).ok()
+    };
     let enabled = Path::new("/etc/systemd/system/multi-user.target.wants").join(DNSMASQ);
     config
         .cluster
@@ -138,7 +140,7 @@ pub fn is_dnsmasq_stopped(config: &Config) -> bool {
         .is_some_and(|file| file.starts_with(ETC))
         && enabled.is_symlink()
         && std::fs::read_to_string("/proc/self/net/udp")
-            .is_ok_and(|sockets| !sockets.contains(TFTP))
+            .is_ok_and(|sockets| sockets.lines().all(|one| port(one) != Some(TFTP_PORT)))
 }
 
 /// Adds the members that other conductors have invited, so that no further one gets their part of

@@ -465,7 +465,8 @@ impl Backend for Caller {
             .grant
             .as_ref()
             .filter(|grant| !self.admin.is_valid(grant));
-        let revocation = ended.map(|_| "cancelled, because its user has lost access".into());
+        let revocation =
+            ended.map(|_| "cancelled, because its login is revoked or has expired".into());
         self.cancellation.get().cloned().or(revocation)
     }
 

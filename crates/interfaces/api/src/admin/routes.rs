@@ -1,4 +1,4 @@
-//! The routes of the admin endpoint, each with the right that it needs, and with its purpose for the
+//! The routes of the admin endpoint, each with the right that it needs, and its purpose for the
 //! OpenAPI document.
 
 use super::openapi::{Describe, Document, Signature};

@@ -419,7 +419,10 @@ async fn a_wait_outlasts_the_conductor_of_the_node_and_ends_with_the_result_of_t
     let error = NodeError::unavailable("no conductor responds");
     *world.owner.injected_error.lock().expect("not poisoned") = Some(error);
     let report = next(&mut lines, "progress", Duration::from_secs(90)).await;
-    assert_eq!(report, "cleaning for 1 min: no conductor responds");
+    assert_eq!(
+        report,
+        "cleaning for 1 min: waits for its conductor (no conductor responds)"
+    );
 
     let session = world.join("rack-2");
     let epoch = world.cluster.state.read().node(node).expect("there").epoch;

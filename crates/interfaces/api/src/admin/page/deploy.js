@@ -117,4 +117,13 @@ const form = (plan) => {
 };
 
 /** @type {Action} */
-export const DEPLOY = { name: 'deploy', title: 'Deploy', role: 'member', destroys: true, yes: YES, did: 'deployed', first: 'Checking the image…', form };
+export const DEPLOY = {
+  name: 'deploy',
+  title: 'Deploy',
+  role: 'member',
+  destroys: true,
+  yes: YES,
+  did: 'deployed',
+  first: 'Checking the image…',
+  form,
+};

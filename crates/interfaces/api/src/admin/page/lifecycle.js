@@ -76,5 +76,11 @@ export const LIFECYCLE = [
   },
   { name: 'retire', title: 'Retire', role: 'member', note: 'A retired machine gets no further instance.', needsReason: true },
   { name: 'unretire', title: 'End retirement', role: 'member', note: 'A release then makes a machine available.' },
-  { name: 'remove', title: 'Remove', role: 'admin', destroys: true, note: 'This deletes nodes without an instance. It neither switches nor erases them.' },
+  {
+    name: 'remove',
+    title: 'Remove',
+    role: 'admin',
+    destroys: true,
+    note: 'This deletes nodes without an instance. It neither switches nor erases them.',
+  },
 ];
