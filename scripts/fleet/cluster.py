@@ -54,6 +54,9 @@ class Conductor:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
         self.pid = self.process.pid
 
+    def has_ended(self) -> bool:
+        return not pathlib.Path(f"/proc/{self.pid}/exe").exists()
+
     def check(self) -> None:
         """Raises what `until` does not retry, if the process of `restart` has ended."""
         if self.process and self.process.poll() is not None:

@@ -1,6 +1,6 @@
 """Kills conductors by turns, leader and followers, and measures when the new owners reach the orphaned machines.
 
-Then one conductor is drained while a hundred of its machines are being switched.
+Then all conductors restart in turn, and one is drained while a hundred of its machines are being switched.
 
 For each orphaned machine: from `kill -9` until its BMC answered the first read or command of anybody else, by the
 farm's clock. Meanwhile a writer sets a field of one node after another through the survivors; the longest pause between
@@ -8,19 +8,22 @@ two acknowledged writes bounds the time without a leader, and every acknowledged
 """
 
 import argparse
+import concurrent.futures
 import http.client
 import itertools
 import random
+import signal
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
+from emergency import off_at, running
 from figures import Figure
 from realistic import add_fleet_options, fleet
 from suite import Wrong, arguments, compare
 
-from cluster import Cluster, Conductor, percentile, until
+from cluster import Cluster, Conductor, cpu_of, percentile, until
 
 # The first look at the contacts: later than any takeover that meets its target.
 QUIET_S = 2.5
@@ -28,9 +31,15 @@ QUIET_S = 2.5
 # Machines that are being switched while their conductor is drained.
 SWITCHED = 100
 
+# Machines of a killed conductor whose power-off is requested at once.
+ASKED = 20
+
+# How often the stages of a takeover are polled, which is their resolution.
+POLL_S = 0.03
+
 
 class Writer(threading.Thread):
-    """Writes through whoever answers, and remembers what was acknowledged."""
+    """Writes through any conductor, fails over if it gets no response, and remembers what was acknowledged."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(daemon=True)
@@ -47,12 +56,14 @@ class Writer(threading.Thread):
             number += 1
             name = f"sim-{number % min(1000, self.cluster.nodes):05}"
             up = [one for one in self.cluster.conductors if one is not self.down]
-            through = random.choice(up)
             patch = [{"op": "add", "path": "/extra/bench", "value": number}]
-            try:
-                status, _ = through.api.request("PATCH", f"/v1/nodes/{name}", patch)
-            except (OSError, http.client.HTTPException):
-                status = 0
+            status = 0
+            for through in random.sample(up, len(up)):
+                try:
+                    status, _ = through.api.request("PATCH", f"/v1/nodes/{name}", patch)
+                    break
+                except (OSError, http.client.HTTPException):
+                    continue
             if status == 200:
                 self.acknowledged[name] = number
                 self.times.append(time.monotonic())
@@ -72,29 +83,78 @@ def reached(cluster: Cluster, machines: set[str]) -> list[float]:
     return first if len(first) == len(machines) else []
 
 
-def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> tuple[list[float], float]:
-    """Milliseconds until each orphan was reached, and the longest pause between two writes."""
+def stages(cluster: Cluster, victim: Conductor, by: Conductor, orphans: set[str]) -> dict[str, Callable[[], object]]:
+    """What a survivor and the BMCs show when each stage of a takeover has ended, in their order."""
+
+    def raft(field: str) -> object:
+        return by.admin.must("GET", "/admin/v1/cluster")[field]
+
+    def has_actor(name: str) -> object:
+        return by.admin.must("GET", f"/admin/v1/nodes/{name}")["live"]
+
+    term, former, sample = raft("term"), raft("leader"), random.sample(sorted(orphans), ASKED)
+    election: dict[str, Callable[[], object]] = {
+        "1. failure detected": lambda: raft("term") != term,
+        "2. leader elected": lambda: raft("leader") not in (None, former),
+    }
+    return (election if victim is cluster.roles()[0] else {}) | {
+        "3. session ended": lambda: victim.host not in cluster.alive(by),
+        "4. actors started": lambda: all(map(has_actor, sample)),
+        "5. BMCs logged in": lambda: cluster.counted("counters", "logins") >= len(orphans),
+    }
+
+
+def switch_off(cluster: Cluster, by: Conductor, name: str) -> float:
+    """Repeats the request until it is accepted. Returns when the machine went off, by the farm's clock."""
+    until(name, lambda: by.api.must("PUT", f"/v1/nodes/{name}/states/power", {"target": "power off"}) is None)
+    until(name, lambda: cluster.control.must("GET", f"/v1/machines/{name}")["power"] == "off", every=1)
+    return off_at(cluster, name)
+
+
+def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> dict[str, float]:
+    """Kills a conductor, and returns the seconds that each part of the takeover has taken."""
     leader, followers = cluster.roles()
     victim = leader if victim_leads else random.choice(followers)
     survivors = [one for one in cluster.conductors if one is not victim]
     orphans = cluster.owned(survivors[0])[victim.host]
-    offset = cluster.farm_clock()
+    ends = stages(cluster, victim, survivors[0], orphans)
+    asked = random.sample(sorted(orphans & running(cluster)), ASKED)
+    processes = {"survivors": [one.pid for one in survivors], "simulator": [pid for *_, pid in cluster.simulators()]}
+    before = {name: sum(map(cpu_of, pids)) for name, pids in processes.items()}
+    offset, found = cluster.farm_clock(), {}
     writer.down = victim
     killed = time.monotonic()
     victim.kill()
     cluster.reset_counters()
     killed_ms = killed * 1000 + offset
-    # Reading 30,000 contacts takes half a second of the cores that are measured.
-    time.sleep(QUIET_S)
+    with concurrent.futures.ThreadPoolExecutor(ASKED) as threads:
+        switched = threads.map(lambda name: switch_off(cluster, survivors[0], name), asked)
+        for name, has_ended in ends.items():
+            until(name, has_ended, limit=120.0, every=POLL_S)
+            found[name] = time.monotonic() - killed
     first = until("every orphan reached", lambda: reached(cluster, orphans), limit=120.0, every=0.5)
-    pause = writer.longest_pause(killed, time.monotonic())
-    latencies = [at - killed_ms for at in first]
-    victim.restart(cluster.binary)
-    until("the conductor's return", lambda: victim.host in cluster.alive(survivors[0]))
-    until("its own nodes", lambda: victim.host in cluster.owned(survivors[0]))
-    cluster.settle(120)
+    for name, percent in ("p50", 50), ("p99", 99), ("longest", 100):
+        found[f"6. machine read again, {name}"] = (percentile(first, percent) - killed_ms) / 1000
+    found[f"last of {ASKED} requested power-offs"] = (max(switched) - killed_ms) / 1000
+    found["longest pause of writes"] = writer.longest_pause(killed, time.monotonic())
+    found |= {f"CPU of the {name}": sum(map(cpu_of, pids)) - before[name] for name, pids in processes.items()}
+    bring_back(cluster, victim, survivors[0])
     writer.down = None
-    return latencies, pause
+    return found
+
+
+def bring_back(cluster: Cluster, victim: Conductor, by: Conductor) -> None:
+    victim.restart(cluster.binary)
+    until("the conductor's return", lambda: victim.host in cluster.alive(by))
+    until("its own nodes", lambda: victim.host in cluster.owned(by))
+    cluster.settle(120)
+
+
+def restart_all(cluster: Cluster) -> None:
+    for number, conductor in enumerate(cluster.conductors):
+        conductor.kill(signal.SIGTERM)
+        until("the exit", conductor.has_ended)
+        bring_back(cluster, conductor, cluster.conductors[number - 1])
 
 
 def drain(cluster: Cluster) -> tuple[float, int]:
@@ -132,22 +192,18 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
         time.sleep(5)
         writer = Writer(cluster)
         writer.start()
-        rounds: dict[str, list[tuple[list[float], float]]] = {}
         try:
             for number in range(1, options.rounds + 1):
                 victim = "leader" if number % 2 == 1 else "follower"
-                latencies, pause = one_round(cluster, writer, victim == "leader")
-                rounds.setdefault(victim, []).append((latencies, pause))
-                print(f"round {number}: the {victim}'s machines read after {max(latencies) / 1000:.2f} s", flush=True)
+                for name, seconds in one_round(cluster, writer, victim == "leader").items():
+                    yield Figure(f"{victim} killed: {name}", seconds, "s")
                 time.sleep(random.uniform(2, 4))
+            errors = writer.errors
+            restart_all(cluster)
+            yield Figure("rolling restart: failed writes", writer.errors - errors, "")
         finally:
             writer.running = False
             writer.join()
-        for victim, found in rounds.items():
-            everything = [at / 1000 for latencies, _ in found for at in latencies]
-            for name, percent in ("p50", 50), ("p99", 99), ("longest", 100):
-                yield Figure(f"{victim} killed: machine read again, {name}", percentile(everything, percent), "s")
-            yield Figure(f"{victim} killed: longest pause of writes", max(pause for _, pause in found), "s")
         lost = 0
         for name, value in writer.acknowledged.items():
             node = cluster.conductors[0].api.must("GET", f"/v1/nodes/{name}")
