@@ -146,9 +146,9 @@ with sync_playwright() as playwright:
         page.goto(api + "/dashboard#/operations")
         press("Cancel operation")
         page.click("#ask-yes")
+        page.goto(api + "/dashboard#/node/sim-00001")
+        act("Abort", {})
         assert json.loads(lines.read().splitlines()[-1])["cancelled"] == "cancelled by ada"
-    page.goto(api + "/dashboard#/node/sim-00001")
-    act("Abort", {})
     ask("/v1/faults", "DELETE", None, control)
     page.goto(api + "/dashboard#/")
     expect(view.get_by_role("button", name="Erase and release")).to_have_class(re.compile("danger"))

@@ -770,7 +770,7 @@ fn an_agent_for_arm64_is_added_updated_and_put_into_invitations() {
     succeeds(&mut lab.first("c1"));
     fs::write(lab.path("arm"), "old ARM agent").unwrap();
     let add = "setup --dir c1 --kernel arm --ramdisk arm --architecture";
-    fails(&mut lab.baton(&format!("{add} sparc")), "x86_64 or aarch64");
+    fails(&mut lab.baton(&format!("{add} sparc")), "x86_64, aarch64");
     succeeds(&mut lab.baton(&format!("{add} ARM64")));
     fs::write(lab.path("arm"), "new ARM agent").unwrap();
     succeeds(&mut lab.baton("setup --dir c1 --update-agent"));

@@ -14,8 +14,8 @@ use crate::identity::KnownPeers;
 use crate::membership::address::{commit_own_address, find_leader, moved, report_new_address};
 use crate::raft::types::RaftId;
 use baton_model::command::Command;
-use baton_model::ids::ConductorId;
-use baton_model::level::{self, LEVEL};
+use baton_model::ids::{ConductorId, LogIndex};
+use baton_model::level::{self, Feature, LEVEL};
 use baton_model::object::revocation::Revoked;
 #[cfg(feature = "next-version")]
 use baton_model::state::Change;
@@ -106,6 +106,9 @@ fn plan(
 
 /// The state kept between two runs of the maintenance loop.
 struct MembershipUpkeep {
+    /// On the leader: the hosts that were members in an earlier round. A member that has never had
+    /// a session leaves no record.
+    hosts: BTreeSet<String>,
     /// See [`crate::Options::voter_lost_after`].
     lost_after: Duration,
     /// For each unreachable member, when this leader first found it unreachable.
@@ -119,6 +122,7 @@ impl Cluster {
     pub(crate) fn start_upkeep(&self, lost_after: Duration) {
         let inner = self.inner();
         let keeper = MembershipUpkeep {
+            hosts: BTreeSet::new(),
             lost_after,
             silent: BTreeMap::new(),
             stored_peers: None,
@@ -166,6 +170,7 @@ impl MembershipUpkeep {
             self.lead(cluster).await;
         } else {
             self.silent.clear();
+            self.hosts.clear();
             self.check_own_membership(cluster).await;
         }
     }
@@ -187,12 +192,11 @@ impl MembershipUpkeep {
             }
         }
         raise_level(cluster).await;
-        for gone in strays(cluster) {
-            if let Some(command) = end_invitations(cluster, gone)
-                && cluster.propose(command).await.is_err()
-            {
-                continue;
-            }
+        let strays = strays(cluster);
+        if self.end_invitations(cluster, &strays).await.is_none() {
+            return;
+        }
+        for gone in strays {
             match cluster.propose(Command::ConductorRemove(gone)).await {
                 Ok(_) => {
                     tracing::info!(conductor = %gone, "removed the record of a conductor that is not a member")
@@ -202,6 +206,37 @@ impl MembershipUpkeep {
                 }
             }
         }
+    }
+
+    /// Ends the invitations of the hosts that have left. A host that has only become a new member,
+    /// as after the loss of its disk, has not left. Returns `None` after a failure.
+    async fn end_invitations(&mut self, cluster: &Cluster, strays: &[ConductorId]) -> Option<()> {
+        let stored = cluster
+            .raft()
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
+        let members = stored
+            .membership()
+            .nodes()
+            .map(|(_, member)| member.host.clone())
+            .collect();
+        let (state, index) = (
+            cluster.state().copy(),
+            LogIndex(stored.log_id().as_ref()?.index),
+        );
+        let records = strays.iter().filter_map(|id| state.conductor(*id));
+        self.hosts
+            .extend(records.map(|record| record.host.to_string()));
+        if state.has(Feature::Revocations) {
+            for host in self.hosts.difference(&members) {
+                let command = Revoked::Host(host).command(&state, index, &cluster.env());
+                cluster.propose(command).await.ok()?;
+            }
+        }
+        self.hosts = members;
+        Some(())
     }
 
     fn member_health(&mut self, cluster: &Cluster) -> BTreeMap<RaftId, MemberHealth> {
@@ -353,26 +388,6 @@ async fn raise_level(cluster: &Cluster) {
     {
         drop(cluster.propose(Command::NextVersion("used".into())).await);
     }
-}
-
-/// Returns the command that ends the invitations of a former member's host, unless the host has
-/// only become a new member, as after the loss of its disk.
-fn end_invitations(cluster: &Cluster, gone: ConductorId) -> Option<Command> {
-    let membership = cluster
-        .raft()
-        .metrics()
-        .borrow_watched()
-        .membership_config
-        .clone();
-    let (state, index) = (cluster.state().copy(), membership.log_id().as_ref()?.index);
-    let host = &state.conductor(gone)?.host;
-    let has_left = membership
-        .membership()
-        .nodes()
-        .all(|(_, member)| member.host != **host);
-    (has_left && state.has(baton_model::level::Feature::Revocations)).then(|| {
-        Revoked::Host(host).command(&state, baton_model::ids::LogIndex(index), &cluster.env())
-    })
 }
 
 /// Returns the conductors that the replicated state records as down and that are no longer Raft

@@ -1,6 +1,6 @@
 //! Takes the site's trust away from a host and from a certificate authority.
 
-use super::{Lab, fails, succeeds};
+use super::{Lab, fails, outcome, succeeds};
 use crate::support::{BATON, Running, eventually};
 use std::fs;
 use std::process::Stdio;
@@ -17,24 +17,20 @@ fn three_conductors() -> (Lab, [Running; 3]) {
 #[ignore = "needs programs"]
 fn an_invitation_replaces_a_lost_disk_and_ends_when_its_host_leaves() {
     let (lab, [_first, _second, third]) = three_conductors();
-    let erase = |conductor: Running| {
-        drop(conductor);
-        fs::remove_dir_all(lab.path("c3")).unwrap();
-    };
-    erase(third);
+    drop(third);
+    fs::remove_dir_all(lab.path("c3")).unwrap();
     succeeds(&mut lab.setup("c3 --join c3.invitation"));
     let third = lab.run("c3", 3);
     lab.wait_for_three_voters();
 
     succeeds(&mut lab.baton("cluster leave --config c3/baton.toml"));
-    erase(third);
-    let password = lab.password("c1");
-    eventually("the removal", || {
-        lab.api("c1", 1, &password, "conductors/c3", "")
-            .ends_with("404")
-            .then_some(())
+    drop(third);
+    // The leader stores the departure in its next round.
+    eventually("the refusal", || {
+        fs::remove_dir_all(lab.path("c3")).unwrap();
+        let (is_accepted, printed) = outcome(&mut lab.setup("c3 --join c3.invitation"));
+        (!is_accepted && printed.contains("c3 has left")).then_some(())
     });
-    fails(&mut lab.setup("c3 --join c3.invitation"), "c3 has left");
     assert!(lab.files("c3").is_empty());
 
     let _third = lab.add("c2", 3);

@@ -2,7 +2,7 @@
 
 use crate::image_copies::Site;
 use crate::setup::{outcome, succeeds};
-use crate::support::{BATON, eventually, exchange};
+use crate::support::{BATON, Running, eventually, exchange};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -156,8 +156,23 @@ fn a_bundle_explains_a_failed_deployment_without_secrets() {
 #[test]
 #[ignore = "slow"]
 fn each_fault_takes_one_command_to_its_cause_and_one_to_the_way_out() {
-    let (site, [no_boot, rescued, cut_off, locked, silent, changed]) =
+    let (mut site, [no_boot, rescued, cut_off, locked, silent, changed]) =
         site_without_first_conductor();
+    // An agent that boots from a virtual CD calls an address where nothing listens.
+    site.conductors.clear();
+    for host in [2, 3] {
+        let mut run = site.baton(&format!("run --config c{host}/baton.toml"));
+        run.env(
+            "BATON__DEPLOY__EXTERNAL_CALLBACK_URL",
+            format!("http://127.0.0.9:{}", site.port),
+        );
+        site.conductors.push(Running(run.spawn().unwrap()));
+    }
+    eventually("the restart", || {
+        outcome(&mut site.laptop("ann", "power off * --yes"))
+            .0
+            .then_some(())
+    });
     let prints = |line: String, wanted| site.prints("ann", &line, wanted);
 
     let wrong = site.deployment(&format!("{rescued} --checksum {}", "0".repeat(64)));
@@ -184,10 +199,7 @@ fn each_fault_takes_one_command_to_its_cause_and_one_to_the_way_out() {
 
     site.set_fault("0,1,3", "no-boot");
     prints(
-        format!(
-            "edit {cut_off} --set driver_info/external_callback_url=http://127.0.0.9:{}",
-            site.port
-        ),
+        format!("edit {cut_off} --set boot_interface=redfish-virtual-media"),
         "",
     );
     site.provision(&rescued, "rescue -f rescue_password=s3cret");
@@ -212,11 +224,11 @@ fn each_fault_takes_one_command_to_its_cause_and_one_to_the_way_out() {
         format!("Name,Password\n{changed},changed\n"),
     )
     .unwrap();
-    prints("password set new.csv --yes".into(), "1 of 1");
+    prints("password set new.csv".into(), "1 of 1");
     for (node, cause, end) in [
         (&no_boot, "clean wait", "clean failed"),
         (&rescued, "rescue wait", "rescue failed"),
-        (&cut_off, "agent", "clean failed"),
+        (&cut_off, "has not called", "clean failed"),
     ] {
         site.finds(cause, &[node]);
         prints(format!("abort {node}"), end);

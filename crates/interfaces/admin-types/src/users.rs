@@ -61,7 +61,7 @@ pub struct Users {
     pub users: Vec<User>,
     /// Those of this conductor's `htpasswd` file, unless they are revoked. Their `issued_at` is
     /// empty. Since 0.5.0.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub file_users: Vec<User>,
 }
 

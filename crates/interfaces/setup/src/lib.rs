@@ -337,10 +337,9 @@ pub async fn run(
     };
     let _lock = layout.create()?;
     let mut site = args.site(invitation.as_ref(), &layout)?;
-    if let Some(invitation) = invitation
-        .as_ref()
-        .filter(|_| !site.is_restoring && !layout::is_member(&layout.data))
-    {
+    // A host that still has its key can come back with `baton cluster join` too.
+    let gets_keys = args.join.is_some() && !layout.key().exists();
+    if let Some(invitation) = invitation.as_ref().filter(|_| gets_keys) {
         invitation.check_not_ended(&layout).await?;
     }
     let boot = dnsmasq::plan(&site, &layout)?;

@@ -128,7 +128,7 @@ pub(super) fn naming_role<T>(
                 .project()
                 .map_or("", |_| " in the scope of the system");
             error.text = format!(
-                "This needs the role `{}`{scope}. {}",
+                "This needs the role `{}`{scope}, which administrators can grant. {}",
                 role.as_str(),
                 error.text
             )
