@@ -44,6 +44,7 @@ fn site_without_first_conductor() -> (Site, [String; 6]) {
 impl Site {
     /// Waits until `baton status` names this cause, with a selector for exactly these nodes. A boot
     /// is overdue after five minutes.
+    #[expect(clippy::disallowed_methods, reason = "waits in real time")]
     fn finds(&self, cause: &str, nodes: &[&str]) {
         let deadline = Instant::now() + Duration::from_secs(400);
         loop {
@@ -52,7 +53,6 @@ impl Site {
                 one["what"].to_string().contains(cause) && one["names"] == json!(nodes)
             };
             if let Some(found) = problems.as_array().unwrap().iter().find(is_it) {
-                println!("{found}");
                 let taken = self.json(
                     "ann",
                     &format!("nodes {}", found["select"].as_str().unwrap()),
