@@ -91,6 +91,8 @@ class Site:
         self.control.must("DELETE", "/v1/counters")
         with concurrent.futures.ThreadPoolExecutor() as threads:
             corrections = threads.map(self.pull_plug, (0, self.target.nodes - 1))
+            # The first read of a machine costs more.
+            self.wait_for_reads(set(map(loader.name, range(self.target.nodes))))
             before = self.target.cpu()
             time.sleep(self.interval)
             yield Figure("power sync: CPU", (self.target.cpu() - before) / self.interval, "cores")

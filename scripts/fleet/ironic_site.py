@@ -146,24 +146,21 @@ class Ironic:
         report = loader.inspection(number, rng)
         inventory = report.pop("inventory")
         own = {"driver": "fake-hardware", "properties": {"vendor": loader.VENDOR}}
-        node = self.api.must("POST", "/v1/nodes", bmc | own | loader.identity(number))["uuid"]
+        node = self.api.must("POST", "/v1/nodes", bmc | own)["uuid"]
+        self.api.must("PATCH", f"/v1/nodes/{node}", loader.patch(loader.identity(number)))
         for card in inventory["interfaces"]:
             self.api.must("POST", "/v1/ports", {"node_uuid": node, "address": card["mac_address"]})
-        self.api.must(*loader.provision(number, "manage"))
-        path, managed = (
-            f"/v1/nodes/{node}?fields=provision_state,reservation",
-            {"provision_state": "manageable", "reservation": None},
-        )
-        self.wait("a verified node", lambda: self.api.must("GET", path).items() >= managed.items())
         instance = {"configdrive": loader.config_drive(rng)} if has_config_drive else {}
         return f"""
             SELECT id INTO @node FROM nodes WHERE uuid = '{node}';
-            UPDATE nodes SET provision_state = 'active', instance_uuid = UUID(),
+            UPDATE nodes SET provision_state = 'active', power_state = 'power on', instance_uuid = UUID(),
                 instance_info = '{json.dumps(instance)}' WHERE id = @node;
             INSERT INTO node_inventory (node_id, inventory_data, plugin_data)
                 VALUES (@node, '{json.dumps(inventory)}', '{json.dumps(report)}');
             INSERT INTO node_history (node_id, uuid, created_at, event)
                 SELECT @node, UUID(), NOW(), 'provided' FROM seq_1_to_64;
+            INSERT INTO bios_settings (node_id, name, value)
+                SELECT @node, CONCAT('Setting', seq), 'On' FROM seq_1_to_400 WHERE {bmc["bios_interface"] != "fake"};
         """
 
     def load(self, has_config_drives: bool) -> None:
