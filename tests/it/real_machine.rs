@@ -542,7 +542,8 @@ fn a_virtual_machine_is_qualified_with_the_real_agent() {
     let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129"));
     rack.start_conductor();
     rack.enroll(&[]);
-    let qualify = "qualify vm --level boot --yes --config c1/baton.toml";
+    // The serial port of the virtual machine is not connected to its BMC.
+    let qualify = "qualify vm --level boot --skip console --yes --config c1/baton.toml";
     let output = succeeds(&mut rack.command(BATON, qualify));
     for check in ["network-boot", "media-boot", "restore"] {
         let has_passed = |line: &str| line.contains(check) && line.contains("passed");
