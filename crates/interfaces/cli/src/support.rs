@@ -105,7 +105,7 @@ async fn describe(operator: &AdminClient, node: &str) -> Result<Value, ClientErr
         ("history", "/history?detail=true"),
     ] {
         all[key] = or_error(operator.get(&format!("/v1/nodes/{uuid}{path}")).await);
-        // The policy may let this caller see passwords.
+        // The API shows this caller the credentials in URLs.
         mask(&mut all[key], Audience::Reader);
     }
     let query = wire::LogsQuery {

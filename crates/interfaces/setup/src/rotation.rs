@@ -113,10 +113,12 @@ pub(super) async fn run(via: &str, layout: &Layout, now: WallMs) -> anyhow::Resu
     let site = Site::load(layout)?.context("this host is no conductor; run `baton setup`")?;
     let _lock = layout.lock()?;
     credentials::check_authority(layout)?;
-    let members: Option<Vec<_>> = services::members(&services::status(layout)?).collect();
-    let members = members.filter(|all| all.contains(site.own()));
-    let members =
-        members.context("a conductor is not from `baton setup`; replace the authority by hand")?;
+    // A conductor can join while the command waits for the operator.
+    let members = || {
+        let all: Option<Vec<_>> = services::members(&services::status(layout)?).collect();
+        let all = all.filter(|all| all.contains(site.own()));
+        all.context("a conductor is not from `baton setup`; replace the authority by hand")
+    };
 
     // It stays until the end, so that a second run continues with the same authorities.
     let next = layout.etc.join("next-authority");
@@ -153,7 +155,11 @@ pub(super) async fn run(via: &str, layout: &Layout, now: WallMs) -> anyhow::Resu
             format!("stopped at {name}; correct the cause, and repeat the command on this host")
         })
     };
-    let send_to_all = |step: Step| members.iter().try_for_each(|one| send(one, step.clone()));
+    let send_to_all = |step: Step| {
+        members()?
+            .iter()
+            .try_for_each(|one| send(one, step.clone()))
+    };
 
     send_to_all(Step::Check)?;
     send_to_all(Step::Trust(authority.certificate.clone()))?;
@@ -166,7 +172,7 @@ pub(super) async fn run(via: &str, layout: &Layout, now: WallMs) -> anyhow::Resu
         stdin().read_line(&mut String::new())?;
     }
     tokio::time::sleep(RELOAD_WAIT).await;
-    for member in &members {
+    for member in &members()? {
         let (own, authority) = (
             credentials::issue_by(&next, member, now)?,
             authority.clone(),
