@@ -8,7 +8,7 @@ use crate::{clocks, directory_watch, host_facts};
 use anyhow::Context as _;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
-use baton_actors::{Conductor, EmergencySetup, Feeds, Parts, Settings};
+use baton_actors::{Conductor, EmergencySetup, Feeds, Parts, Reboot, Settings};
 use baton_api::{
     ApiOptions, ApiPorts, Changes, Listeners, MachineFiles, Notifications, Probes, Startup,
     export_traces,
@@ -108,6 +108,7 @@ impl Process {
         let (member, state, vitals) =
             (Arc::new(cluster.clone()), cluster.state(), cluster.vitals());
         let lease = Arc::new(Lease::new(env.clone(), state.clone(), cluster.conductor()));
+        let reboot = Reboot::detect(config, &lease);
         let emergency = EmergencySetup::load(config, &lease);
         let parts = Parts {
             env: env.clone(),
@@ -136,6 +137,11 @@ impl Process {
             &cluster.vitals(),
             runtimes.bmc(),
         );
+        if let Some(reboot) = reboot {
+            let cluster = cluster.clone();
+            let have_others_majority = async move { cluster.find_majority().await.is_some() };
+            io.spawn(reboot.hold_corrections(&conductor, have_others_majority));
+        }
         let (nodes, runtime) = (conductor.nodes(), io.clone());
         let deployments = if cluster.is_read_only() {
             let emergency = power_off.clone();

@@ -26,6 +26,6 @@ pub mod sync_pool;
 pub mod testkit;
 mod vital;
 
-pub use emergency::{Emergency, EmergencySetup};
+pub use emergency::{Emergency, EmergencySetup, Reboot};
 pub use feed::ChangeFeed;
 pub use start::{Conductor, Feeds, Parts, Settings};

@@ -5,7 +5,7 @@ use baton_engine::emergency::PendingOff;
 use baton_model::env::Mono;
 use baton_model::ids::NodeId;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -15,6 +15,8 @@ use tokio::sync::Notify;
 pub(crate) struct PendingOffs {
     all: Mutex<BTreeMap<NodeId, PendingOff>>,
     pub(crate) added: Notify,
+    /// Whether a reboot may have erased some, and corrections are not held yet.
+    pub(crate) may_be_lost: AtomicBool,
 }
 
 impl PendingOffs {

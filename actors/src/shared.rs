@@ -91,9 +91,9 @@ impl Lease {
         })
     }
 
-    /// Whether this conductor has emergency power-offs to commit.
+    /// Whether this conductor has emergency power-offs to commit, or a hold in their place.
     pub(crate) fn has_pending_offs(&self) -> bool {
-        !self.pending_offs.lock().is_empty()
+        !self.pending_offs.lock().is_empty() || self.pending_offs.may_be_lost.load(Ordering::SeqCst)
     }
 
     /// Starts a new session. The lease is expired until the first renewal.

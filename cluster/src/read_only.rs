@@ -63,10 +63,10 @@ impl Cluster {
         self.inner().write_error.is_some()
     }
 
-    /// On a read-only member, returns the host names of the other voters that respond, if they are
-    /// a majority and one of them leads.
-    pub(crate) async fn find_majority(&self) -> Option<Vec<String>> {
-        let inner = Some(self.inner()).filter(|_| self.is_read_only())?;
+    /// Returns the host names of the other voters that respond, if they are a majority and one of
+    /// them leads.
+    pub async fn find_majority(&self) -> Option<Vec<String>> {
+        let inner = self.inner();
         let membership = inner.raft.metrics().borrow().membership_config.clone();
         let client = JoinClient::new(inner.transport.clone(), &inner.host_name);
         let voters = Vec::from_iter(membership.voter_ids());

@@ -50,6 +50,9 @@ spec:
             # The address of this pod in boot-services.yaml: 192.0.2.11 for baton-1.
             - name: BATON__DEPLOY__HTTP_URL
               value: http://192.0.2.1$(BATON__CLUSTER__CONDUCTOR_ID):8089
+            # Keeps an emergency stop that the data volume does not take.
+            - name: RUNTIME_DIRECTORY
+              value: /run/baton
             - name: BATON__ADMIN__TOKEN
               valueFrom:
                 secretKeyRef: {name: baton-users, key: admin-token}
@@ -84,7 +87,10 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/baton, readOnly: true}
             - {name: data, mountPath: /var/lib/baton}
+            - {name: run, mountPath: /run/baton}
       volumes:
+        - name: run
+          emptyDir: {medium: Memory}
         - name: config
           projected:
             defaultMode: 0440

@@ -16,33 +16,11 @@ const NAME: &str = "emergency-off.json";
 /// How long a power-off waits for the disk. A working disk needs milliseconds.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The locks order the writes, and let a hung disk block only one thread.
 pub(super) struct PendingFile {
-    /// The lock orders the writes, and lets a hung disk block only one thread.
-    places: Arc<Mutex<Places>>,
-}
-
-struct Places {
-    directory: PathBuf,
-    /// For a full disk.
-    on_disk: Spare,
-    /// For a read-only disk. It outlasts the process, but no reboot.
-    in_memory: Option<Spare>,
-}
-
-impl Places {
-    fn spares(&self) -> impl Iterator<Item = &Spare> {
-        [&self.on_disk].into_iter().chain(&self.in_memory)
-    }
-
-    fn store(&self, offs: &[PendingOff]) -> io::Result<()> {
-        if write(&self.directory, offs).is_ok() {
-            return self.spares().try_for_each(Spare::clear);
-        }
-        self.on_disk.add(offs).inspect_err(|_| {
-            // The caller reports the first error in any case.
-            drop(self.in_memory.as_ref().map(|spare| spare.add(offs)));
-        })
-    }
+    directory: Arc<Mutex<PathBuf>>,
+    /// A copy for a disk that is read-only or hangs. It outlasts the process, but no reboot.
+    in_memory: Option<Arc<Mutex<Spare>>>,
 }
 
 impl PendingFile {
@@ -53,44 +31,62 @@ impl PendingFile {
         expect(clippy::disallowed_methods, reason = "runs during the start")
     )]
     pub(super) fn load(directory: &Path, pending: &PendingOffs) -> Self {
-        let path = directory.join(NAME);
-        match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
-            Ok(offs) => pending.add(offs),
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => tracing::error!(
-                %error,
-                file = %path.display(),
-                "could not read which machines were switched off without a majority; power sync may start them"
-            ),
+        let on_disk = Spare::in_directory(directory);
+        let in_memory = runtime_directory().as_deref().map(Spare::in_directory);
+        let usual =
+            fs::read(directory.join(NAME)).and_then(|text| Ok(serde_json::from_slice(&text)?));
+        let spares = [&on_disk].into_iter().chain(&in_memory).map(Spare::load);
+        for offs in [usual].into_iter().chain(spares) {
+            match offs {
+                Ok(offs) if offs.is_empty() => {}
+                Ok(offs) => pending.add(offs),
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => tracing::error!(
+                    %error,
+                    directory = %directory.display(),
+                    "could not read which machines were switched off without a majority; power sync may start them"
+                ),
+            }
         }
-        let places = Places {
-            directory: directory.to_owned(),
-            on_disk: Spare::in_directory(directory),
-            in_memory: runtime_directory().as_deref().map(Spare::in_directory),
-        };
-        for offs in places
-            .spares()
-            .map(Spare::load)
-            .filter(|offs| !offs.is_empty())
-        {
-            pending.add(offs.into_values().collect());
-        }
-        if let Err(error) = places.on_disk.reserve() {
+        if let Err(error) = on_disk.reserve() {
             tracing::warn!(%error, "could not reserve disk space for an emergency power-off");
         }
-        let places = Arc::new(Mutex::new(places));
-        Self { places }
+        Self {
+            directory: Arc::new(directory.to_owned().into()),
+            in_memory: in_memory.map(|spare| Arc::new(spare.into())),
+        }
     }
 
     /// Stores the power-offs atomically and durably.
     pub(super) async fn save(&self, pending: &PendingOffs) -> io::Result<()> {
-        let saved = async {
-            let places = self.places.clone().lock_owned().await;
-            let offs = pending.list();
-            tokio::task::spawn_blocking(move || places.store(&offs)).await?
-        };
-        tokio::time::timeout(SAVE_TIMEOUT, saved).await?
+        if let Some(spare) = &self.in_memory {
+            let copied = store(spare, pending, |spare, offs| match offs {
+                [] => spare.clear(),
+                offs => spare.add(offs),
+            });
+            // Only the disk decides whether the power-offs are safe.
+            drop(copied.await);
+        }
+        let stored = store(&self.directory, pending, |directory, offs| {
+            let spare = Spare::in_directory(directory);
+            write(directory, offs).map_or_else(|_| spare.add(offs), |()| spare.clear())
+        });
+        stored.await
     }
+}
+
+/// Runs `write` with the newest power-offs on a thread that may block.
+async fn store<P: Send + 'static>(
+    place: &Arc<Mutex<P>>,
+    pending: &PendingOffs,
+    write: fn(&P, &[PendingOff]) -> io::Result<()>,
+) -> io::Result<()> {
+    let stored = async {
+        let place = place.clone().lock_owned().await;
+        let offs = pending.list();
+        tokio::task::spawn_blocking(move || write(&place, &offs)).await?
+    };
+    tokio::time::timeout(SAVE_TIMEOUT, stored).await?
 }
 
 #[cfg_attr(

@@ -4,8 +4,11 @@
 
 mod file;
 mod machine;
+mod reboot;
 pub(crate) mod recovery;
 mod spare;
+
+pub use self::reboot::Reboot;
 
 use self::file::PendingFile;
 use crate::shared::{Lease, Shared};

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// The pause between two rounds. It is short because all power requests wait meanwhile.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Number of proposals in flight: enough to fill the entries of the Raft log.
 const PROPOSALS_MAX: usize = 512;

@@ -11,7 +11,7 @@ use baton_engine::emergency::PendingOff;
 use baton_model::ids::NodeId;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, BufRead as _, BufReader, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
@@ -25,6 +25,10 @@ impl Spare {
         Self(directory.join("emergency-off.spare"))
     }
 
+    pub(super) fn exists(&self) -> bool {
+        self.0.exists()
+    }
+
     /// Creates the file, or extends it to its full size.
     pub(super) fn reserve(&self) -> io::Result<()> {
         let (file, size) = (self.open()?, fs::metadata(&self.0)?.len());
@@ -32,36 +36,36 @@ impl Spare {
         file.write_all_at(&vec![0; lacking], size)
     }
 
-    /// Returns the newest power-off of each node. An incomplete line is skipped.
-    pub(super) fn load(&self) -> BTreeMap<NodeId, PendingOff> {
-        let text = self.text();
-        let lines = text.split(|byte| *byte == b'\n');
-        let offs = lines.filter_map(|line| serde_json::from_slice::<PendingOff>(line).ok());
-        offs.map(|off| (off.node, off)).collect()
+    pub(super) fn load(&self) -> io::Result<Vec<PendingOff>> {
+        Ok(parse(&self.text()?).into_values().collect())
     }
 
     /// Durably adds those of `offs` that the file lacks.
     pub(super) fn add(&self, offs: &[PendingOff]) -> io::Result<()> {
-        let (known, mut lines) = (self.load(), Vec::new());
+        let text = self.text()?;
+        let (known, mut lines) = (parse(&text), Vec::new());
         for off in offs.iter().filter(|off| known.get(&off.node) != Some(off)) {
             lines.push(b'\n');
             serde_json::to_writer(&mut lines, off)?;
         }
-        self.write(&lines, self.text().len())
+        self.write(&lines, text.len())
     }
 
     pub(super) fn clear(&self) -> io::Result<()> {
-        match self.text().len() {
+        match self.text()?.len() {
             0 => Ok(()),
             used => self.write(&vec![0; used], 0),
         }
     }
 
-    fn text(&self) -> Vec<u8> {
-        let mut bytes = fs::read(&self.0).unwrap_or_default();
-        let end = bytes.iter().position(|byte| *byte == 0);
-        bytes.truncate(end.unwrap_or(bytes.len()));
-        bytes
+    fn text(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        match File::open(&self.0) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(bytes),
+            file => BufReader::new(file?).read_until(0, &mut bytes)?,
+        };
+        bytes.pop_if(|byte| *byte == 0);
+        Ok(bytes)
     }
 
     fn open(&self) -> io::Result<File> {
@@ -74,6 +78,13 @@ impl Spare {
         file.write_all_at(&[bytes, &[0]].concat(), offset as u64)?;
         file.sync_all()
     }
+}
+
+/// Returns the newest power-off of each node. An incomplete line is skipped.
+fn parse(text: &[u8]) -> BTreeMap<NodeId, PendingOff> {
+    let lines = text.split(|byte| *byte == b'\n');
+    let offs = lines.filter_map(|line| serde_json::from_slice::<PendingOff>(line).ok());
+    offs.map(|off| (off.node, off)).collect()
 }
 
 #[cfg(test)]
@@ -92,11 +103,22 @@ mod tests {
         });
         spare.reserve().unwrap();
         spare.add(&[first]).unwrap();
-        spare.write(b"\n{\"node", spare.text().len()).unwrap();
+        spare
+            .write(b"\n{\"node", spare.text().unwrap().len())
+            .unwrap();
         spare.reserve().unwrap();
         spare.add(&[second]).unwrap();
-        assert!(spare.load().into_values().eq([first, second]));
+        assert_eq!(spare.load().unwrap(), [first, second]);
         spare.clear().unwrap();
         assert_eq!(fs::read(&spare.0).unwrap(), vec![0; RESERVE_BYTES]);
+    }
+
+    #[test]
+    fn an_unreadable_file_does_not_count_as_empty() {
+        let directory = tempfile::tempdir().unwrap();
+        let spare = Spare::in_directory(directory.path());
+        assert_eq!(spare.load().unwrap(), []);
+        fs::create_dir(&spare.0).unwrap();
+        assert!(spare.load().is_err());
     }
 }

@@ -35,6 +35,6 @@ impl LocalRecords for Cluster {
     }
 
     fn majority_elsewhere(&self) -> BoxFuture<'_, Option<Vec<String>>> {
-        Box::pin(self.find_majority())
+        Box::pin(async { self.is_read_only().then(|| self.find_majority())?.await })
     }
 }

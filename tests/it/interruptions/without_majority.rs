@@ -47,13 +47,29 @@ fn nodes(dev: &Dev) -> [Node<'_>; 6] {
     NAMES.map(|name| Node { dev, name })
 }
 
+/// Starts a conductor whose host has kept running.
 fn restart(dev: &mut Dev, conductor: u8) {
+    let host = dev.config(conductor).with_file_name("");
+    std::fs::write(host.join("started"), "").expect("the marker of a start");
+    start_with_runtime_directory(dev, conductor, &host);
+}
+
+fn reboot(dev: &mut Dev, conductor: u8) {
+    let empty = dev.config(conductor).with_file_name("run");
+    std::fs::create_dir(&empty).expect("a new directory");
+    start_with_runtime_directory(dev, conductor, &empty);
+    eventually("the marker", || {
+        empty.join("started").exists().then_some(())
+    });
+}
+
+fn start_with_runtime_directory(dev: &mut Dev, conductor: u8, directory: &Path) {
     let config = dev.config(conductor);
     let audit = config.with_file_name("audit.log");
     let options = [
         (NO_PAUSE.0, Path::new(NO_PAUSE.1)),
         ("BATON__LOG__AUDIT_FILE", &audit),
-        ("RUNTIME_DIRECTORY", config.parent().expect("a directory")),
+        ("RUNTIME_DIRECTORY", directory),
     ];
     dev.restart_with(
         &format!("{BATON} run --config {}", config.display()),
@@ -93,15 +109,18 @@ fn edges(dev: &Dev, count: usize) -> Vec<Vec<Value>> {
 
 /// Waits until the first nodes are recorded as off, and power sync has run since.
 fn await_recovery(dev: &Dev, count: usize) {
-    let nodes = nodes(dev);
-    for node in &nodes[..count] {
+    await_records(dev, count);
+    nodes(dev)[5].await_power_sync();
+}
+
+fn await_records(dev: &Dev, count: usize) {
+    for node in &nodes(dev)[..count] {
         eventually("a record that says off", || {
             let node = node.send("GET", "", &Value::Null)?;
             (node["power_state"] == "power off" && node["target_power_state"].is_null())
                 .then_some(())
         });
     }
-    nodes[5].await_power_sync();
 }
 
 #[test]
@@ -228,6 +247,46 @@ fn machines_go_off_and_stay_off_although_the_file_cannot_be_written() {
     dev.signal(3, Signal::CONT);
     await_recovery(&dev, 2);
     assert_eq!(edges(&dev, 2), before);
+    dev.stop();
+}
+
+#[test]
+#[ignore = "slow"]
+fn machines_stay_off_after_a_restart_or_a_reboot_although_the_disk_took_nothing() {
+    for start_again in [restart, reboot] {
+        let data = tempfile::tempdir().expect("a directory");
+        let mut dev = start(data.path());
+        for conductor in 1..=3 {
+            dev.kill(conductor);
+        }
+        restart(&mut dev, 1);
+        let draft = file(&dev).with_extension("json.new");
+        crate::setup::succeeds(Command::new("mkfifo").arg(&draft));
+        assert!(output(off(&dev, "sim-0000[0-1]"), 0).contains("could not store"));
+        let before = edges(&dev, 2);
+        dev.signal_restarted(Signal::KILL);
+        dev.await_restarted_exit();
+        std::fs::remove_file(draft).expect("the pipe");
+        restart(&mut dev, 2);
+        start_again(&mut dev, 1);
+        await_records(&dev, 2);
+        assert_eq!(edges(&dev, 2), before);
+        dev.stop();
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_reboot_beside_a_majority_holds_no_corrections() {
+    let data = tempfile::tempdir().expect("a directory");
+    let mut dev = start(data.path());
+    dev.kill(1);
+    eventually("a leader among the others", || {
+        exchange(dev.api(2), "POST", "/v1/chassis", "{}")
+    });
+    reboot(&mut dev, 1);
+    let corrections = eventually("a response", || get(dev.admin(1), "/admin/v1/corrections"));
+    assert_eq!(corrections.get("hold"), Some(&Value::Null));
     dev.stop();
 }
 
