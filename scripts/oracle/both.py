@@ -8,6 +8,7 @@ import subprocess
 import sys
 import urllib.error
 import urllib.request
+from pathlib import Path
 from typing import Any
 
 ironic, baton, binary, config = sys.argv[1:5]
@@ -40,7 +41,8 @@ def command(*arguments: str) -> list[str]:
 
 
 def run(*arguments: str, fails: bool = False) -> str:
-    done = subprocess.run(command(*arguments), capture_output=True, text=True, check=False)
+    # `--undo` leaves a file in its directory.
+    done = subprocess.run(command(*arguments), cwd=Path(config).parent, capture_output=True, text=True, check=False)
     print(f"baton import {' '.join(arguments)}\n{done.stdout}{done.stderr}")
     assert (done.returncode != 0) == fails, done
     return done.stdout

@@ -187,6 +187,8 @@ struct Both {
     baton: Side,
     addresses: [String; 2],
     hook: Arc<Mutex<Hook>>,
+    /// Where the command runs.
+    directory: tempfile::TempDir,
 }
 
 impl Both {
@@ -200,6 +202,7 @@ impl Both {
             baton,
             addresses,
             hook,
+            directory: tempfile::tempdir().unwrap(),
         }
     }
 
@@ -211,7 +214,7 @@ impl Both {
         let [ironic, baton] = &self.addresses;
         let mut command = Command::new(BATON);
         command.args(["import", &format!("http://{ironic}"), "--admin", baton]);
-        command.args(arguments);
+        command.args(arguments).current_dir(&self.directory);
         command
     }
 

@@ -69,6 +69,33 @@ fn an_imported_node_has_its_inventory_and_its_lease_ends_with_the_instance() {
 }
 
 #[test]
+fn an_undo_saves_history_and_inventory_or_keeps_the_node() {
+    let both = Both::start();
+    both.ironic.instance("one", json!({}));
+    show_internal_parts(&both, false);
+    both.import(&["--move"], 0);
+    let history = get(both.baton.dev.api(1), "/v1/nodes/one/history?detail=true").unwrap();
+    assert!(history["history"][0].is_object());
+
+    let mut unwritable = both.command(&["--undo"]);
+    unwritable.current_dir("/proc").env("TMPDIR", "/proc");
+    assert_eq!(unwritable.output().unwrap().status.code(), Some(1));
+    assert!(both.baton.node("one").is_some());
+
+    let file = |number| {
+        both.directory
+            .path()
+            .join(format!("baton-undo-{number}.jsonl"))
+    };
+    std::fs::write(file(1), "earlier").unwrap();
+    assert!(both.import(&["--undo"], 0).contains("baton-undo-2.jsonl"));
+    let saved: Value = serde_json::from_slice(&std::fs::read(file(2)).unwrap()).unwrap();
+    assert_eq!(saved["history"], history["history"]);
+    assert_eq!(saved["inventory"]["inventory"]["hostname"], "h");
+    assert_eq!(std::fs::read(file(1)).unwrap(), b"earlier");
+}
+
+#[test]
 fn a_selector_chooses_among_the_nodes_of_ironic() {
     let both = Both::start();
     for (name, class, bmc) in [

@@ -386,6 +386,7 @@ pub enum FleetCommand {
         is_real: bool,
         /// Delete baton's records of imported nodes, and return the nodes to Ironic. Edits in
         /// baton are written to Ironic first. If one cannot be written, the node stays with baton.
+        /// The history and the inventories are saved in a file in the current directory.
         #[arg(long, conflicts_with = "is_real")]
         undo: bool,
         /// Discard the edits that `--undo` cannot write to Ironic, such as a new BMC password.
@@ -639,6 +640,7 @@ impl FleetCommand {
                         imports_whole_nodes: baton.imports_whole_nodes().await?,
                         baton,
                         is_forced: force,
+                        archive: None.into(),
                         secrets: secrets.unwrap_or_default(),
                         provided,
                         serves_files,

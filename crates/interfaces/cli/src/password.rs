@@ -161,7 +161,7 @@ fn generate_file(accounts: &[wire::BmcAccount], lengths: Vec<u8>) -> Result<Stri
 }
 
 /// Creates a file that only its owner can read, and that survives a power failure.
-fn create(path: &Path, text: &str) -> io::Result<()> {
+pub(crate) fn create_private(path: &Path, text: &str) -> io::Result<File> {
     let mut options = File::options();
     let mut file = options
         .write(true)
@@ -171,7 +171,8 @@ fn create(path: &Path, text: &str) -> io::Result<()> {
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     let absolute = std::path::absolute(path)?;
-    File::open(absolute.parent().unwrap_or(&absolute))?.sync_all()
+    File::open(absolute.parent().unwrap_or(&absolute))?.sync_all()?;
+    Ok(file)
 }
 
 /// Appends the rows of the CSV `new` to a file with the content `saved`. A file with other columns
@@ -309,7 +310,7 @@ impl PasswordCommand {
         let lengths = operator.lengths(accounts, length, run.at_once).await;
         let file = generate_file(accounts, lengths)?;
         let failed = format!("could not create {name}; nothing was changed");
-        create(&path, &file).map_err(ClientError::because(failed))?;
+        create_private(&path, &file).map_err(ClientError::because(failed))?;
         print(&format!(
             "{name} has the new passwords; after an interruption, continue with `--from {name}`"
         ));
@@ -382,7 +383,7 @@ impl AdminClient {
         accounts.retain(|one| !one.nodes.iter().any(|node| listed.contains(&**node)));
         let new = generate_file(&accounts, self.lengths(&accounts, length, READS_MAX).await)?;
         let written = match saved {
-            None => create(path, &new),
+            None => create_private(path, &new).map(drop),
             Some(saved) => extend(path, &saved, &new),
         };
         let failed = format!("could not write {name}; no password was changed");
@@ -465,8 +466,8 @@ mod tests {
     fn the_file_is_private_and_never_replaces_another() {
         let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("passwords.csv");
-        create(&path, "first").expect("new");
-        assert!(create(&path, "second").is_err());
+        create_private(&path, "first").expect("new");
+        assert!(create_private(&path, "second").is_err());
         assert_eq!(std::fs::read_to_string(&path).expect("a file"), "first");
         let mode = path.metadata().expect("a file").permissions().mode();
         assert_eq!(mode & 0o777, 0o600);

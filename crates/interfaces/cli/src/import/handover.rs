@@ -206,6 +206,13 @@ impl Move<'_> {
             // Before the power request, for which Ironic needs the present BMC address.
             if Stage::of(node) != Some(Stage::Moving) {
                 outcome.notes = Box::pin(self.write_back(here, node)).await?;
+                if let Err(error) = Box::pin(self.archive(here)).await {
+                    let note = format!("its history and inventory were not saved: {error}");
+                    if !self.is_forced {
+                        return Err(ClientError::new(format!("{note}; --force discards them")));
+                    }
+                    outcome.notes.push(note);
+                }
             }
             self.update_ironic_power_state(uuid, here, node).await?;
             if node["protected"] != true {

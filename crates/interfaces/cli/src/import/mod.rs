@@ -6,6 +6,7 @@
 //! it had in Ironic, without cleaning or restarting the machine. If one of these steps fails, the
 //! node is returned to Ironic.
 
+mod archive;
 mod draft;
 mod handover;
 mod internal;
@@ -29,8 +30,9 @@ use futures_util::{StreamExt as _, stream};
 use handover::Stage;
 use records::{Outcome, text};
 use serde_json::{Value, json};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -79,6 +81,8 @@ pub(super) struct Move<'a> {
     pub(super) imports_whole_nodes: bool,
     /// Return a node although Ironic lacks some of its edits.
     pub(super) is_forced: bool,
+    /// The file of [`archive`], once a node has needed it.
+    pub(super) archive: Cell<Option<File>>,
     pub(super) out: Output<'a>,
     pub(super) warn: &'a dyn Fn(&str),
 }
