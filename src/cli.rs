@@ -80,6 +80,12 @@ enum Command {
         config: Option<PathBuf>,
     },
     /// Run a cluster with simulated machines on this host.
+    #[command(after_help = "Examples:
+  # Watch deployments, failures and their repair in the dashboard.
+  baton dev --demo
+
+  # Run 200 machines of two vendors, and keep the records for the next run.
+  baton dev --nodes 200 --personality idrac,ilo --data-dir trial")]
     Dev(DevArgs),
     /// Read a fleet that Ironic or another tool manages, and change nothing. The command serves the
     /// dashboard while it runs. At the end, the command prints a report by machine model and
@@ -92,6 +98,12 @@ enum Command {
   baton observe machines.csv --username monitor --duration 30m")]
     Observe(Box<ObserveArgs>),
     /// Run simulated IPMI and Redfish BMCs.
+    #[command(after_help = "Examples:
+  # Simulate a new rack, and list its machines in a file for `baton enroll`.
+  baton bmc-sim --rehearse machines.csv
+
+  # Simulate ten running machines with Redfish.
+  baton bmc-sim --ipmi 0 --redfish 10 --power on --ca-file ca.pem")]
     BmcSim(BmcSimArgs),
     #[command(flatten)]
     Fleet(FleetCommand),

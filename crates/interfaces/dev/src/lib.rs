@@ -62,8 +62,8 @@ pub struct DevArgs {
     /// Interval of power sync.
     #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=86_400))]
     sync_interval: u32,
-    /// Vendors of the simulated BMCs, separated by commas. The names are those in
-    /// `crates/clients/bmc/vendors`.
+    /// Vendors of the simulated BMCs, separated by commas: for example idrac, ilo, supermicro, xcc
+    /// or openbmc.
     #[arg(long, value_name = "NAME", value_parser = command::personality, default_value = "generic", value_delimiter = ',')]
     personality: Vec<&'static Personality>,
     /// Port of the first conductor's API on 127.0.0.1; 0 selects a free port. Default: 6385, or a

@@ -24,8 +24,9 @@ const RACK: &str = "generic,idrac,ilo,supermicro,xcc,openbmc";
 #[derive(Clone, Debug, Args)]
 pub struct BmcSimArgs {
     /// Simulate a new rack for `baton setup`, `enroll` and `deploy`, and list its machines in this
-    /// CSV file. By default it has 20 machines with IPMI and 20 with Redfish. They have self-signed
-    /// certificates, boot from a conductor on 127.0.0.1:8089, and run a simulated deploy agent.
+    /// CSV file. By default, the rack has 20 machines with IPMI and 20 with Redfish. The machines
+    /// have self-signed certificates, boot from a conductor on 127.0.0.1:8089, and run a simulated
+    /// deploy agent.
     #[arg(
         long,
         value_name = "FILE",
@@ -49,7 +50,7 @@ pub struct BmcSimArgs {
     /// and `baton qualify --record` adds a transcript of Redfish or IPMI. Can be repeated.
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["ipmi", "redfish", "both"])]
     tree: Vec<PathBuf>,
-    /// Serve all BMCs on this address, each on its own port. Default: each has its own loopback
+    /// Serve all BMCs on this address, each on its own port. Default: each BMC has its own loopback
     /// address, counting up from 127.1.0.1 (IPMI) and 127.2.0.1 (Redfish).
     #[arg(long, value_name = "ADDRESS")]
     address: Option<IpAddr>,
@@ -72,11 +73,11 @@ pub struct BmcSimArgs {
     /// User of every BMC.
     #[arg(long, value_name = "NAME", default_value = "admin")]
     username: String,
-    /// Password of that user. It is not a secret.
+    /// Password of every BMC. Do not use a real password: other users of this host can see it.
     #[arg(long, value_name = "TEXT", default_value = "password")]
     password: String,
-    /// Vendor firmware to simulate, named as in `crates/clients/bmc/vendors`. Several names are
-    /// assigned to the machines round-robin.
+    /// Vendor firmware to simulate: for example idrac, ilo, supermicro, xcc or openbmc. Several
+    /// names are assigned to the machines round-robin.
     #[arg(long, value_name = "NAME", value_parser = personality, default_value = "generic", value_delimiter = ',')]
     #[arg(default_value_if("rehearse", IsPresent, RACK))]
     personality: Vec<&'static Personality>,
@@ -90,7 +91,7 @@ pub struct BmcSimArgs {
     /// and drops the rest.
     #[arg(long, value_name = "N")]
     switch_packets: Option<u32>,
-    /// Queue length of that switch, in packets.
+    /// Queue length of the simulated switch, in packets.
     #[arg(
         long,
         value_name = "N",
