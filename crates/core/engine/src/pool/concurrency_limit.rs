@@ -20,6 +20,11 @@
 //! number is the same at any limit, so every decrease would look harmless, and the limit would only
 //! ever go down.
 //!
+//! A call to a slow BMC occupies its slot for long, and causes no more load than a quick one. A
+//! takeover cannot wait for several windows of such calls. So until an overload is seen, the limit
+//! *ramps* up at once, in proportion to the round-trip time without load. The ramp can use up the
+//! CPU, so it pauses during the calls of users.
+//!
 //! Invariant: `limit_min <= limit <= limit_max`, and a limit that is not reached is never raised.
 
 use baton_model::duration::millis;
@@ -78,6 +83,18 @@ const TOLERATE_MIN: Duration = Duration::from_secs(30);
 /// minutes costs about 0.1 % of throughput.
 const TOLERATE_MAX: Duration = Duration::from_secs(240);
 
+/// The ramp adds a quarter of the initial limit once in this time. By default that starts 1,280
+/// calls a second, which is about what one core can log in with TLS.
+const RAMP_STEP: Duration = Duration::from_millis(25);
+/// The round-trip time that the initial limit suits. With twice that time, the ramp ends at twice
+/// the limit.
+const RAMP_BASE_RTT: Duration = Duration::from_millis(25);
+/// The ramp ends at this multiple of the initial limit at the latest, because it has no feedback.
+/// With 4, calls time out behind a simulated switch for 1,500 packets a second.
+const RAMP_FACTOR_MAX: u64 = 3;
+/// The longest pause of the ramp for a user's call: enough for a login to a slow BMC.
+const RAMP_PAUSE: Duration = Duration::from_secs(1);
+
 /// The adaptive concurrency limit. It searches for the knee, where more concurrency stops
 /// increasing throughput.
 #[derive(Clone, Debug)]
@@ -88,6 +105,8 @@ pub(super) struct AdaptiveLimit {
     max: usize,
     /// Whether no overload was seen yet. The limit then grows by 50 % per window instead of 12.5 %.
     slow_start: bool,
+    /// The limit at which the ramp ends, and the earliest time of its next step.
+    ramp: (usize, Mono),
     window: Window,
     trial: Option<Trial>,
     /// The last limit at which throughput was seen to rise, and the throughput at that limit (0:
@@ -117,6 +136,8 @@ struct Window {
     inflation_sum: u64,
     samples: u64,
     rtt_sum: u64,
+    /// The round-trip times of the `samples`, without their inflation.
+    best_rtt_sum: u64,
     bound: bool,
     peak: usize,
     /// The total time for which slots were occupied.
@@ -157,6 +178,7 @@ impl AdaptiveLimit {
             min: settings.limit_min,
             max: settings.limit_max,
             slow_start: true,
+            ramp: (0, now),
             window: Window {
                 since: now,
                 ..Window::default()
@@ -200,9 +222,11 @@ impl AdaptiveLimit {
             return;
         }
         self.window.answers = self.window.answers.saturating_add(1);
-        self.window.rtt_sum += now.0.saturating_sub(started.0);
+        let rtt = millis(now.since(started));
+        self.window.rtt_sum += rtt;
         if let Some(inflation) = inflation.filter(|_| started >= self.lowered_at) {
             self.window.samples = self.window.samples.saturating_add(1);
+            self.window.best_rtt_sum += rtt * 1000 / inflation.max(1000);
             self.window.inflation_sum += inflation.clamp(1000, SAMPLE_PERMILLE_MAX);
         }
     }
@@ -231,15 +255,44 @@ impl AdaptiveLimit {
         self.flying = (count, now);
     }
 
-    /// Returns when the current window ends at the latest; `None` unless the limit has delayed a
-    /// job and a call has ended in this window.
+    /// Returns the time of the next step of the ramp, or the latest end of the window if the
+    /// limit has delayed a job and a call has ended in it.
     pub(super) fn due(&self) -> Option<Mono> {
         let window = &self.window;
-        (window.bound && window.answers + window.silences > 0).then(|| window.since + WINDOW_MAX)
+        let is_used = window.bound && window.answers + window.silences > 0;
+        let end = is_used.then(|| window.since + WINDOW_MAX);
+        end.into_iter().chain(self.ramp_due()).min()
     }
 
-    /// Judges the window if it is complete.
+    /// Pauses the ramp when a user's call starts, and continues it when one ends.
+    pub(super) fn user_call(&mut self, now: Mono, is_running: bool) {
+        self.ramp.1 = now + if is_running { RAMP_PAUSE } else { RAMP_STEP };
+    }
+
+    /// Sets both ends of the next ramp from a window in which no job had to wait.
+    fn prepare_ramp(&mut self, window: Window) {
+        let Some(rtt) = window.best_rtt_sum.checked_div(window.samples) else {
+            return;
+        };
+        let factor = (rtt / millis(RAMP_BASE_RTT)).min(RAMP_FACTOR_MAX);
+        self.ramp.0 = self.initial * usize::try_from(factor).unwrap_or(1);
+        if self.slow_start && factor > 1 {
+            self.limit = self.limit.min(self.initial.max(2 * window.peak));
+        }
+    }
+
+    fn ramp_due(&self) -> Option<Mono> {
+        let is_due = self.slow_start && self.window.bound && self.limit < self.ramp.0.min(self.max);
+        is_due.then_some(self.ramp.1)
+    }
+
+    /// Continues the ramp, and judges the window if it is complete.
     pub(super) fn advance(&mut self, now: Mono) {
+        if self.ramp_due().is_some_and(|at| at <= now) {
+            self.limit = (self.limit + self.initial.div_ceil(4)).min(self.max);
+            (self.milestone, self.ramp.1) = ((self.limit, 0), now + RAMP_STEP);
+            self.window.bound = false;
+        }
         let elapsed = now.since(self.window.since);
         let outcomes = self.window.answers + self.window.silences;
         let full = elapsed >= WINDOW_MIN && outcomes >= WINDOW_OUTCOMES;
@@ -284,6 +337,7 @@ impl AdaptiveLimit {
             self.bound_at = now;
         } else {
             self.void_trial();
+            self.prepare_ramp(window);
         }
         if let Some(trial) = self.trial.take() {
             // The relative drop in throughput is compared with the relative cut of the limit. If
@@ -331,6 +385,7 @@ impl AdaptiveLimit {
     /// higher, and starts again with slow start.
     fn blackout(&mut self, now: Mono) {
         self.limit = self.initial.min(self.limit);
+        self.ramp.0 = 0;
         self.slow_start = true;
         self.trial = None;
         self.milestone = (self.limit, 0);
@@ -363,7 +418,7 @@ impl AdaptiveLimit {
                 rate: window.rate(from),
                 cut_permille,
             });
-            self.limit = to;
+            (self.limit, self.ramp.0) = (to, 0);
             self.lowered_at = now;
             self.doubtful |= !window.bound;
         }

@@ -131,6 +131,9 @@ impl<T> SyncPool<T> {
         self.deadlines
             .remove(&(entry.job.start_by(&self.settings), id));
         self.starts += 1;
+        if priority <= Priority::User {
+            self.concurrency.user_call(now, true);
+        }
         self.sensors_in_flight += usize::from(class.is_sensors());
         self.in_flight[lane as usize] += 1;
         state.launch(priority, id, now);

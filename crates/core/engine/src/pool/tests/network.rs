@@ -420,6 +420,71 @@ fn a_whole_beat_fits_into_the_limit_even_after_a_tenth_of_the_fleet_fell_silent(
     }
 }
 
+/// Makes all reads due after 300 s, as a takeover does. Returns the milliseconds until the BMCs
+/// that no outage affects are read.
+fn read_all_at_once(world: &mut World) -> u64 {
+    let begin = world.now_us;
+    for happening in std::mem::take(&mut world.agenda).into_values() {
+        world.plan(begin, happening);
+    }
+    let has_unread = |world: &World| {
+        let mut all = world.answered_us.iter().zip(0..);
+        all.any(|(at, bmc)| bmc % 100 >= 10 && *at < begin)
+    };
+    let mut took = 0;
+    while has_unread(world) && took < 60_000 {
+        took += 100;
+        world.run_until(secs(300) + ms(took));
+    }
+    took
+}
+
+#[test]
+fn a_takeover_reads_slow_bmcs_in_few_round_trips_and_loses_no_call_on_a_weak_switch() {
+    for (per_second, took_max) in [(30_000, 2_500), (1_500, 5_000)] {
+        let switch = Switch {
+            per_second,
+            queue: 300,
+            rtt_us: 300_000,
+            interval_us: 120_000_000,
+            ..BUSY
+        };
+        let mut world = World::new(switch, PoolSettings::default());
+        world.run_until(secs(300));
+        let took = read_all_at_once(&mut world);
+        assert!(took <= took_max, "{took} ms with {per_second} packets");
+        let stats = world.pool.stats(Mono(world.now_us / 1000));
+        assert_eq!(stats.counters.silent, 0);
+    }
+}
+
+#[test]
+fn the_ramp_waits_for_the_call_of_a_user() {
+    let switch = Switch {
+        rtt_us: 300_000,
+        interval_us: 120_000_000,
+        ..BUSY
+    };
+    let mut world = World::new(switch, PoolSettings::default());
+    world.run_until(secs(300));
+    let (pool, now) = (world.pool, Mono(world.now_us / 1000));
+    let mut fixture = PoolFixture {
+        pool,
+        now,
+        out: Vec::new(),
+    };
+    let request = fixture.submit(job(now, 5000, Priority::User));
+    for bmc in 5001..7000 {
+        fixture.submit(job(now, bmc, Priority::Sync));
+    }
+    fixture.started();
+    fixture.pass(ms(50));
+    assert_eq!(fixture.started(), []);
+    fixture.end(request, Outcome::Answered);
+    fixture.pass(ms(50));
+    assert!(fixture.started().len() >= 16);
+}
+
 /// A small fleet needs so few concurrent calls that none waits for the concurrency limit. When a
 /// rack fails, its timeouts look like packet loss from overload, so the pool lowers the limit
 /// needlessly. Later, the conductor takes over nodes from another conductor and reads them all at
@@ -445,24 +510,7 @@ fn a_limit_that_was_lowered_while_little_was_wanted_is_found_again_at_once() {
         let mut world = World::new(Switch { outage, ..switch }, settings);
         world.run_until(secs(300));
         let limit = world.pool.stats(Mono(world.now_us / 1000)).limit;
-        // All reads become due at once, as after a takeover.
-        for happening in std::mem::take(&mut world.agenda).into_values() {
-            let now = world.now_us;
-            world.plan(now, happening);
-        }
-        let begin = world.now_us;
-        let unread = |world: &World| {
-            let healthy = world.answered_us.iter().skip(10).zip(10..);
-            healthy
-                .filter(|(at, bmc)| bmc % 100 >= 10 && **at < begin)
-                .count()
-        };
-        let mut took = 0;
-        while unread(&world) > 0 && took < 60_000 {
-            took += 100;
-            world.run_until(secs(300) + ms(took));
-        }
-        (limit, took)
+        (limit, read_all_at_once(&mut world))
     };
     let (whole, whole_took) = burst((0, 0));
     let (holed, holed_took) = burst(switch.outage);
