@@ -188,3 +188,4 @@ nav:
           - docs/adr/0063-store-protections-as-a-set.md
           - docs/adr/0064-start-read-only-on-a-full-disk.md
           - docs/adr/0065-replace-the-authority-over-ssh.md
+          - docs/adr/0066-store-the-paths-of-a-redfish-bmc.md

@@ -398,11 +398,10 @@ impl TestBmc {
             });
         }
         self.open(&address);
-        Ok(CallResponse::Power(PowerRead {
+        Ok(CallResponse::Power(PowerRead::new(
             power,
-            session: self.own(&address).map(BmcSession::Ipmi),
-            health: None,
-        }))
+            self.own(&address).map(BmcSession::Ipmi),
+        )))
     }
 
     async fn send(

@@ -72,5 +72,6 @@ mod setup;
 mod signals;
 mod support;
 mod switches;
+mod takeover;
 mod users;
 mod walk;

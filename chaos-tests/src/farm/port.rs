@@ -180,9 +180,8 @@ impl FarmPort {
             BmcSession::Unbound
         };
         Ok(Heard::Power(PowerRead {
-            power: reading,
-            session: Some(session),
             health,
+            ..PowerRead::new(reading, Some(session))
         }))
     }
 

@@ -571,6 +571,7 @@ impl Entry<'_> {
             }
             NodeChange::LeaveMaintenance(fault) => protections::leave_maintenance(record, fault),
             NodeChange::Identity(uuid) => record.identity = Some(uuid),
+            NodeChange::Layout(layout) => record.layout = Some(layout),
             NodeChange::LoginRefused(refusal) => record.login_refused = refusal,
             NodeChange::InternalInfo(info) => record.driver_internal_info = info,
             NodeChange::InstanceInfo(info) => record.instance_info = info.into(),

@@ -21,6 +21,7 @@
 pub use crate::ids::Session;
 
 use crate::corrections::{Correction, CorrectionsCommand};
+use crate::driver::layout::Layout;
 use crate::ids::{
     ConductorId, Epoch, IntentId, LogIndex, NodeId, RequestId, Revision, StartCount, WallMs,
 };
@@ -46,6 +47,7 @@ use crate::precondition::Precondition;
 use crate::rollout::{Guard, RolloutCommand};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// Identifies one proposal, so that a retry after a lost response is recognised.
@@ -516,6 +518,9 @@ pub enum NodeChange {
     /// Add a warning to the node's history: the work has gone on although a check has failed.
     #[serde(serialize_with = "Since::<5>::variant")]
     Warning(Box<str>),
+    /// Set the paths of the node's Redfish BMC.
+    #[serde(serialize_with = "Since::<5>::variant")]
+    Layout(Arc<Layout>),
 }
 
 impl NodeChange {

@@ -375,8 +375,12 @@ pub fn bmc_target(node: &NodeRecord) -> Result<BmcTarget, DriverInfoError> {
         PowerInterface::Fake => Ok(BmcTarget::Fake),
         PowerInterface::Ipmitool => ipmi::parse(node.id, &node.driver_info.to_map())
             .map(|target| BmcTarget::Ipmi(Arc::new(target))),
-        PowerInterface::Redfish => redfish::parse(node.id, &node.driver_info.to_map())
-            .map(|target| BmcTarget::Redfish(Arc::new(target))),
+        PowerInterface::Redfish => {
+            redfish::parse(node.id, &node.driver_info.to_map()).map(|mut target| {
+                target.layout.0.clone_from(&node.layout);
+                BmcTarget::Redfish(Arc::new(target))
+            })
+        }
         other => Err(DriverInfoError::Unsupported(format!(
             "The power interface '{other}' of node {} has no BMC. Set power_interface to one of \
              ipmitool, redfish or fake.",

@@ -220,6 +220,8 @@ features! {
         /// Operations can be cancelled from any conductor, tokens expire, and the records say which
         /// hosts and users of files have lost their access. Conductors report their URLs and logs.
         Revocations,
+        /// A node stores the paths of its Redfish BMC.
+        Layouts,
     }
 }
 

@@ -4,6 +4,7 @@
 use super::conversation::Conversation;
 use super::fault_search::Scope;
 use super::{CallScope, RedfishClient};
+use baton_model::driver::layout::LayoutHint;
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerRead};
 use std::sync::Arc;
@@ -76,6 +77,7 @@ impl Conversation<'_> {
             power,
             session: Some(self.open_session()),
             health,
+            layout: LayoutHint(self.link.layout.clone()),
         }))
     }
 

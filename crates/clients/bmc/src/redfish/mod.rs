@@ -46,6 +46,7 @@ mod findings;
 mod firmware_inventory;
 mod inventory;
 mod jobs;
+mod layout;
 mod light;
 mod login_history;
 mod media;

@@ -21,6 +21,7 @@ use super::stream::{Endpoint, Stream};
 use super::task_cache::TaskSources;
 use super::tls::TicketSlot;
 use crate::vendor::Vendor;
+use baton_model::driver::layout::Layout;
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::SensorSource;
 use hyper::Method;
@@ -91,6 +92,12 @@ pub(super) struct Link {
     pub(super) systems: Option<Uri>,
     /// The system to manage.
     pub(super) system: Option<Uri>,
+    /// Of the service root; see [`Layout::fingerprint`].
+    pub(super) fingerprint: Option<u64>,
+    /// At first the stored one, and then what this client has found.
+    pub(super) layout: Option<Arc<Layout>>,
+    /// Whether the next read of the tasks may use the paths of the stored layout.
+    pub(super) inherits_tasks: bool,
     /// Whether the BMC has ever served the system.
     pub(super) has_served_system: bool,
     /// The reset action of the system; known after the first full read.
@@ -126,6 +133,9 @@ impl Link {
         let host = HeaderValue::from_str(Endpoint::of(&target).authority)
             .unwrap_or_else(|_| HeaderValue::from_static("bmc"));
         Self {
+            fingerprint: None,
+            layout: target.layout.0.clone(),
+            inherits_tasks: true,
             target,
             stream: None,
             tickets: Arc::default(),
@@ -176,6 +186,7 @@ impl Link {
         self.sessions = None;
         self.systems = None;
         self.system = None;
+        self.layout = None;
         self.reset = None;
         self.tasks = None;
     }

@@ -179,6 +179,8 @@ impl Conversation<'_> {
 
     fn use_session(&mut self, session: Arc<RedfishSession>) {
         (self.link.session, self.link.tasks) = (Some(session), None);
+        // A further login can follow a restart of the BMC, with new firmware.
+        self.link.inherits_tasks &= self.link.login != LoginMethod::Session;
         self.link.login = LoginMethod::Session;
     }
 

@@ -86,6 +86,7 @@ impl Conversation<'_> {
         if let Some(action) = decode::reset_action(&system) {
             self.link.reset = Some(Box::new(action));
         }
+        self.link.update_layout();
         Ok((system, headers))
     }
 
@@ -121,7 +122,7 @@ impl Conversation<'_> {
     /// GETs the system. If a cached path returns 404, the system is looked up once more, because
     /// firmware updates rename resources.
     async fn get_system(&mut self) -> Result<HttpResponse, BmcError> {
-        let known = self.link.system.is_some();
+        let known = self.link.system.is_some() || self.link.layout.is_some();
         for last in [!known, true] {
             let path = self.system_path().await?;
             let response = self.request(&Method::GET, &path, None).await?;
@@ -130,6 +131,10 @@ impl Conversation<'_> {
                 return Ok(response);
             }
             if response.status != StatusCode::NOT_FOUND {
+                // Some BMCs report an unknown path with another status.
+                if !self.link.has_served_system && self.link.layout.is_some() {
+                    self.link.forget_paths();
+                }
                 return Err(self.unexpected(&response));
             }
             self.link.forget_paths();
@@ -161,6 +166,9 @@ impl Conversation<'_> {
     /// The only host in `Systems`.
     async fn only_member(&mut self) -> Result<Uri, BmcError> {
         let systems = self.systems_path().await?;
+        if let Some(known) = self.link.known_system() {
+            return Ok(known);
+        }
         let members = hosts(&self.required(&systems).await?);
         if let [only] = members.as_slice() {
             return Ok(only.clone());
@@ -204,6 +212,7 @@ impl Conversation<'_> {
     pub(super) fn learn_root(&mut self, root: &Value) {
         self.link.sessions = decode::link_at(root, "/Links/Sessions");
         self.link.systems = decode::link_at(root, "/Systems");
+        self.link.fingerprint = Some(super::layout::fingerprint(self.target, root));
         let oem = root.get("Oem").and_then(Value::as_object);
         let named = decode::text(root, "Vendor").and_then(|maker| Vendor::for_maker(&maker));
         let found = named.or_else(|| {

@@ -161,10 +161,30 @@ impl Conversation<'_> {
     }
 
     async fn collect_tasks(&mut self, found: &mut Option<Vec<ListedTask>>) -> Result<(), BmcError> {
-        let (mut sources, mut is_whole) = match self.link.tasks.take() {
-            Some(known) => (*known, true),
-            None => self.find_task_sources().await?,
-        };
+        let known = self.link.tasks.take().map(|known| *known);
+        let is_own = known.is_some();
+        if let Some(known) = known.or_else(|| self.link.take_inherited_tasks()) {
+            let result = self.collect_sources(known, true, found).await;
+            let has_running = found.iter().flatten().any(ListedTask::is_running);
+            // Some BMCs report an unknown path with another status than 404.
+            let is_final = |error: &BmcError| is_own || error.class() == ErrorClass::NeedsOperator;
+            if result.as_ref().is_err_and(is_final) || has_running || self.link.tasks.is_some() {
+                return result;
+            }
+            // A list has moved, or the BMC has restarted.
+            *found = None;
+        }
+        let (sources, is_whole) = self.find_task_sources().await?;
+        self.collect_sources(sources, is_whole, found).await
+    }
+
+    /// Reads the sources, and caches them unless they may be incomplete.
+    async fn collect_sources(
+        &mut self,
+        mut sources: TaskSources,
+        mut is_whole: bool,
+        found: &mut Option<Vec<ListedTask>>,
+    ) -> Result<(), BmcError> {
         let session = self.open_session();
         let mut search = Search {
             began: Instant::now(),
@@ -178,7 +198,6 @@ impl Conversation<'_> {
                     let found = found.get_or_insert_default();
                     self.collect_list(list, entries, &mut search, found).await?;
                 }
-                // It may have moved, so the next read looks for the lists again.
                 None => is_whole &= !list.was_served,
             }
         }
@@ -200,6 +219,7 @@ impl Conversation<'_> {
         }
         if is_whole && found.is_some() && session == self.open_session() {
             self.link.tasks = Some(Box::new(sources));
+            self.link.update_layout();
         }
         search.gap.map_or(Ok(()), Err)
     }

@@ -51,6 +51,7 @@ pub use events::EventLimit;
 use crate::interface::{CallerId, Context, Effect, Input};
 use crate::timeline::NodeTimeline;
 use crate::work::{Contact, Work, WorkEvent};
+use baton_model::driver::layout::Layout;
 use baton_model::env::Mono;
 use baton_model::ids::{Ticket, WallMs};
 use baton_model::machine::{CallResponse, Health, Sensor};
@@ -233,6 +234,8 @@ pub struct NodeCore {
     faults: Option<Box<[Sensor]>>,
     leak: Option<Box<protections::LeakReport>>,
     identity: identity::IdentityRead,
+    /// The BMC's paths, if the record has others. They are not worth a log entry of their own.
+    new_layout: Option<Arc<Layout>>,
     /// The most recent actions and observations.
     timeline: NodeTimeline,
 }
@@ -308,6 +311,7 @@ impl NodeCore {
             faults: None,
             leak: None,
             identity: identity::IdentityRead::default(),
+            new_layout: None,
             timeline: NodeTimeline::default(),
         }
     }

@@ -4,6 +4,7 @@ use super::{NodeCore, Phase};
 use crate::interface::{CallError, Context, Effect, LogEvent};
 use crate::work::WorkEvent;
 use baton_model::ids::Ticket;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcError, CallResponse};
 use baton_model::node::logins::RequiredChange;
 use baton_model::node::power::PowerState;
@@ -79,6 +80,8 @@ impl NodeCore {
                 self.rtt = Some(rtt);
                 self.contact.record_read(context.now, read);
                 self.set_health(read.health);
+                let is_new = read.layout.0 != self.record.layout && context.has(Feature::Layouts);
+                self.new_layout = read.layout.0.as_ref().filter(|_| is_new).cloned();
                 self.allow_event_call(context);
                 self.bmc_error = None;
             }

@@ -524,9 +524,8 @@ impl World {
                 let health = self.hardware.health;
                 self.machine().map(|power| {
                     CallResponse::Power(PowerRead {
-                        power,
-                        session,
                         health,
+                        ..PowerRead::new(power, session)
                     })
                 })
             }

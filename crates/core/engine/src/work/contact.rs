@@ -160,9 +160,8 @@ impl Contact {
     /// Like `reading`, with all that the BMC has reported.
     pub(super) fn fresh_read(&self, now: Mono) -> Option<PowerRead> {
         Some(PowerRead {
-            power: self.reading(now)?,
-            session: self.session(now),
             health: self.last_read.as_ref()?.health,
+            ..PowerRead::new(self.reading(now)?, self.session(now))
         })
     }
 

@@ -478,11 +478,7 @@ mod tests {
             last_heartbeat: None,
             taken_over: true,
         };
-        let response = CallResponse::Power(PowerRead {
-            power,
-            session: None,
-            health: None,
-        });
+        let response = CallResponse::Power(PowerRead::new(power, None));
         let outcome = ActionResponse {
             response: &response,
             waited: Duration::ZERO,

@@ -3,6 +3,7 @@
 
 pub mod console;
 pub mod ipmi;
+pub mod layout;
 pub mod passwords;
 pub mod python;
 pub mod redfish;

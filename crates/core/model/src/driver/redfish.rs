@@ -1,6 +1,7 @@
 //! `driver_info` of the `redfish` power interface. Keys and texts: Ironic
 //! `ironic/drivers/modules/redfish/utils.py` (`parse_driver_info`).
 
+use super::layout::LayoutHint;
 use super::{DriverInfoError, python};
 use crate::ids::NodeId;
 use crate::secret::Secret;
@@ -79,6 +80,8 @@ pub struct RedfishTarget {
     pub tls_ciphers: Option<Box<str>>,
     /// The UUID that the machine must have.
     pub system_uuid: Option<uuid::Uuid>,
+    /// From the node's record, not from `driver_info`.
+    pub layout: LayoutHint,
 }
 
 impl RedfishTarget {
@@ -180,6 +183,7 @@ pub fn parse(
     };
     let has_tls = origin.starts_with("https:");
     Ok(RedfishTarget {
+        layout: LayoutHint::default(),
         origin: origin.into(),
         root: root.into(),
         system_id: parse_system_id(node, driver_info)?,

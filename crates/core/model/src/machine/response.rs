@@ -13,6 +13,7 @@ use super::job::{Controller, FirmwareFile, Receipt};
 use super::power::PowerReading;
 use super::sensor::{Sensor, SensorPart, SensorReport};
 use super::task::{ListedTask, Task};
+use crate::driver::layout::LayoutHint;
 use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
@@ -131,6 +132,9 @@ pub struct PowerRead {
     /// The health of the machine, if the same response contains it.
     #[serde(with = "Since::<2>")]
     pub health: Option<Health>,
+    /// The paths that the client knows by now. They are not sent to other conductors.
+    #[serde(skip)]
+    pub layout: LayoutHint,
 }
 
 impl PowerRead {
@@ -141,6 +145,7 @@ impl PowerRead {
             power,
             session,
             health: None,
+            layout: LayoutHint(None),
         }
     }
 }

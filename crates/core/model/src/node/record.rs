@@ -20,6 +20,7 @@ use super::provision::ProvisionState;
 use super::queued::Queued;
 use super::system::InstalledSystem;
 use super::unfinished::Unfinished;
+use crate::driver::layout::Layout;
 use crate::hardware::Interfaces;
 use crate::ids::{
     ConductorId, Epoch, Incarnation, IntentId, LogIndex, NodeId, RequestId, Revision, WallMs,
@@ -31,6 +32,7 @@ use crate::level::NEXT;
 use crate::level::{Feature, Since};
 use crate::machine::{BmcError, Health, LogAlarm};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// The maximum number of request ids that a node stores to recognise retries. If the owner fails
@@ -216,6 +218,9 @@ pub struct NodeRecord {
     /// Set by `baton import`.
     #[serde(default, with = "Since::<5>")]
     pub imported: Option<Box<Imported>>,
+    /// What the node's conductors have found in its Redfish BMC.
+    #[serde(default, with = "Since::<5>")]
+    pub layout: Option<Arc<Layout>>,
 
     /// `name`
     pub name: Option<Box<str>>,

@@ -124,11 +124,7 @@ impl Machines for SameBmc {
                 username: "admin".into(),
                 reason: "wrong password".into(),
             };
-            let read = PowerRead {
-                power: PowerReading::On,
-                session: None,
-                health: None,
-            };
+            let read = PowerRead::new(PowerReading::On, None);
             is_right
                 .then_some(MachineAnswer::Power(read))
                 .ok_or(refused)

@@ -35,9 +35,8 @@ impl IpmiClient {
                 let status = status.await?;
                 let ids = self.session_ids(target);
                 Ok(CallResponse::Power(PowerRead {
-                    power: status.power(),
                     health: status.health(),
-                    session: ids.map(|ids| BmcSession::Ipmi(ids.bmc)),
+                    ..PowerRead::new(status.power(), ids.map(|ids| BmcSession::Ipmi(ids.bmc)))
                 }))
             }
             Call::ReadFaults => {

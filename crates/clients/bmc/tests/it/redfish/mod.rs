@@ -14,6 +14,7 @@ mod events;
 mod fake;
 mod faults;
 mod jobs;
+mod layout;
 mod login;
 mod media;
 mod old_tls;

@@ -32,6 +32,7 @@ fn fills_the_defaults() {
     assert_eq!(
         target,
         RedfishTarget {
+            layout: LayoutHint::default(),
             origin: "https://bmc.example.com".into(),
             root: "/redfish/v1/".into(),
             system_id: None,

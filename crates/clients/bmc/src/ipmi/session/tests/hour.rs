@@ -127,11 +127,9 @@ impl NodeHarness {
                     } => {
                         self.reads += 1;
                         let result = match self.call(Call::ReadPower, Job::PowerState) {
-                            Ok(reply) => Ok(CallResponse::Power(PowerRead {
-                                power: power(&reply),
-                                session: None,
-                                health: None,
-                            })),
+                            Ok(reply) => {
+                                Ok(CallResponse::Power(PowerRead::new(power(&reply), None)))
+                            }
                             Err(error) => {
                                 self.failed += 1;
                                 Err(error.into())

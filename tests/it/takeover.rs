@@ -1,0 +1,69 @@
+//! What a takeover costs at the BMC.
+
+use crate::support::{Dev, eventually, exchange, get};
+use serde_json::json;
+
+#[test]
+#[ignore = "slow"]
+fn the_next_conductor_does_not_search_the_bmc_again() {
+    let (data, name) = (tempfile::tempdir().unwrap(), "sim-00000");
+    let options = [
+        ("BATON__CONDUCTOR__SYNC_POWER_STATE_INTERVAL", "86400"),
+        ("BATON__REDFISH__EVENT_STREAMS", "false"),
+    ];
+    let arguments = ["--redfish=1", "--personality=xcc"];
+    let dev = Dev::start_configured(1, data.path(), &arguments, &options);
+    eventually("the feature level", || {
+        let cluster = get(dev.admin(1), "/admin/v1/members")?;
+        (cluster["feature_level"].as_u64()? >= 5).then_some(())
+    });
+    let path = format!("/v1/nodes/{name}");
+    let without_id = json!([
+        {"op": "remove", "path": "/driver_info/redfish_system_id"},
+        {"op": "add", "path": "/driver_info/redfish_password", "value": "password"},
+    ]);
+    dev.send(1, "PATCH", &path, &without_id);
+    dev.pin(name, 2);
+    let requests_of = |action: &dyn Fn()| {
+        exchange(dev.control(), "DELETE", "/v1/counters", "").unwrap();
+        action();
+        get(dev.control(), "/v1/machines/0").unwrap()["counters"]["requests"]
+            .as_u64()
+            .unwrap()
+    };
+    let switch = |power: &str| {
+        dev.send(
+            1,
+            "PUT",
+            &format!("{path}/states/power"),
+            &json!({"target": power}),
+        );
+        eventually(power, || {
+            let node = get(dev.api(1), &path)?;
+            (node["power_state"] == power && node["reservation"].is_null()).then_some(())
+        });
+    };
+    switch("power off");
+    // Power sync reads the UUID of the machine once.
+    let sync = format!("/admin/v1/nodes/{name}/sync");
+    eventually("power sync", || exchange(dev.admin(1), "POST", &sync, ""));
+    switch("power on");
+    switch("power off");
+    switch("power on");
+
+    let takeover = requests_of(&|| {
+        dev.kill(2);
+        eventually("the first read", || {
+            let node = get(dev.admin(1), &format!("/admin/v1/nodes/{name}"))?;
+            node["live"]["confirmed_age_ms"].as_u64()
+        });
+    });
+    assert_eq!(takeover, 3, "the service root, a login and the system");
+    let power_off = requests_of(&|| switch("power off"));
+    assert!(
+        power_off <= 5,
+        "{power_off}: more than two reads, two lists and the reset"
+    );
+    assert_eq!(dev.machine(name)["power"], "off");
+    dev.stop();
+}
