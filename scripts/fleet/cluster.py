@@ -8,6 +8,7 @@ import http.client
 import os
 import pathlib
 import re
+import shlex
 import signal
 import subprocess
 import tempfile
@@ -49,7 +50,13 @@ class Conductor:
         if self.process:
             self.process.wait()
         with self.config.with_name("again.log").open("ab") as log:
-            command = [binary, "run", "--config", str(self.config)]
+            command = [
+                *shlex.split(os.environ.get("BATON_BENCH_WRAPPER", "")),
+                binary,
+                "run",
+                "--config",
+                str(self.config),
+            ]
             env = os.environ | (settings or {})
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
         self.pid = self.process.pid

@@ -50,6 +50,14 @@ def inspection(number: int, rng: random.Random) -> dict[str, Any]:
     return {"inventory": inventory, "parts": rng.randbytes(49 * 600).hex(" ", 49).split()}
 
 
+def identity(number: int) -> dict[str, str]:
+    return {"name": name(number), "resource_class": "baremetal", "owner": f"project-{number // NODES_OF_PROJECT}"}
+
+
+def config_drive(rng: random.Random) -> dict[str, str]:
+    return {"user_data": rng.randbytes(16384).hex()}
+
+
 def provision(number: int, target: str, **more: object) -> tuple[str, str, object]:
     return "PUT", f"/v1/nodes/{name(number)}/states/provision", {"target": target, **more}
 
@@ -65,12 +73,17 @@ def full(number: int, bmc: dict[str, Any], history: int) -> Requests:
     """Discovery, verification, which reads the BIOS settings, rows of history, and a deployment."""
     rng = random.Random(number)
     node = json.loads((yield "POST", "/v1/continue_inspection", inspection(number, rng)))["uuid"]
-    own = {"name": name(number), "resource_class": "baremetal", "owner": f"project-{number // NODES_OF_PROJECT}"}
-    yield "PATCH", f"/v1/nodes/{node}", patch(bmc | own | {"properties/vendor": VENDOR})
+    yield "PATCH", f"/v1/nodes/{node}", patch(bmc | identity(number) | {"properties/vendor": VENDOR})
     for target in ["manage", "provide"] * max(1, history // 2):
         yield provision(number, target)
     yield "PATCH", f"/v1/nodes/{node}", patch({"instance_uuid": str(uuid.UUID(bytes=rng.randbytes(16)))})
-    yield provision(number, "active", configdrive={"user_data": rng.randbytes(16384).hex()})
+    yield provision(number, "active", configdrive=config_drive(rng))
+
+
+def delete(node: str) -> Requests:
+    """Only a node in maintenance can be deleted with its instance."""
+    yield "PUT", f"/v1/nodes/{node}/maintenance", {}
+    yield "DELETE", f"/v1/nodes/{node}", {}
 
 
 def edit(number: int, value: int) -> Requests:

@@ -90,6 +90,8 @@ class Realistic(Cluster):
     edits = 0
     # If not, the BMCs keep idle connections, and have no event streams.
     has_usual_bmcs = True
+    # Whether the start waits for the first reads and the event streams.
+    awaits_reads = True
     # MiB of the first conductor before it has nodes.
     empty_memory: float
 
@@ -113,27 +115,26 @@ class Realistic(Cluster):
 
     def start(self) -> None:
         first, loaded = self.conductors[0], pathlib.Path(self.data, "loaded")
-        if self.is_reused and not loaded.exists():
-            raise RuntimeError(f"{self.data} has no completely loaded fleet; delete it")
         for conductor in self.conductors:
             self.configure(conductor)
         self.start_simulators()
         tool = pathlib.Path(self.simulator).absolute().with_name("baton-load")
         pairs = ["{}:{}".format(*peer_ports(one)) for one in self.conductors]
         self.helpers.enter_context(running([str(tool), "delay", str(ROUND_TRIP_US // 2), *pairs]))
-        if not self.is_reused:
+        if not loaded.exists():
             self.figures = list(self.load(first))
             loaded.touch()
         for farm in self.farms:
             farm.inject(SLOW)
         self.reset_counters()
+        self.awaits_reads &= self.interval < LONG_INTERVAL_S
         for conductor in self.conductors:
             if not conductor.config.with_name("data").exists():
                 self.wait_for(first)
             conductor.restart(self.binary)
         for conductor in self.conductors:
             self.wait_for(conductor)
-        if self.interval < LONG_INTERVAL_S:
+        if self.awaits_reads:
             every = 1 + self.nodes / 10_000
             until("the first reads", lambda: all(at for at, _ in self.contacts()[0].values()), START_LIMIT_S, every)
         self.settle(START_LIMIT_S)
@@ -174,7 +175,7 @@ class Realistic(Cluster):
         return min(self.redfish, each * len(self.conductors)) if self.has_usual_bmcs else 0
 
     def is_settled(self) -> bool:
-        if self.interval >= LONG_INTERVAL_S:
+        if not self.awaits_reads:
             return super().is_settled()
         found = self.conductors[0].admin.must("GET", "/admin/v1/staleness?worst=0")
         # Near the limit, one conductor reaches it before the others. Older releases have no streams.
@@ -190,23 +191,30 @@ class Realistic(Cluster):
 
         until(f"the start of {conductor.host}", is_alive, START_LIMIT_S)
 
-    def nodes_to_load(self) -> Iterator[loader.Requests]:
+    def nodes_to_load(self, complete: set[str]) -> Iterator[loader.Requests]:
         for number, bmc in enumerate(bmc for farm in self.farms for bmc in farm.bmcs()):
             if number and number % PROGRESS_NODES == 0:
                 print(f"loading node {number:,}", flush=True)
-            yield loader.full(number, bmc, self.history) if self.history else loader.empty(number, bmc)
+            if loader.name(number) not in complete:
+                yield loader.full(number, bmc, self.history) if self.history else loader.empty(number, bmc)
 
     def load(self, conductor: Conductor) -> Iterator[Figure]:
-        init = [self.binary, "cluster", "init", f"--config={conductor.config}"]
-        subprocess.run(init, check=True, stdout=subprocess.DEVNULL)
+        """Continues an interrupted load, if the data is kept."""
+        if not self.is_reused:
+            init = [self.binary, "cluster", "init", f"--config={conductor.config}"]
+            subprocess.run(init, check=True, stdout=subprocess.DEVNULL)
         conductor.restart(self.binary, LOADING)
         self.wait_for(conductor)
         self.empty_memory, begin = memory_of(conductor.pid), time.monotonic()
-        loader.send(conductor.api.port, self.nodes_to_load())
-        state = "active" if self.history else "manageable"
+        until("the end of all operations", lambda: not any(one["reservation"] for one in self.listed("reservation")))
+        state, present = "active" if self.history else "manageable", list(self.listed("provision_state"))
+        complete = {node["name"] for node in present if node["provision_state"] == state}
+        loader.send(conductor.api.port, (loader.delete(one["uuid"]) for one in present if one["name"] not in complete))
+        loader.send(conductor.api.port, self.nodes_to_load(complete))
         until(f"all are {state}", lambda: all(n["provision_state"] == state for n in self.listed("provision_state")))
-        yield Figure("load", self.nodes / (time.monotonic() - begin), "nodes/s")
-        yield Figure("load: CPU for each node", cpu_of(conductor.pid) * 1000 / self.nodes, "ms")
+        if not self.is_reused:
+            yield Figure("load", self.nodes / (time.monotonic() - begin), "nodes/s")
+            yield Figure("load: CPU for each node", cpu_of(conductor.pid) * 1000 / self.nodes, "ms")
         yield Figure("loaded: disk for each node", conductor.disk() * 1024 / self.nodes, "KiB")
         if self.history:
             self.check_record(conductor.api)
@@ -217,7 +225,8 @@ class Realistic(Cluster):
         memory = memory_of(conductor.pid)
         yield Figure("edited: memory of the only conductor", memory, "MiB")
         yield Figure("edited: its peak", memory_of(conductor.pid, "VmHWM"), "MiB")
-        yield Figure("edited: memory for each node", (memory - self.empty_memory) * 1024 / self.nodes, "KiB")
+        if not self.is_reused:
+            yield Figure("edited: memory for each node", (memory - self.empty_memory) * 1024 / self.nodes, "KiB")
         yield Figure("edited: disk for each node", conductor.disk() * 1024 / self.nodes, "KiB")
         conductor.kill(signal.SIGTERM)
 
@@ -244,10 +253,14 @@ def add_fleet_options(parser: argparse.ArgumentParser) -> None:
     rows = "rows of history of each node, 2 to 64; they take most of the time to load a fleet"
     parser.add_argument("--history", type=int, choices=range(2, 65), default=64, metavar="N", help=rows)
     parser.add_argument("--edits", type=int, default=0, metavar="N", help="small edits of each node after the load")
+    keep = "keep the data of the first program here, and use it again instead of enrolling"
+    parser.add_argument("--keep", type=pathlib.Path, metavar="DIR", help=keep)
 
 
 def fleet(program: str, options: argparse.Namespace, nodes: int, **more: Any) -> Cluster:
     """The cluster that the options of `add_fleet_options` and `--interval` ask for."""
+    if options.keep and program == options.programs[0]:
+        more["keep"] = str(options.keep.resolve() / str(nodes))
     if options.empty:
         return Cluster(program, nodes, options.redfish or 0, options.interval, **more)
     redfish = nodes * 4 // 5 if options.redfish is None else min(nodes, options.redfish)

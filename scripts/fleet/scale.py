@@ -44,8 +44,8 @@ NOVA_FIELDS = (
     "uuid,power_state,target_power_state,provision_state,target_provision_state,last_error,maintenance,"
     "properties,instance_uuid,traits,resource_class"
 )
-# Machines that are switched off and on, for an average.
-SWITCHED = 50
+# Machines that are switched off and on, for an average: enough for several writes of the dirty records.
+SWITCHED = 1000
 # So few that the first simulator has all of them.
 SAMPLED_BMCS = 100
 # The last machine that is read after a takeover still has to open its event stream: five requests.
@@ -277,10 +277,9 @@ class Scale:
 
 def measure(program: str, options: argparse.Namespace, nodes: int, is_first: bool) -> tuple[list[Figure], bool]:
     """The figures, and whether all steps passed."""
-    keep = str(options.keep.resolve() / str(nodes)) if options.keep and is_first else None
     try:
         empty = (0.0, 0.0) if "sync" in options.skip else idle(program, options.conductors)
-        with fleet(program, options, nodes, keep=keep, conductors=options.conductors) as cluster:
+        with fleet(program, options, nodes, conductors=options.conductors) as cluster:
             steps = Scale(cluster, options, empty).steps().items()
             results = [collect(name, step, is_first) for name, step in steps if name not in options.skip]
     except (RuntimeError, subprocess.SubprocessError) as error:
@@ -296,8 +295,6 @@ def main() -> int:
     parser.set_defaults(edits=40)
     parser.add_argument("--conductors", type=int, choices=[1, 3], default=3, help="1 needs a third of the disk")
     parser.add_argument("--interval", type=int, default=60, help="seconds between reads of a machine")
-    keep = "keep the data of the first program here, and use it again instead of enrolling"
-    parser.add_argument("--keep", type=pathlib.Path, metavar="DIR", help=keep)
     steps = ["sync", "lists", "dashboard", "power", "backup", "snapshot", "restart", "join", "takeover", "project"]
     parser.add_argument("--skip", nargs="+", default=[], choices=steps, metavar="STEP", help=", ".join(steps))
     options = parser.parse_args()

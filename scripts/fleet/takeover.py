@@ -111,14 +111,17 @@ def switch_off(cluster: Cluster, by: Conductor, name: str) -> float:
     return off_at(cluster, name)
 
 
-def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> dict[str, float]:
-    """Kills a conductor, and returns the seconds that each part of the takeover has taken."""
+def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> Iterator[tuple[str, float]]:
+    """Kills a conductor, and yields the seconds that each part of the takeover has taken."""
     leader, followers = cluster.roles()
     victim = leader if victim_leads else random.choice(followers)
     survivors = [one for one in cluster.conductors if one is not victim]
     orphans = cluster.owned(survivors[0])[victim.host]
     ends = stages(cluster, victim, survivors[0], orphans)
     asked = random.sample(sorted(orphans & running(cluster)), ASKED)
+    # A real machine has been switched before, at its deployment.
+    switch(survivors[0], asked, "power off")
+    switch(survivors[0], asked, "power on")
     processes = {"survivors": [one.pid for one in survivors], "simulator": [pid for *_, pid in cluster.simulators()]}
     before = {name: sum(map(cpu_of, pids)) for name, pids in processes.items()}
     offset, found = cluster.farm_clock(), {}
@@ -135,12 +138,13 @@ def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> dict[str,
     first = until("every orphan reached", lambda: reached(cluster, orphans), limit=120.0, every=0.5)
     for name, percent in ("p50", 50), ("p99", 99), ("longest", 100):
         found[f"6. machine read again, {name}"] = (percentile(first, percent) - killed_ms) / 1000
-    found[f"last of {ASKED} requested power-offs"] = (max(switched) - killed_ms) / 1000
+    offs = [(at - killed_ms) / 1000 for at in switched]
+    found |= {"requested power-off, p50": percentile(offs, 50), f"requested power-off, last of {ASKED}": max(offs)}
     found["longest pause of writes"] = writer.longest_pause(killed, time.monotonic())
     found |= {f"CPU of the {name}": sum(map(cpu_of, pids)) - before[name] for name, pids in processes.items()}
+    yield from found.items()
     bring_back(cluster, victim, survivors[0])
     writer.down = None
-    return found
 
 
 def bring_back(cluster: Cluster, victim: Conductor, by: Conductor) -> None:
@@ -162,9 +166,7 @@ def drain(cluster: Cluster) -> tuple[float, int]:
     conductor, by = cluster.conductors[1], cluster.conductors[0]
     drained = cluster.owned(by)[conductor.host]
     switched = random.sample(sorted(drained), SWITCHED)
-    for name in switched:
-        by.api.must("PUT", f"/v1/nodes/{name}/states/power", {"target": "power on"})
-    until("all switched on", lambda: all(settled(by, name, "power on") for name in switched))
+    switch(by, switched, "power on")
     for name in switched:
         by.api.must("PUT", f"/v1/nodes/{name}/states/power", {"target": "power off"})
     offset = cluster.farm_clock()
@@ -186,6 +188,12 @@ def settled(by: Conductor, name: str, power: str) -> bool:
     return (states["power_state"], states["target_power_state"]) == (power, None)
 
 
+def switch(by: Conductor, names: list[str], power: str) -> None:
+    for name in names:
+        by.api.must("PUT", f"/v1/nodes/{name}/states/power", {"target": power})
+    until(power, lambda: all(settled(by, name, power) for name in names))
+
+
 def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
     with fleet(program, options, options.nodes) as cluster:
         yield cluster.enrollment()
@@ -195,7 +203,7 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
         try:
             for number in range(1, options.rounds + 1):
                 victim = "leader" if number % 2 == 1 else "follower"
-                for name, seconds in one_round(cluster, writer, victim == "leader").items():
+                for name, seconds in one_round(cluster, writer, victim == "leader"):
                     yield Figure(f"{victim} killed: {name}", seconds, "s")
                 time.sleep(random.uniform(2, 4))
             errors = writer.errors
