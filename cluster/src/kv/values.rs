@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -87,6 +88,8 @@ pub struct ValueFile {
     keys: Keys,
     /// Dropping an extent takes this lock.
     index: Mutex<Index>,
+    /// The number of repairs that were written. A read that fails during one proves no damage.
+    repairs: AtomicU64,
     /// Wakes [`crate::repair`].
     pub(crate) damage_found: Notify,
     /// How long a reader waits for a repair. It is not set before the store has started, nor in a
@@ -137,6 +140,7 @@ impl ValueFile {
             device,
             keys,
             index: Mutex::default(),
+            repairs: AtomicU64::new(0),
             damage_found: Notify::new(),
             repair_timeout: OnceLock::new(),
         })
@@ -337,6 +341,9 @@ impl Extent {
         }
         let written = device.write(location.offset, &bytes);
         written.map_err(failed("write its value file"))?;
+        if let State::Repaired(_) = state {
+            self.file.repairs.fetch_add(1, SeqCst);
+        }
         if let State::New(_) | State::Repaired(_) = state {
             *lock(&self.state) = State::Written;
         }
@@ -369,11 +376,17 @@ impl Extent {
 
     /// Reads the text without waiting for a repair. A failure marks the extent as damaged.
     pub(crate) fn check(&self) -> Option<String> {
-        let error = match self.try_read() {
-            Ok(text) => return Some(text),
-            Err(error) => with_causes(&error),
+        let (error, mut state) = loop {
+            let repairs = self.file.repairs.load(SeqCst);
+            let error = match self.try_read() {
+                Ok(text) => return Some(text),
+                Err(error) => with_causes(&error),
+            };
+            let state = lock(&self.state);
+            if *state != State::Written || repairs == self.file.repairs.load(SeqCst) {
+                break (error, state);
+            }
         };
-        let mut state = lock(&self.state);
         if *state == State::Written {
             *state = State::Damaged;
             drop(state);

@@ -481,7 +481,8 @@ async fn one_good_copy_of_each_value_repairs_all_members() {
     for member in 1..=3 {
         (1..=12).for_each(|number| assert_drive(founders.get(member), number, number));
         let storage = || storage_of(founders.get(member));
-        eventually("the count", || (storage().repaired == 8).then_some(())).await;
+        eventually("the count", || (storage().repaired >= 8).then_some(())).await;
+        assert_eq!(storage().repaired, 8);
         assert_eq!(storage().damaged, 0);
     }
     let dirs = Vec::from_iter((1..=3).map(|member| data_of(&founders, member)));
