@@ -1,6 +1,6 @@
 """Measures Ironic 39, a tuned Ironic and baton on this machine, each with the realistic fleet and three conductors.
 
-docs/develop/bench.md has the method. A run takes about 17 minutes, mostly to wait for Ironic's power sync.
+docs/develop/bench.md has the method. A run takes about 20 minutes, mostly to wait for Ironic's power sync.
 """
 
 import argparse
@@ -39,14 +39,14 @@ SYNCED_EVERY = 5
 
 @dataclass
 class Site:
-    """Ironic or baton. `kill` ends the conductor that has the nodes `orphans`."""
+    """Ironic or baton. `kill` ends the conductor `victim`."""
 
     target: Target
     counts: dict[str, int]
     control: Endpoint
     interval: int
     processes: Callable[[], Iterable[int]]
-    orphans: set[str]
+    victim: str
     kill: Callable[[], None]
 
     def requests(self, shorten: int) -> Iterator[Figure]:
@@ -73,11 +73,13 @@ class Site:
     def synced(self) -> range:
         return range(0, self.target.nodes, SYNCED_EVERY)
 
+    def api(self) -> Endpoint:
+        return Endpoint(self.target.ports[0], timeout=LIMIT_S)
+
     def begin_sync(self) -> None:
-        api = Endpoint(self.target.ports[0], timeout=LIMIT_S)
         self.control.must("DELETE", "/v1/counters")
         for number in self.synced():
-            api.must("DELETE", f"/v1/nodes/{loader.name(number)}/maintenance")
+            self.api().must("DELETE", f"/v1/nodes/{loader.name(number)}/maintenance")
 
     def pull_plug(self, number: int) -> float:
         """Seconds until power sync starts a machine again that goes off just after it was read."""
@@ -112,12 +114,16 @@ class Site:
                 yield Figure(f"unexpected power-off corrected, {protocol}", seconds, "s")
 
     def takeover(self) -> Iterator[Figure]:
+        # Ironic responds to `fields=conductor` with 500.
+        nodes = self.api().must("GET", f"/v1/nodes?detail=true&maintenance=false&limit={PAGE}")["nodes"]
+        orphans = {node["name"] for node in nodes if node["conductor"] == self.victim}
+        if not orphans:
+            raise RuntimeError(f"by chance, {self.victim} has no synced node; repeat the run")
         killed_ms = self.control.must("GET", "/v1/contacts?limit=1")["now_ms"]
         self.kill()
         time.sleep(IN_FLIGHT_S)
         self.control.must("DELETE", "/v1/counters")
-        reads = self.wait_for_reads(self.orphans.intersection(map(loader.name, self.synced())))
-        seconds = [(at - killed_ms) / 1000 for at in reads]
+        seconds = [(at - killed_ms) / 1000 for at in self.wait_for_reads(orphans)]
         yield Figure("takeover, median", percentile(seconds, 50), "s")
         yield Figure("takeover, longest", max(seconds), "s")
 
@@ -133,8 +139,7 @@ def ironic(options: argparse.Namespace, is_tuned: bool) -> Iterator[Site]:
         # `admin/tuning` advises to keep config drives out of the database.
         it.load(has_config_drives=not is_tuned)
         target, victim = Target(load_tool(options), [it.api.port], options.nodes, it.cpu), it.hosts[0]
-        orphans = {node["name"] for node in it.listed() if node["conductor"] == victim}
-        yield Site(target, IRONIC_COUNTS, it.farm.control, interval, it.statistics, orphans, lambda: it.kill(victim))
+        yield Site(target, IRONIC_COUNTS, it.farm.control, interval, it.statistics, victim, lambda: it.kill(victim))
 
 
 @contextlib.contextmanager
@@ -144,12 +149,11 @@ def baton(options: argparse.Namespace) -> Iterator[Site]:
     with cluster:
         # The leader is the worst case, because an election comes first.
         leader, _ = cluster.roles()
-        until("the share of each conductor", lambda: len(cluster.owned(leader)) == len(cluster.conductors))
-        target, orphans = Target.of(cluster, options), cluster.owned(leader)[leader.host]
+        target = Target.of(cluster, options)
         for number in range(options.nodes):
             leader.api.must("PUT", f"/v1/nodes/{loader.name(number)}/maintenance", {})
         processes = [one.pid for one in cluster.conductors]
-        yield Site(target, BATON_COUNTS, cluster.control, cluster.interval, processes.copy, orphans, leader.kill)
+        yield Site(target, BATON_COUNTS, cluster.control, cluster.interval, processes.copy, leader.host, leader.kill)
 
 
 def measure(options: argparse.Namespace) -> dict[str, list[Figure]]:

@@ -24,7 +24,7 @@ from endpoint import Endpoint
 from farm import Farm
 from realistic import LARGE, PERSONALITY, SLOW, closes_idle
 
-from cluster import PAGE, until
+from cluster import until
 
 # The Ironic that scripts/oracle runs.
 BIN = pathlib.Path(__file__).resolve().parents[2] / ".venv/bin"
@@ -140,10 +140,6 @@ class Ironic:
         return sum(int(ticks) for stat in self.statistics().values() for ticks in stat[11:15]) / os.sysconf(
             "SC_CLK_TCK"
         )
-
-    def listed(self) -> list[Any]:
-        # Ironic responds to `fields=conductor` with 500.
-        return list(self.api.must("GET", f"/v1/nodes?detail=true&limit={PAGE}")["nodes"])
 
     def add(self, number: int, bmc: dict[str, Any], has_config_drive: bool) -> str:
         """Creates the node that `loader.full` would, in maintenance. Returns SQL for what would take Ironic hours."""
