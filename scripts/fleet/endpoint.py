@@ -37,8 +37,8 @@ class Endpoint:
         """The body of an answer without an error."""
         try:
             status, answer = self.request(method, path, body)
-        except http.client.RemoteDisconnected:
-            # The kept connection was one to a process that is gone.
+        except (BrokenPipeError, ConnectionResetError):
+            # The kept connection was idle for too long, or was one to a process that is gone.
             status, answer = self.request(method, path, body)
         if status >= 300:
             raise RuntimeError(f"{method} {path}: {status} {answer}")
