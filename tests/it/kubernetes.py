@@ -160,7 +160,7 @@ class Pod:
             run("ip", "-n", self.name, *command.split())
 
     def mount(self) -> None:
-        """The root directory belongs to root, so the pod's user can write only to its claimed volumes."""
+        """The root directory belongs to root, so the pod's user can write only to its claimed and empty volumes."""
         for name in ("usr", "lib", "lib64", "proc", "dev"):
             if pathlib.Path("/", name).exists():
                 (self.root / name).mkdir(parents=True)
@@ -173,6 +173,9 @@ class Pod:
             volume, directory = volumes[mount["name"]], self.root / mount["mountPath"].lstrip("/")
             directory.mkdir(parents=True)
             os.chown(directory, 0, group)
+            if "emptyDir" in volume:
+                directory.chmod(0o2777)
+                continue
             if "persistentVolumeClaim" in volume:
                 directory.chmod(0o2775)
                 self.claim = directory
