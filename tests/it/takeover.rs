@@ -61,8 +61,8 @@ fn the_next_conductor_does_not_search_the_bmc_again() {
     assert_eq!(takeover, 3, "the service root, a login and the system");
     let power_off = requests_of(&|| switch("power off"));
     assert!(
-        power_off <= 5,
-        "{power_off}: more than two reads, two lists and the reset"
+        power_off <= 6,
+        "{power_off}: more than two reads, the manager, two lists and the reset"
     );
     assert_eq!(dev.machine(name)["power"], "off");
     dev.stop();

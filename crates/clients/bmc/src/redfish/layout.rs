@@ -60,6 +60,7 @@ impl Link {
             }
         }
         Some(TaskSources {
+            firmware: Some((decode::link(&paths.manager)?, paths.firmware.clone())),
             lists,
             can_expand: paths.can_expand,
             update_service: paths.update_service.as_deref().and_then(decode::link),
@@ -77,17 +78,20 @@ impl Link {
                 let lists = sources.lists.iter().filter(|one| one.is_queue == is_queue);
                 lists.map(|list| text(&list.path)).collect()
             };
-            TaskPaths {
+            let (manager, firmware) = sources.firmware.as_ref()?;
+            Some(TaskPaths {
+                manager: text(manager),
+                firmware: firmware.clone(),
                 queues: paths(true),
                 lists: paths(false),
                 can_expand: sources.can_expand,
                 update_service: sources.update_service.as_ref().map(text),
-            }
+            })
         });
         let layout = Layout {
             fingerprint,
             system: text(system),
-            tasks: tasks.or_else(|| self.valid_layout()?.tasks.clone()),
+            tasks: tasks.unwrap_or_else(|| self.valid_layout()?.tasks.clone()),
         };
         // An equal one shares its memory with the node's record.
         if self.layout.as_deref() != Some(&layout) {

@@ -86,7 +86,6 @@ impl Conversation<'_> {
         if let Some(action) = decode::reset_action(&system) {
             self.link.reset = Some(Box::new(action));
         }
-        self.link.update_layout();
         Ok((system, headers))
     }
 
@@ -128,6 +127,9 @@ impl Conversation<'_> {
             let response = self.request(&Method::GET, &path, None).await?;
             if response.status.is_success() {
                 self.link.has_served_system = true;
+                if self.link.known_system().as_ref() != Some(&path) {
+                    self.link.update_layout();
+                }
                 return Ok(response);
             }
             if response.status != StatusCode::NOT_FOUND {

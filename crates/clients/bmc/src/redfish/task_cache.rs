@@ -21,6 +21,8 @@ pub(super) const SHORT_LIST_MAX: usize = 32;
 /// The places in which a BMC shows its operations.
 #[derive(Default)]
 pub(super) struct TaskSources {
+    /// The Manager, and the version of its firmware when the lists were found.
+    pub(super) firmware: Option<(Uri, Box<str>)>,
     pub(super) lists: Vec<TaskList>,
     pub(super) can_expand: bool,
     /// The UpdateService, unless it is known to show no state.

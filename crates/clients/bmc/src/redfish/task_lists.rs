@@ -55,6 +55,10 @@ pub(super) fn can_expand(root: &Value) -> bool {
     root["ProtocolFeaturesSupported"]["ExpandQuery"]["NoLinks"] == true
 }
 
+fn firmware_version(manager: &Value) -> Option<Box<str>> {
+    decode::text(manager, "FirmwareVersion")
+}
+
 fn is_expanded(entry: &Value) -> bool {
     let mut keys = ["TaskState", "JobState", "Version"].into_iter();
     keys.any(|key| entry.get(key).is_some())
@@ -136,10 +140,11 @@ impl Conversation<'_> {
         let system = self.read_system().await?;
         let root = self.required(&self.root_path()?).await?;
         self.learn_root(&root);
-        let (mut lists, mut is_whole) = (Vec::new(), true);
+        let (mut lists, mut is_whole, mut firmware) = (Vec::new(), true, None);
         if let Some(path) = self.managers(&system).await?.first() {
             let manager = self.resource(path).await?.unwrap_or_default();
             is_whole = !manager.is_null();
+            firmware = firmware_version(&manager).map(|version| (path.clone(), version));
             let queues = Extensions::all(|oem| &oem.jobs.queues);
             let queues = queues.filter_map(|pointer| decode::link_at(&manager, pointer));
             lists.extend(queues.map(|path| TaskList::new(path, true)));
@@ -153,6 +158,7 @@ impl Conversation<'_> {
             }
         }
         let sources = TaskSources {
+            firmware,
             can_expand: can_expand(&root),
             update_service: decode::link_at(&root, "/UpdateService"),
             lists,
@@ -160,10 +166,27 @@ impl Conversation<'_> {
         Ok((sources, is_whole))
     }
 
+    /// Returns the former conductor's sources, if the BMC still has the same firmware.
+    async fn inherited_sources(&mut self) -> Result<Option<TaskSources>, BmcError> {
+        let sources = self.link.take_inherited_tasks();
+        let Some((path, version)) = sources.as_ref().and_then(|one| one.firmware.as_ref()) else {
+            return Ok(None);
+        };
+        let manager = match self.resource(path).await {
+            Err(error) if error.class() == ErrorClass::NeedsOperator => return Err(error),
+            result => result.ok().flatten().unwrap_or_default(),
+        };
+        let is_same = firmware_version(&manager).as_ref() == Some(version);
+        Ok(sources.filter(|_| is_same))
+    }
+
     async fn collect_tasks(&mut self, found: &mut Option<Vec<ListedTask>>) -> Result<(), BmcError> {
-        let known = self.link.tasks.take().map(|known| *known);
-        let is_own = known.is_some();
-        if let Some(known) = known.or_else(|| self.link.take_inherited_tasks()) {
+        let is_own = self.link.tasks.is_some();
+        let known = match self.link.tasks.take() {
+            Some(own) => Some(*own),
+            None => self.inherited_sources().await?,
+        };
+        if let Some(known) = known {
             let result = self.collect_sources(known, true, found).await;
             let has_running = found.iter().flatten().any(ListedTask::is_running);
             // Some BMCs report an unknown path with another status than 404.

@@ -18,6 +18,10 @@ pub struct Layout {
 /// The places in which a BMC shows its operations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskPaths {
+    /// The Manager.
+    pub manager: Box<str>,
+    /// The `FirmwareVersion` of the Manager. Other firmware can have further lists.
+    pub firmware: Box<str>,
     /// The vendor's own job queues.
     pub queues: Box<[Box<str>]>,
     /// The standard lists of tasks and jobs.

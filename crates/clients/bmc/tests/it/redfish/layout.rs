@@ -67,12 +67,15 @@ impl Takeover {
 }
 
 #[tokio::test]
-async fn the_first_power_state_takes_three_requests_and_the_tasks_take_one() {
+async fn the_first_power_state_takes_three_requests_and_the_tasks_take_two() {
     let it = Takeover::start().await;
     assert_eq!(it.read_power().await.0, it.target.layout.0);
     assert_eq!(it.server.take_lines().len(), 3);
     assert_eq!(it.running_tasks().await, 0);
-    assert_eq!(it.server.take_lines(), ["GET /Tasks"]);
+    assert_eq!(
+        it.server.take_lines(),
+        ["GET /redfish/v1/Managers/BMC", "GET /Tasks"]
+    );
 }
 
 #[tokio::test]
@@ -101,6 +104,17 @@ async fn a_running_task_is_found_in_a_moved_list_and_in_a_new_one() {
         assert_eq!(it.running_tasks().await, 1);
         assert_ne!(it.read_power().await.0, it.target.layout.0);
     }
+}
+
+#[tokio::test]
+async fn a_running_task_is_found_in_a_list_that_new_firmware_has_added() {
+    let it = Takeover::start().await;
+    it.resources.lock().unwrap()["/redfish/v1/Managers/BMC"] = json!({
+        "FirmwareVersion": "7.2",
+        "Links": {"Oem": {"Dell": {"Jobs": link("/Other")}}},
+    });
+    it.read_power().await;
+    assert_eq!(it.running_tasks().await, 1);
 }
 
 #[tokio::test]
