@@ -3,6 +3,7 @@
 use super::client::Client;
 use super::cloud::Cloud;
 use super::endpoints::is_local;
+use super::password::create_private;
 use super::screen::{ask_hidden, password_in};
 use super::{AdminClient, ClientError, parse, trusted_in};
 use baton_admin_types::{Endpoints, TOKEN_PREFIX, WhoAmI};
@@ -10,9 +11,9 @@ use baton_config::{text_file, user};
 use hyper::{Method, Uri};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -174,12 +175,7 @@ impl Login {
         self.cacert = self.cacert.map(std::path::absolute).transpose()?;
         file.parent().map(fs::create_dir_all).transpose()?;
         let draft = file.with_extension(format!("{}.part", std::process::id()));
-        let mut out = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&draft)?;
-        out.write_all(&serde_json::to_vec_pretty(&self)?)?;
+        create_private(&draft, &serde_json::to_string_pretty(&self)?)?;
         fs::rename(draft, file)
     }
 }

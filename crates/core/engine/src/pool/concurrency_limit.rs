@@ -105,8 +105,10 @@ pub(super) struct AdaptiveLimit {
     max: usize,
     /// Whether no overload was seen yet. The limit then grows by 50 % per window instead of 12.5 %.
     slow_start: bool,
-    /// The limit at which the ramp ends, and the earliest time of its next step.
-    ramp: (usize, Mono),
+    /// The limit at which the ramp ends.
+    ramp_end: usize,
+    /// The earliest time of the ramp's next step.
+    next_ramp_step: Mono,
     window: Window,
     trial: Option<Trial>,
     /// The last limit at which throughput was seen to rise, and the throughput at that limit (0:
@@ -178,7 +180,8 @@ impl AdaptiveLimit {
             min: settings.limit_min,
             max: settings.limit_max,
             slow_start: true,
-            ramp: (0, now),
+            ramp_end: 0,
+            next_ramp_step: now,
             window: Window {
                 since: now,
                 ..Window::default()
@@ -266,7 +269,7 @@ impl AdaptiveLimit {
 
     /// Pauses the ramp when a user's call starts, and continues it when one ends.
     pub(super) fn user_call(&mut self, now: Mono, is_running: bool) {
-        self.ramp.1 = now + if is_running { RAMP_PAUSE } else { RAMP_STEP };
+        self.next_ramp_step = now + if is_running { RAMP_PAUSE } else { RAMP_STEP };
     }
 
     /// Sets both ends of the next ramp from a window in which no job had to wait.
@@ -275,22 +278,23 @@ impl AdaptiveLimit {
             return;
         };
         let factor = (rtt / millis(RAMP_BASE_RTT)).min(RAMP_FACTOR_MAX);
-        self.ramp.0 = self.initial * usize::try_from(factor).unwrap_or(1);
+        self.ramp_end = self.initial * usize::try_from(factor).unwrap_or(1);
         if self.slow_start && factor > 1 {
             self.limit = self.limit.min(self.initial.max(2 * window.peak));
         }
     }
 
     fn ramp_due(&self) -> Option<Mono> {
-        let is_due = self.slow_start && self.window.bound && self.limit < self.ramp.0.min(self.max);
-        is_due.then_some(self.ramp.1)
+        let is_due =
+            self.slow_start && self.window.bound && self.limit < self.ramp_end.min(self.max);
+        is_due.then_some(self.next_ramp_step)
     }
 
     /// Continues the ramp, and judges the window if it is complete.
     pub(super) fn advance(&mut self, now: Mono) {
         if self.ramp_due().is_some_and(|at| at <= now) {
             self.limit = (self.limit + self.initial.div_ceil(4)).min(self.max);
-            (self.milestone, self.ramp.1) = ((self.limit, 0), now + RAMP_STEP);
+            (self.milestone, self.next_ramp_step) = ((self.limit, 0), now + RAMP_STEP);
             self.window.bound = false;
         }
         let elapsed = now.since(self.window.since);
@@ -385,7 +389,7 @@ impl AdaptiveLimit {
     /// higher, and starts again with slow start.
     fn blackout(&mut self, now: Mono) {
         self.limit = self.initial.min(self.limit);
-        self.ramp.0 = 0;
+        self.ramp_end = 0;
         self.slow_start = true;
         self.trial = None;
         self.milestone = (self.limit, 0);
@@ -418,7 +422,7 @@ impl AdaptiveLimit {
                 rate: window.rate(from),
                 cut_permille,
             });
-            (self.limit, self.ramp.0) = (to, 0);
+            (self.limit, self.ramp_end) = (to, 0);
             self.lowered_at = now;
             self.doubtful |= !window.bound;
         }
