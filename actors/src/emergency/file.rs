@@ -69,7 +69,14 @@ impl PendingFile {
         }
         let stored = store(&self.directory, pending, |directory, offs| {
             let spare = Spare::in_directory(directory);
-            write(directory, offs).map_or_else(|_| spare.add(offs), |()| spare.clear())
+            if write(directory, offs).is_err() {
+                return spare.add(offs);
+            }
+            // The usual file has all power-offs, and the commit discards outdated ones.
+            if let Err(error) = spare.clear() {
+                tracing::warn!(%error, "could not empty the spare file for emergency power-offs");
+            }
+            Ok(())
         });
         stored.await
     }
@@ -105,4 +112,17 @@ fn write(directory: &Path, offs: &[PendingOff]) -> io::Result<()> {
         fs::remove_file(path)?;
     }
     File::open(directory)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_unreadable_spare_file_does_not_fail_a_write_of_the_usual_file() {
+        let (directory, pending) = (tempfile::tempdir().unwrap(), PendingOffs::default());
+        fs::create_dir(directory.path().join("emergency-off.spare")).unwrap();
+        let file = PendingFile::load(directory.path(), &pending);
+        file.save(&pending).await.unwrap();
+    }
 }
