@@ -39,15 +39,14 @@ SYNCED_EVERY = 5
 
 @dataclass
 class Site:
-    """Ironic or baton. `kill` ends the conductor `victim`."""
+    """Ironic or baton. `victim` returns the host name of a conductor, and the function that kills it."""
 
     target: Target
     counts: dict[str, int]
     control: Endpoint
     interval: int
     processes: Callable[[], Iterable[int]]
-    victim: str
-    kill: Callable[[], None]
+    victim: Callable[[], tuple[str, Callable[[], None]]]
 
     def requests(self, shorten: int) -> Iterator[Figure]:
         # Ironic's workers import modules and open connections at their first requests.
@@ -114,13 +113,14 @@ class Site:
                 yield Figure(f"unexpected power-off corrected, {protocol}", seconds, "s")
 
     def takeover(self) -> Iterator[Figure]:
+        victim, kill = self.victim()
         # Ironic responds to `fields=conductor` with 500.
         nodes = self.api().must("GET", f"/v1/nodes?detail=true&maintenance=false&limit={PAGE}")["nodes"]
-        orphans = {node["name"] for node in nodes if node["conductor"] == self.victim}
+        orphans = {node["name"] for node in nodes if node["conductor"] == victim}
         if not orphans:
-            raise RuntimeError(f"by chance, {self.victim} has no synced node; repeat the run")
+            raise RuntimeError(f"by chance, {victim} has no synced node; repeat the run")
         killed_ms = self.control.must("GET", "/v1/contacts?limit=1")["now_ms"]
-        self.kill()
+        kill()
         time.sleep(IN_FLIGHT_S)
         self.control.must("DELETE", "/v1/counters")
         seconds = [(at - killed_ms) / 1000 for at in self.wait_for_reads(orphans)]
@@ -138,22 +138,28 @@ def ironic(options: argparse.Namespace, is_tuned: bool) -> Iterator[Site]:
     with running_ironic(options.programs[0], 1 + is_tuned, options.nodes, options.nodes * 4 // 5, settings) as it:
         # `admin/tuning` advises to keep config drives out of the database.
         it.load(has_config_drives=not is_tuned)
-        target, victim = Target(load_tool(options), [it.api.port], options.nodes, it.cpu), it.hosts[0]
-        yield Site(target, IRONIC_COUNTS, it.farm.control, interval, it.statistics, victim, lambda: it.kill(victim))
+        target = Target(load_tool(options), [it.api.port], options.nodes, it.cpu)
+        victim = it.hosts[0], lambda: it.kill(it.hosts[0])
+        yield Site(target, IRONIC_COUNTS, it.farm.control, interval, it.statistics, lambda: victim)
 
 
 @contextlib.contextmanager
 def baton(options: argparse.Namespace) -> Iterator[Site]:
     cluster = Realistic(options.programs[0], options.nodes, options.nodes * 4 // 5, INTERVAL_S // options.shorten)
     cluster.history, cluster.awaits_reads = 64, False
+
+    def leader() -> tuple[str, Callable[[], None]]:
+        """The worst case, because an election comes first. Ironic's load can have moved the leadership and nodes."""
+        until("all conductors", lambda: len(cluster.alive(cluster.conductors[0])) == len(cluster.conductors), LIMIT_S)
+        found, _ = cluster.roles()
+        return found.host, found.kill
+
     with cluster:
-        # The leader is the worst case, because an election comes first.
-        leader, _ = cluster.roles()
         target = Target.of(cluster, options)
         for number in range(options.nodes):
-            leader.api.must("PUT", f"/v1/nodes/{loader.name(number)}/maintenance", {})
+            cluster.conductors[0].api.must("PUT", f"/v1/nodes/{loader.name(number)}/maintenance", {})
         processes = [one.pid for one in cluster.conductors]
-        yield Site(target, BATON_COUNTS, cluster.control, cluster.interval, processes.copy, leader.host, leader.kill)
+        yield Site(target, BATON_COUNTS, cluster.control, cluster.interval, processes.copy, leader)
 
 
 def measure(options: argparse.Namespace) -> dict[str, list[Figure]]:

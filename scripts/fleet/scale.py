@@ -44,8 +44,8 @@ NOVA_FIELDS = (
     "uuid,power_state,target_power_state,provision_state,target_provision_state,last_error,maintenance,"
     "properties,instance_uuid,traits,resource_class"
 )
-# Machines that are switched off and on, for an average.
-SWITCHED = 50
+# Machines that are switched off and on, for an average. sled rewrites its pages in bursts, so a few would not do.
+SWITCHED = 500
 # So few that the first simulator has all of them.
 SAMPLED_BMCS = 100
 # The last machine that is read after a takeover still has to open its event stream: five requests.
