@@ -140,7 +140,7 @@ impl Process {
         if let Some(reboot) = reboot {
             let cluster = cluster.clone();
             let have_others_majority = async move { cluster.find_majority().await.is_some() };
-            io.spawn(reboot.hold_corrections(&conductor, have_others_majority));
+            io.spawn(reboot.commit(&conductor, have_others_majority));
         }
         let (nodes, runtime) = (conductor.nodes(), io.clone());
         let deployments = if cluster.is_read_only() {

@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 pub(crate) struct PendingOffs {
     all: Mutex<BTreeMap<NodeId, PendingOff>>,
     pub(crate) added: Notify,
-    /// Whether a reboot may have erased some, and corrections are not held yet.
+    /// Whether a reboot may have erased some, and is not in the log yet.
     pub(crate) may_be_lost: AtomicBool,
 }
 

@@ -91,7 +91,7 @@ impl Lease {
         })
     }
 
-    /// Whether this conductor has emergency power-offs to commit, or a hold in their place.
+    /// Whether this conductor has emergency power-offs to commit, or a reboot in their place.
     pub(crate) fn has_pending_offs(&self) -> bool {
         !self.pending_offs.lock().is_empty() || self.pending_offs.may_be_lost.load(Ordering::SeqCst)
     }
@@ -148,6 +148,7 @@ impl LeaseCheck for Lease {
                         Call::Send { command, session } => {
                             // The command may have waited in the sync pool since its last check.
                             decide_command(record, command) == Verdict::Go
+                                && !(command.is_start() && state.possible_stop(record).is_some())
                                 && intent.write.as_ref().is_some_and(|write| {
                                     command.is_stored_as(&write.command)
                                         && write.session == *session

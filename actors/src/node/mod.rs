@@ -216,6 +216,7 @@ fn context<'a>(
         is_locked_by_other: other_holds,
         has_children,
         relative_flashes: relative_flashes(&state, record),
+        possible_stop: state.possible_stop(record),
         parent: Parent::of(&state, record),
         turn: state.queue_status(record),
         now: shared.env.clock.now(),

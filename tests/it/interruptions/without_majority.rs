@@ -256,37 +256,49 @@ fn machines_stay_off_after_a_restart_or_a_reboot_although_the_disk_took_nothing(
     for start_again in [restart, reboot] {
         let data = tempfile::tempdir().expect("a directory");
         let mut dev = start(data.path());
+        let _start = Running(power(&dev, "on sim-00002").spawn().expect("baton starts"));
+        eventually("a queued start", || {
+            (nodes(&dev)[2].record()["target_power_state"] == "power on").then_some(())
+        });
         for conductor in 1..=3 {
             dev.kill(conductor);
         }
         restart(&mut dev, 1);
         let draft = file(&dev).with_extension("json.new");
         crate::setup::succeeds(Command::new("mkfifo").arg(&draft));
-        assert!(output(off(&dev, "sim-0000[0-1]"), 0).contains("could not store"));
-        let before = edges(&dev, 2);
+        assert!(output(off(&dev, "sim-0000[0-2]"), 0).contains("could not store"));
+        let before = edges(&dev, 3);
         dev.signal_restarted(Signal::KILL);
         dev.await_restarted_exit();
         std::fs::remove_file(draft).expect("the pipe");
         restart(&mut dev, 2);
         start_again(&mut dev, 1);
-        await_records(&dev, 2);
-        assert_eq!(edges(&dev, 2), before);
+        await_recovery(&dev, 3);
+        assert_eq!(edges(&dev, 3), before);
+
+        output(power(&dev, "on sim-0000[1-2]"), 0);
+        let [first, second, third, ..] = nodes(&dev).map(|node| node.is_on());
+        assert_eq!([first, second, third], [false, true, true]);
         dev.stop();
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_reboot_beside_a_majority_holds_no_corrections() {
+fn a_reboot_beside_a_majority_cancels_no_start() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = start(data.path());
+    dev.pin(NAMES[2], 1);
+    let _start = Running(power(&dev, "on sim-00002").spawn().expect("baton starts"));
+    eventually("a queued start", || {
+        (nodes(&dev)[2].record()["target_power_state"] == "power on").then_some(())
+    });
     dev.kill(1);
     eventually("a leader among the others", || {
         exchange(dev.api(2), "POST", "/v1/chassis", "{}")
     });
     reboot(&mut dev, 1);
-    let corrections = eventually("a response", || get(dev.admin(1), "/admin/v1/corrections"));
-    assert_eq!(corrections.get("hold"), Some(&Value::Null));
+    eventually("the start", || nodes(&dev)[2].is_on().then_some(()));
     dev.stop();
 }
 

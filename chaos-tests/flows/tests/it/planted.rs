@@ -62,6 +62,8 @@ pub(crate) enum Bug {
     DropStop,
     /// A cancellation or a revocation does not reach the operation.
     IgnoreCancel,
+    /// A conductor does not commit its reboot.
+    ForgetReboot,
 }
 
 impl Bug {

@@ -113,6 +113,7 @@ fn context<'a>(
         is_locked_by_other: false,
         has_children: false,
         relative_flashes: false,
+        possible_stop: state.node(NODE).and_then(|node| state.possible_stop(node)),
         turn: state.node(NODE).and_then(|node| state.queue_status(node)),
         parent: None,
         usual_boot: None,

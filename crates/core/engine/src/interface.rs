@@ -56,6 +56,9 @@ pub struct Context<'a> {
     pub has_children: bool,
     /// Whether the node's parent or one of its children has a firmware update in progress.
     pub relative_flashes: bool,
+    /// If the node has a [possible stop](baton_model::node::possible_stop), the log position of the
+    /// reboot.
+    pub possible_stop: Option<u64>,
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
     /// If a power change of the node is queued, its position in the queue. Power-ons wait in one

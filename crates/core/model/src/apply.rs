@@ -572,6 +572,9 @@ impl Entry<'_> {
             NodeChange::LeaveMaintenance(fault) => protections::leave_maintenance(record, fault),
             NodeChange::Identity(uuid) => record.identity = Some(uuid),
             NodeChange::Layout(layout) => record.layout = Some(layout),
+            NodeChange::RanAfterReboot(reboot) => {
+                record.cleared_reboot = reboot.max(record.cleared_reboot);
+            }
             NodeChange::LoginRefused(refusal) => record.login_refused = refusal,
             NodeChange::InternalInfo(info) => record.driver_internal_info = info,
             NodeChange::InstanceInfo(info) => record.instance_info = info.into(),
@@ -748,6 +751,8 @@ impl Entry<'_> {
             {
                 self.remove_object(Kind::Allocation, allocation);
             }
+        } else {
+            self.end_possible_stop(&mut record);
         }
         record.sign_protections(self.at, self.user.as_deref());
         let reply = Reply::Done {

@@ -521,6 +521,9 @@ pub enum NodeChange {
     /// Set the paths of the node's Redfish BMC.
     #[serde(serialize_with = "Since::<5>::variant")]
     Layout(Arc<Layout>),
+    /// End the node's possible stop: the machine was running after the reboot at this log position.
+    #[serde(serialize_with = "Since::<5>::variant")]
+    RanAfterReboot(u64),
 }
 
 impl NodeChange {

@@ -9,6 +9,7 @@
 //! corrections of all conductors count towards one limit, in log order.
 
 use crate::ids::{NodeId, WallMs};
+use crate::level::Since;
 use crate::node::power::PowerState;
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +28,9 @@ pub struct Corrections {
     pub hold: Option<Hold>,
     /// The nodes that were corrected or stopped by the brake last, the oldest first.
     pub recent: Vec<(NodeId, WallMs)>,
+    /// The log position of the last [`CorrectionsCommand::Rebooted`], or 0.
+    #[serde(with = "Since::<5>")]
+    pub last_reboot: u64,
 }
 
 /// An operator's order to correct nothing.
@@ -71,7 +75,7 @@ pub struct Correction {
     pub notify: bool,
 }
 
-/// An operator's decision about corrections.
+/// A decision about corrections.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum CorrectionsCommand {
     /// Correct nothing from now on.
@@ -89,6 +93,10 @@ pub enum CorrectionsCommand {
     Resume(Vec<NodeId>),
     /// Accept the actual power state of these held machines instead of correcting it.
     Accept(Vec<NodeId>),
+    /// A conductor was rebooted while the cluster had no majority, so every node has a
+    /// [possible stop](crate::node::possible_stop).
+    #[serde(serialize_with = "Since::<5>::unit_variant")]
+    Rebooted,
 }
 
 impl Corrections {

@@ -222,6 +222,9 @@ features! {
         Revocations,
         /// A node stores the paths of its Redfish BMC.
         Layouts,
+        /// The log records a reboot without a majority, after which no older request starts a
+        /// machine.
+        PossibleStops,
     }
 }
 

@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 /// When an operator has confirmed a fleet operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Confirmation {
-    /// The log position of the newest intervention on its nodes at that time.
+    /// The log position of the newest intervention on its nodes at that time, or of the last reboot
+    /// without a majority if that is newer.
     pub as_of: u64,
     /// Orders it against a power-off without a majority, which has no log position yet.
     pub at: WallMs,

@@ -102,6 +102,15 @@ impl Site<'_> {
                 world.take_over();
                 self.change_conductor();
             }
+            Event::LostStop => {
+                world.machine.switch_off_by_hand();
+                if world.bug != Some(Bug::ForgetReboot) {
+                    world.commit(Command::Corrections(CorrectionsCommand::Rebooted));
+                }
+                world.take_over();
+                self.now.judge.has_command_in_flight = false;
+                self.change_conductor();
+            }
             Event::Backup => {
                 let (state, promises) = (world.state.clone(), self.now.judge.promises);
                 self.now.backup = Some(Backup { state, promises });

@@ -47,6 +47,8 @@ pub(super) enum Event {
     FailingStep,
     /// The conductor dies, and with it the fleet operations that it runs.
     Takeover,
+    /// An emergency power-off without a majority that no disk takes, and a reboot of its conductor.
+    LostStop,
     Backup,
     Restore,
 }
@@ -75,6 +77,7 @@ impl Event {
             Self::PowerButton,
             Self::FailingStep,
             Self::Takeover,
+            Self::LostStop,
             Self::Backup,
             Self::Restore,
         ]);

@@ -24,10 +24,11 @@ pub(super) enum Guarantee {
     HealthyObeys,
     StopIsImmediate,
     CancelledStops,
+    LostStopStaysOff,
 }
 
 impl Guarantee {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::FencedStaysOff,
         Self::LockedOutStaysOff,
         Self::LeakingStaysOff,
@@ -40,6 +41,7 @@ impl Guarantee {
         Self::HealthyObeys,
         Self::StopIsImmediate,
         Self::CancelledStops,
+        Self::LostStopStaysOff,
     ];
 }
 
@@ -112,6 +114,8 @@ pub(super) struct Judge {
     asked: Asked,
     /// Whether the machine has a system that nobody has given up.
     is_in_use: bool,
+    /// Whether nobody has asked for a start since a stop of which baton has no record.
+    has_lost_stop: bool,
     /// After a restore: whether the backup shows the machine as off.
     restored_as_off: Option<bool>,
     /// Whether a command was on its way when the last protection was acknowledged.
@@ -150,9 +154,11 @@ impl Judge {
         asked.named_start |=
             starts && matches!(event, Event::Power(_) | Event::Named(Action::Power(_)));
         if starts || event.asks_for_work() {
-            promises.stop = Promise::None;
+            (promises.stop, self.has_lost_stop) = (Promise::None, false);
         }
         match event {
+            Event::LostStop => self.has_lost_stop = true,
+            Event::PowerButton | Event::Restore => self.has_lost_stop = false,
             Event::Selected(Action::EmergencyOff | Action::Lockout)
             | Event::Named(Action::Fence) => {
                 asked.stop_has_waited.get_or_insert(false);
@@ -268,6 +274,7 @@ impl Judge {
                 let may_be_wet = !promises.leak.holds() || asked.named_start;
                 ensure(may_be_wet, Guarantee::LeakingStaysOff)?;
                 ensure(!promises.stop.holds(), Guarantee::StoppedStaysOff)?;
+                ensure(!self.has_lost_stop, Guarantee::LostStopStaysOff)?;
                 let is_allowed =
                     !promises.maintenance.holds() || asked.start || asked.named_start || asked.work;
                 ensure(is_allowed, Guarantee::MaintenanceStopsBaton)

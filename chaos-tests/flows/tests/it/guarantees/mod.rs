@@ -7,6 +7,7 @@ mod events;
 mod judge;
 mod long;
 mod planted;
+mod reboot;
 mod search;
 mod site;
 mod table;

@@ -64,6 +64,7 @@ fn case(guarantee: Guarantee) -> (Bug, &'static [Event], Vec<Event>) {
             DEPLOYED,
             vec![Event::Overwrite, Event::Revoke],
         ),
+        Guarantee::LostStopStaysOff => (Bug::ForgetReboot, &[], vec![DEPLOY, Event::LostStop]),
         Guarantee::HealthyObeys => (
             Bug::DropStart,
             DEPLOYED,

@@ -114,6 +114,16 @@ impl Search {
         }
     }
 
+    /// Plays a sequence that keeps all guarantees.
+    pub(super) fn site_after(&self, path: &[Step]) -> Site<'_> {
+        let state = State {
+            path: path.to_vec(),
+            snapshot: self.start.clone(),
+            played: 0,
+        };
+        state.site(&self.runtime)
+    }
+
     /// Whether a sequence keeps all guarantees.
     pub(super) fn is_safe(&self, path: &[Step]) -> bool {
         let mut site = Site::new(Snapshot::clone(&self.start), &self.runtime);

@@ -31,6 +31,7 @@ impl NodeCore {
     ) {
         changes.extend(self.login_refusal_change());
         changes.extend(self.logins_change());
+        changes.extend(self.contact.possible_stop_change(&self.record));
         changes.extend(self.new_layout.take().map(NodeChange::Layout));
         self.side_reads.schedule_registry(&self.record, &changes);
         let verbs = changes.iter().filter_map(|change| match change {

@@ -78,7 +78,7 @@ impl NodeCore {
         match result {
             Ok(CallResponse::Power(read)) => {
                 self.rtt = Some(rtt);
-                self.contact.record_read(context.now, read);
+                self.contact.record_read(context, read);
                 self.set_health(read.health);
                 let is_new = read.layout.0 != self.record.layout && context.has(Feature::Layouts);
                 self.new_layout = read.layout.0.as_ref().filter(|_| is_new).cloned();

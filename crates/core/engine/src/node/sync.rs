@@ -278,7 +278,10 @@ impl NodeCore {
         if context.settings.node_history && stale_error {
             changes.push(NodeChange::LastError(None));
         }
-        if changes.is_empty() && self.login_refusal_change().is_none() {
+        // Every proposal includes these two changes.
+        let has_news = self.login_refusal_change().is_some()
+            || self.contact.possible_stop_change(&self.record).is_some();
+        if changes.is_empty() && !has_news {
             self.due = self.next_due(context);
             self.look_up_vendor(context, out);
         } else {

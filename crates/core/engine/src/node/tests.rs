@@ -23,6 +23,7 @@ mod job_lists;
 mod jobs;
 mod offers;
 mod patience;
+mod possible_stop;
 mod protections;
 mod relatives;
 mod requests;
@@ -203,6 +204,7 @@ impl World {
             is_locked_by_other: false,
             has_children: false,
             relative_flashes: false,
+            possible_stop: None,
             turn: None,
             parent: None,
             usual_boot: None,
@@ -309,6 +311,7 @@ impl World {
                 &self.state,
                 self.record(),
             ),
+            possible_stop: self.state.possible_stop(self.record()),
             parent: crate::relatives::Parent::of(&self.state, self.record()),
             usual_boot: self.usual_boot,
             turn: self.state.queue_status(self.record()),

@@ -53,6 +53,9 @@ pub(crate) struct Contact {
     /// Set while the machine boots the deploy agent, and after an agent was refused.
     pub(crate) boot: Option<Box<BootWatch>>,
     pub(crate) updates: Updates,
+    /// The reboot of the node's possible stop, once the machine has been seen after that reboot,
+    /// and whether the machine was running at any of these times.
+    seen_after_reboot: Option<(u64, bool)>,
 }
 
 impl Contact {
@@ -75,13 +78,34 @@ impl Contact {
     }
 
     /// Caches the result of a power state read.
-    pub(crate) fn record_read(&mut self, now: Mono, read: &PowerRead) {
+    pub(crate) fn record_read(&mut self, context: Context<'_>, read: &PowerRead) {
+        self.record_running(context, read.power == PowerReading::On);
         self.last_read = Some(LastRead {
-            at: now,
+            at: context.now,
             reading: Some(read.power),
             health: read.health,
             session: read.session.clone(),
         });
+    }
+
+    /// Notes whether the machine is running now, which decides about a possible stop.
+    pub(crate) fn record_running(&mut self, context: Context<'_>, is_running: bool) {
+        self.seen_after_reboot = context.possible_stop.map(|reboot| {
+            let has_run = self.has_run_after(reboot) == Some(true);
+            (reboot, has_run || is_running)
+        });
+    }
+
+    /// Whether the machine was running after the reboot; `None` if it has not been seen since.
+    pub(super) fn has_run_after(&self, reboot: u64) -> Option<bool> {
+        let (seen, has_run) = self.seen_after_reboot?;
+        (seen == reboot).then_some(has_run)
+    }
+
+    /// Returns the change that ends the node's possible stop, if the machine has been running.
+    pub(crate) fn possible_stop_change(&self, node: &NodeRecord) -> Option<NodeChange> {
+        let (reboot, has_run) = self.seen_after_reboot?;
+        (has_run && node.cleared_reboot < reboot).then_some(NodeChange::RanAfterReboot(reboot))
     }
 
     /// Takes the result of `Call::ReadTasks`.

@@ -465,6 +465,7 @@ mod tests {
                 is_locked_by_other: false,
                 has_children: false,
                 relative_flashes: false,
+                possible_stop: None,
                 turn: None,
                 parent: None,
                 usual_boot: None,

@@ -123,7 +123,9 @@ impl Qualifier {
         let saved = admitted.flatten().ok_or_else(subject::unexpected)?;
         let target = bmc_target(&*runner.record(node)?).map_err(|error| error.to_string())?;
         let (sender, lines) = mpsc::channel(LINES_MAX);
-        let list = Checklist::new(Subject::new(self, claim, saved), target, options, sender);
+        let last_reboot = self.backend.state().read().corrections().last_reboot;
+        let subject = Subject::new(self, claim, saved, last_reboot);
+        let list = Checklist::new(subject, target, options, sender);
         Ok((Box::pin(qualify(list)), lines))
     }
 

@@ -39,7 +39,8 @@ impl Qualifier {
     pub fn restoration(&self, node: &NodeRecord) -> Option<BoxFuture<'static, ()>> {
         let is_own = self.backend.state().read().owner(node) == Some(self.me);
         let saved = is_own.then(|| Saved::of(node))??;
-        let subject = Subject::new(self.clone(), self.claims.claim(node.id).ok()?, saved);
+        // A machine that has to be started again has run, so any possible stop is newer.
+        let subject = Subject::new(self.clone(), self.claims.claim(node.id).ok()?, saved, 0);
         Some(Box::pin(async move {
             drop(restore(&subject).await);
             if subject.node().is_ok_and(|node| Saved::of(&node).is_some()) {

@@ -177,6 +177,9 @@ impl Kind for Switch<'_> {
             return view.wait_minutes(WORK_MINUTES_MAX);
         }
         subject.check_undisturbed(view.node)?;
+        if request.target() == PowerState::On {
+            subject.check_may_start(view.node)?;
+        }
         match &view.node.last_error {
             Some(error) if *is_sent => Err(Failure::from(&**error)),
             _ if *is_sent => power::result(request, view),
@@ -224,7 +227,10 @@ impl Kind for EndCleaning<'_> {
 impl Subject {
     /// Sends a request as the user, unless somebody else has taken the machine.
     pub(super) async fn send(&self, request: Request) -> Result<(), Refused> {
-        let checked = |node: &NodeRecord| self.check_undisturbed(node).map(|()| request.clone());
+        let checked = |node: &NodeRecord| {
+            self.check_undisturbed(node)?;
+            self.check_may_start(node).map(|()| request.clone())
+        };
         self.run(WhenIdle(self, checked)).await
     }
 

@@ -8,6 +8,7 @@ use crate::retry::Retries;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::machine::{BootState, Call, CallResponse, PowerReading};
 use baton_model::node::edit::Refused;
+use baton_model::node::possible_stop::NOT_STARTED;
 use baton_model::node::protection::{Protection, ProtectionKind};
 use baton_model::node::record::NodeRecord;
 use baton_model::qualification::{Saved, fingerprint};
@@ -55,6 +56,8 @@ pub(super) struct Subject {
     /// As in `Saved`.
     pub(super) since: WallMs,
     fingerprint: String,
+    /// The log position of the last reboot without a majority that is older than the qualification.
+    known_reboot: u64,
     /// Whether this task has started a cleaning, and has not seen its end.
     pub(super) is_cleaning: AtomicBool,
 }
@@ -64,12 +67,13 @@ pub(super) fn unexpected() -> Refused {
 }
 
 impl Subject {
-    pub(super) fn new(qualifier: Qualifier, claim: Claim, saved: Saved) -> Self {
+    pub(super) fn new(qualifier: Qualifier, claim: Claim, saved: Saved, known_reboot: u64) -> Self {
         Self {
             qualifier,
             claim,
             since: saved.since,
             fingerprint: saved.fingerprint,
+            known_reboot,
             is_cleaning: AtomicBool::new(false),
         }
     }
@@ -122,6 +126,15 @@ impl Subject {
             return self.check_same_machine(node);
         };
         Err(Refused::new(412, cause))
+    }
+
+    /// Fails if the node has a possible stop that is newer than the qualification. The cluster
+    /// cannot check that, because each request of a qualification has a new confirmation.
+    pub(super) fn check_may_start(&self, node: &NodeRecord) -> Result<(), Refused> {
+        match self.qualifier.backend.state().read().possible_stop(node) {
+            Some(reboot) if reboot > self.known_reboot => Err(Refused::new(412, NOT_STARTED)),
+            _ => Ok(()),
+        }
     }
 
     /// Whether a running cleaning is that of the qualification. The protection keeps older fleet

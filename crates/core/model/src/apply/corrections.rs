@@ -2,9 +2,10 @@
 //! power state.
 //!
 //! Either the correction is queued for execution, or the node is *held*: the machine is left as it
-//! is until an operator decides. A node is held for one of three reasons:
+//! is until an operator decides. A node is held for one of four reasons:
 //! - The machine has a hardware fault.
 //! - An operator has suspended all corrections.
+//! - The node has a [possible stop](crate::node::possible_stop).
 //! - The *brake* is engaged, because too many machines needed a correction within a short time.
 
 use super::{Entry, protections};
@@ -36,6 +37,8 @@ impl Entry<'_> {
             HoldReason::Fault
         } else if corrections.hold_at(self.at).is_some() {
             HoldReason::Hold
+        } else if expected == PowerState::On && self.state.possible_stop(record).is_some() {
+            HoldReason::Outage
         } else if is_braked {
             HoldReason::Brake
         } else {
@@ -89,11 +92,13 @@ impl Entry<'_> {
             CorrectionsCommand::Resume(nodes) => self.decide_nodes(nodes, |entry, record| {
                 if let Some(held) = record.held.as_ref().filter(|_| record.can_resume()) {
                     entry.queue_correction(record, held.expected, true);
+                    entry.end_possible_stop(record);
                 }
             }),
             CorrectionsCommand::Accept(nodes) => {
                 self.decide_nodes(nodes, |_, record| protections::accept(record));
             }
+            CorrectionsCommand::Rebooted => self.corrections().last_reboot = self.position.serial(),
         }
         self.done()
     }

@@ -25,6 +25,9 @@ impl Entry<'_> {
         });
         if let Some(work) = &work {
             protections::follow_request(record, work);
+            if protections::asks_for_start(work) && self.is_after_reboot(record, work, changes) {
+                self.end_possible_stop(record);
+            }
         }
         match work {
             // The request for a parent or child can be part of an old fleet operation.
@@ -47,6 +50,31 @@ impl Entry<'_> {
                 .max(record.power_requested_at),
             None => self.at,
         };
+    }
+
+    /// Whether a user has made the request for `work` after the last reboot without a majority.
+    fn is_after_reboot(
+        &self,
+        node: &NodeRecord,
+        work: &IntentKind,
+        changes: &[NodeChange],
+    ) -> bool {
+        let reboot = self.state.corrections().last_reboot;
+        if let IntentKind::Power {
+            caller: Some(Caller::Relative),
+            ..
+        } = work
+        {
+            // The request is as old as the work of the relative that sends it.
+            let parent = node.parent_node.and_then(|parent| self.state.node(parent));
+            let mut relatives = self.state.children_of(node.id).chain(parent);
+            return relatives.any(|one| one.is_locked() && one.cleared_reboot >= reboot);
+        }
+        guard_of(changes).is_none_or(|guard| guard.precondition.confirmed.as_of >= reboot)
+    }
+
+    pub(super) fn end_possible_stop(&self, record: &mut NodeRecord) {
+        record.cleared_reboot = self.state.corrections().last_reboot;
     }
 
     pub(super) fn emergency_failed(&mut self, node: NodeId) -> Result<Reply, Refusal> {

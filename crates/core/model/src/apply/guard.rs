@@ -82,8 +82,7 @@ impl ClusterState {
             .flat_map(|node| self.relatives_of(node).chain([node]));
         let as_of = nodes
             .map(|node| node.interventions.newest())
-            .max()
-            .unwrap_or(0);
+            .fold(self.corrections().last_reboot, u64::max);
         Confirmation { as_of, at }
     }
 

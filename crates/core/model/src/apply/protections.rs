@@ -77,18 +77,24 @@ pub(super) fn note_emergency(record: &mut NodeRecord) {
     }
 }
 
-/// Begins or ends an emergency stop for an accepted request.
-pub(super) fn follow_request(record: &mut NodeRecord, work: &IntentKind) {
-    let starts = match work {
-        IntentKind::Power {
-            caller: Some(Caller::Emergency),
-            ..
-        } => return note_emergency(record),
+/// Whether a request for this work asks for a start of the machine.
+pub(super) fn asks_for_start(work: &IntentKind) -> bool {
+    match work {
         IntentKind::Power { request, .. } => request.target() == PowerState::On,
         IntentKind::Provision { verb } => !matches!(verb, Verb::Manage | Verb::Abort),
         IntentKind::Command(_) | IntentKind::Connect(_) | IntentKind::Password(_) => false,
-    };
-    if starts && is_migrated(record) {
+    }
+}
+
+/// Begins or ends an emergency stop for an accepted request.
+pub(super) fn follow_request(record: &mut NodeRecord, work: &IntentKind) {
+    if let IntentKind::Power {
+        caller: Some(Caller::Emergency),
+        ..
+    } = work
+    {
+        note_emergency(record);
+    } else if asks_for_start(work) && is_migrated(record) {
         record.lift(|kind| kind == Kind::EmergencyStop);
     }
 }

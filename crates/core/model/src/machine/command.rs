@@ -86,6 +86,13 @@ pub struct NewPassword {
 }
 
 impl BmcCommand {
+    /// Whether the command starts or restarts the machine.
+    #[must_use]
+    pub const fn is_start(&self) -> bool {
+        use PowerAction::{Cycle, On, Reset, SoftReset};
+        matches!(self, Self::Power(On | Reset | SoftReset | Cycle))
+    }
+
     /// Returns the boot device override that this command sets, if any.
     pub fn boot_order(&self) -> Option<BootOrder> {
         match self {

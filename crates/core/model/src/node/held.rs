@@ -32,7 +32,7 @@ pub enum HoldReason {
     /// Its BMC reported a hardware fault.
     Fault,
     /// The machine was on before its BMC stopped responding, as in a power outage, or the BMC
-    /// failed to power it on again.
+    /// failed to power it on again. Or the node has a [possible stop](super::possible_stop).
     Outage,
     /// The cluster was restored from a backup in which the machine had no instance. The machine
     /// could have been deployed after the backup was taken.
@@ -68,7 +68,9 @@ impl HoldReason {
             Self::Brake => "too many machines changed their power state within a short time",
             Self::Hold => "an operator holds all power corrections",
             Self::Fault => "its BMC reported a hardware fault",
-            Self::Outage => "its BMC was unreachable, as in a power outage, or did not start it",
+            Self::Outage => {
+                "its BMC or the conductors were down, as in a power outage, or its BMC did not start it"
+            }
             Self::Restore => "the cluster was restored from a backup",
         }
     }

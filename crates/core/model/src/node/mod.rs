@@ -21,6 +21,7 @@ mod last_error;
 pub mod live;
 pub mod logins;
 mod onsets;
+pub mod possible_stop;
 pub mod power;
 pub mod protection;
 mod protection_rules;

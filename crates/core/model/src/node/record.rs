@@ -221,6 +221,9 @@ pub struct NodeRecord {
     /// What the node's conductors have found in its Redfish BMC.
     #[serde(default, with = "Since::<5>")]
     pub layout: Option<Arc<Layout>>,
+    /// The log position of the last reboot whose [possible stop](super::possible_stop) has ended.
+    #[serde(default, with = "Since::<5>")]
+    pub cleared_reboot: u64,
 
     /// `name`
     pub name: Option<Box<str>>,

@@ -10,7 +10,7 @@ use super::protection::{Protection, ProtectionKind};
 use super::provision::Verb;
 use super::record::NodeRecord;
 use crate::ids::IntentId;
-use crate::machine::{BmcCommand, PowerAction};
+use crate::machine::BmcCommand;
 
 /// Who wants an action.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -110,12 +110,10 @@ pub fn decide(node: &NodeRecord, initiator: Initiator, action: Action) -> Verdic
 /// Decides whether the holder of the node's lock may send this command now.
 #[must_use]
 pub fn decide_command(node: &NodeRecord, command: &BmcCommand) -> Verdict {
-    use PowerAction::{Cycle, On, Reset, SoftReset};
-    match command {
-        BmcCommand::Power(On | Reset | SoftReset | Cycle) => {
-            decide(node, Initiator::of_lock(node), Action::Start)
-        }
-        _ => Verdict::Go,
+    if command.is_start() {
+        decide(node, Initiator::of_lock(node), Action::Start)
+    } else {
+        Verdict::Go
     }
 }
 

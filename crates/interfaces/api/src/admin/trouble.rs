@@ -311,7 +311,7 @@ impl NodeProblem<'_> {
                 "`baton corrections` shows the fault. After the repair, `baton corrections resume` starts the machine; `baton corrections accept` leaves it off."
             }
             Self::Held(HoldReason::Outage, _) => {
-                "They ran before their BMCs stopped responding. When power and cooling are stable, `baton corrections resume` starts them; `baton corrections accept` leaves them off."
+                "They ran before their BMCs or the conductors stopped responding. When power and cooling are stable, `baton corrections resume` starts them; `baton corrections accept` leaves them off."
             }
             Self::Held(HoldReason::Restore, _) => {
                 "They cannot be allocated, cleaned or deployed. Run `baton adopt NAME` for those that are in use; `baton corrections accept NAME` frees the others."

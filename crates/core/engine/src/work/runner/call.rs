@@ -7,7 +7,7 @@ use crate::work::{Action, ActionResponse};
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{
-    BmcCommand, Call, CallResponse, ErrorClass, PowerReading, ProvisionCall,
+    AgentCall, BmcCommand, Call, CallResponse, ErrorClass, PowerReading, ProvisionCall,
 };
 use baton_model::node::power::PowerState;
 use std::time::Duration;
@@ -331,9 +331,14 @@ impl Work {
             poll.deadline = ctx.now() + poll.limit;
             return self.schedule_next_call(status.clone(), ctx);
         }
-        let (WorkState::Calling { poll, .. }, Some(kind)) = (&self.state, self.kind.clone()) else {
+        let (WorkState::Calling { poll, call, .. }, Some(kind)) = (&self.state, self.kind.clone())
+        else {
             return Transition::Wait;
         };
+        if let Call::Provision(ProvisionCall::Agent(AgentCall::RunStep { .. })) = call {
+            // The agent may switch the machine off next, before its next heartbeat.
+            ctx.contact.record_running(ctx.context, true);
+        }
         let is_preparing = matches!(
             self.state,
             WorkState::Calling {

@@ -13,6 +13,7 @@ use baton_model::ids::Ticket;
 use baton_model::machine::{BmcCommand, BmcError, Call};
 use baton_model::node::boot;
 use baton_model::node::intent::BmcWrite;
+use baton_model::node::possible_stop;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::verdict::{Verdict, decide_command};
 use std::time::Duration;
@@ -90,6 +91,7 @@ impl Work {
     /// - The node's protections allow the command, and it passes `safety::check_command`.
     /// - This conductor's lease (its time-limited right to manage nodes) is valid.
     /// - A BMC session is open.
+    /// - For a start, the node has no possible stop.
     /// - For a power change, the BMC has just listed no running update.
     /// - The command has been announced with that session, unless it is an [`EarlyStop`].
     ///
@@ -122,6 +124,21 @@ impl Work {
         let Some(session) = ctx.contact.session(ctx.now()) else {
             return self.open_session(ctx);
         };
+        if let Some(reboot) = ctx.context.possible_stop
+            && matches!(pending.command, BmcCommand::Power(_))
+            && !ctx.is_urgent
+        {
+            match ctx.contact.has_run_after(reboot) {
+                None => return self.open_session(ctx),
+                // The proposal ends the possible stop, before the work switches the machine off.
+                Some(true) => return Transition::Save(Vec::new()),
+                Some(false) if pending.command.is_start() => {
+                    self.status = 409;
+                    return self.fail(possible_stop::NOT_STARTED, false, ctx);
+                }
+                Some(false) => {}
+            }
+        }
         if ctx.now() >= pending.check.valid_until
             && !ctx.is_urgent
             && safety::awaits_updates(ctx.node, ctx.context, &pending.command)
