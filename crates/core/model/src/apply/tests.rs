@@ -5,6 +5,7 @@ mod bios_registry;
 mod conductors;
 mod events;
 mod notifications;
+mod possible_stop;
 mod users;
 
 use super::*;
