@@ -43,6 +43,11 @@ impl NodeCore {
     /// Handles the timers of the current phase. If the core is idle, starts the next activity:
     /// first unfinished work, then queued requests, then the schedule.
     pub(super) fn run_schedule(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        // A reload may have shortened the interval. Other reasons delay a read only by seconds.
+        let longest = Self::interval_of(&self.record, context.settings).max(sync::TRANSITION_AFTER);
+        if self.due.since(context.now) > longest {
+            self.due = self.next_due(context);
+        }
         self.expire_waiting(context, out);
         if !context.is_owner {
             self.dismiss_waiting(out);

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 /// The delay before the next read after a transitional reading such as `PoweringOn`. Transitions
 /// take from seconds to a minute.
-const TRANSITION_AFTER: Duration = Duration::from_secs(5);
+pub(super) const TRANSITION_AFTER: Duration = Duration::from_secs(5);
 
 /// Replaces `CONFIRM_AFTER` if an extra read finds a machine off that power sync would keep on.
 /// Many machines are off for some seconds during a reboot, which scheduled reads nearly always

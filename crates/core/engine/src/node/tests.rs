@@ -693,6 +693,20 @@ fn a_quiet_node_is_read_once_an_interval_and_writes_nothing() {
 }
 
 #[test]
+fn a_reload_that_shortens_the_interval_or_turns_power_sync_on_applies_at_once() {
+    for former in [None, Some(Duration::from_secs(86_400))] {
+        let mut world = World::new(|_| {});
+        let usual = std::mem::replace(&mut world.settings.sync_interval, former);
+        world.interval();
+        let reads = world.reads;
+        world.settings.sync_interval = usual;
+        world.step(Input::Wake);
+        world.interval();
+        assert_eq!(world.reads, reads + 1);
+    }
+}
+
+#[test]
 fn the_next_read_is_never_further_off_than_an_interval_however_much_work_ends() {
     let mut world = World::new(|_| {});
     for n in 0..30 {
