@@ -189,7 +189,8 @@ class Realistic(Cluster):
             conductor.check()
             return conductor.host in self.alive(conductor)
 
-        until(f"the start of {conductor.host}", is_alive, START_LIMIT_S)
+        # Beside power sync on two cores, a join copies about 90 records a second.
+        until(f"the start of {conductor.host}", is_alive, START_LIMIT_S + self.nodes / 50)
 
     def nodes_to_load(self, complete: set[str]) -> Iterator[loader.Requests]:
         for number, bmc in enumerate(bmc for farm in self.farms for bmc in farm.bmcs()):
