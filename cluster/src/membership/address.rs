@@ -31,8 +31,15 @@ pub(crate) async fn find_leader(cluster: &Cluster) -> Option<ClusterInfo> {
     let others: Vec<String> = {
         let metrics = cluster.raft().metrics();
         let metrics = metrics.borrow_watched();
-        let nodes = metrics.membership_config.membership().nodes();
-        nodes
+        let mut members = Vec::from_iter(metrics.membership_config.membership().nodes());
+        // The first leader replaces a founder's first log entry. A founder that has stopped between
+        // the removal and the new entry has no membership.
+        if members.is_empty() {
+            let founders = cluster.inner().service.founders.iter();
+            members.extend(founders.map(|(id, founder)| (id, &founder.member)));
+        }
+        members
+            .into_iter()
             .filter(|(id, _)| **id != metrics.id)
             .map(|(_, member)| member.address.clone())
             .collect()

@@ -331,14 +331,7 @@ async fn a_member_that_comes_back_elsewhere_finds_a_leader_that_it_never_heard_o
         let leaders: Vec<_> = running.values().map(Cluster::leader).collect();
         leaders[0].filter(|_| leaders.iter().all(|one| *one == leaders[0]))
     };
-    // A founder knows the first leader before it has that leader's log, and so the other members.
-    running[&1].propose(node(0)).await.unwrap();
-    for cluster in running.values() {
-        eventually("the log", || {
-            cluster.state().read().nodes().next().map(drop)
-        })
-        .await;
-    }
+    // A founder knows the first leader before it has that leader's log, so it can stop without any.
     let previous = eventually("a leader", || agreed(&running)).await.0;
     let mover = previous % 5 + 1;
     running.remove(&mover).unwrap().shutdown().await;

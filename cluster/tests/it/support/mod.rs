@@ -14,7 +14,7 @@ use baton_model::command::{Command, ConductorUp, Session};
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, WallMs};
 use baton_model::node::record::NodeRecord;
-use baton_model::port::cluster::ChangeSink;
+use baton_model::port::cluster::{ChangeSink, ClusterStatus as _};
 use baton_model::session::SessionPeriods;
 use baton_model::state::Change;
 use futures_util::future::join_all;
@@ -231,7 +231,11 @@ impl Founders {
     /// Waits until all running members agree on a leader among them.
     pub(crate) async fn leader(&self) -> u64 {
         eventually("a leader that everybody knows", || {
-            let mut seen = self.running.values().map(Cluster::leader);
+            // The first leader replaces a founder's first log entry. Meanwhile that founder knows
+            // the leader, but no members.
+            let leader_of =
+                |one: &Cluster| one.leader().filter(|_| one.report().applied > LogIndex(0));
+            let mut seen = self.running.values().map(leader_of);
             let first = seen.next().flatten()?;
             let known = self.running.contains_key(&first.0);
             (known && seen.all(|other| other == Some(first))).then_some(first.0)
