@@ -7,7 +7,7 @@ mod operator;
 pub(crate) mod web;
 
 use crate::manual::page;
-use crate::support::{Dev, eventually};
+use crate::support::{Dev, eventually, exchange};
 use operator::Host;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -314,7 +314,7 @@ fn every_kind_of_host_is_provisioned_and_deprovisioned() {
     ]);
 }
 
-/// The simulated machines speak no TLS, so curl takes the place of the BMC and the agent.
+/// curl takes the place of the BMC and the agent, and verifies the certificate.
 #[test]
 #[ignore = "needs programs"]
 fn virtual_media_are_served_over_tls() {
@@ -357,6 +357,9 @@ fn virtual_media_are_served_over_tls() {
     let node = dev.nodes(1).into_values().next().unwrap();
     let host = Host::new(&dev, &node, &json!({}));
     host.register(false);
+    // The simulated agent would end the inspection before curl has made its requests.
+    let no_boot = r#"{"machines": "all", "faults": [{"kind": "no-boot"}]}"#;
+    exchange(dev.control(), "PUT", "/v1/faults", no_boot).unwrap();
     host.send("PUT", "/states/provision", &json!({"target": "inspect"}));
 
     let curl = |arguments: &[&str]| {

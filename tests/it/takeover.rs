@@ -44,19 +44,24 @@ fn the_next_conductor_does_not_search_the_bmc_again() {
         });
     };
     switch("power off");
-    // Power sync reads the UUID of the machine once.
+    let confirmed_at = || {
+        let node = get(dev.admin(1), &format!("/admin/v1/nodes/{name}"))?;
+        Some(node["live"]["confirmed_at"].clone()).filter(|at| !at.is_null())
+    };
+    // Power sync reads the UUID of the machine once, unless a request cancels its read.
+    let before = eventually("the last read", confirmed_at);
     let sync = format!("/admin/v1/nodes/{name}/sync");
-    eventually("power sync", || exchange(dev.admin(1), "POST", &sync, ""));
+    eventually("power sync", || {
+        exchange(dev.admin(1), "POST", &sync, "")?;
+        confirmed_at().filter(|at| *at != before)
+    });
     switch("power on");
     switch("power off");
     switch("power on");
 
     let takeover = requests_of(&|| {
         dev.kill(2);
-        eventually("the first read", || {
-            let node = get(dev.admin(1), &format!("/admin/v1/nodes/{name}"))?;
-            node["live"]["confirmed_age_ms"].as_u64()
-        });
+        eventually("the first read", confirmed_at);
     });
     assert_eq!(takeover, 3, "the service root, a login and the system");
     let power_off = requests_of(&|| switch("power off"));
