@@ -8,8 +8,6 @@ use crate::shared::{Lease, Shared};
 use crate::start::Conductor;
 use baton_config::Config;
 use baton_config::resources::runtime_directory;
-use baton_model::command::Command;
-use baton_model::corrections::CorrectionsCommand;
 use baton_model::level::Feature;
 use baton_model::port::cluster::ProposeError;
 use std::path::{Path, PathBuf};
@@ -64,7 +62,7 @@ impl Reboot {
 async fn propose(shared: &Shared) -> Result<(), ProposeError> {
     shared.proposer.barrier().await?;
     if shared.state.read().has(Feature::PossibleStops) {
-        let command = Command::Corrections(CorrectionsCommand::Rebooted);
+        let command = shared.state.copy().reboot_command();
         shared.proposer.propose(command).await?;
         tracing::info!(
             "the host was rebooted while there was no majority; machines that are off now wait for a new request"

@@ -94,9 +94,10 @@ pub enum CorrectionsCommand {
     /// Accept the actual power state of these held machines instead of correcting it.
     Accept(Vec<NodeId>),
     /// A conductor was rebooted while the cluster had no majority, so every node has a
-    /// [possible stop](crate::node::possible_stop).
-    #[serde(serialize_with = "Since::<5>::unit_variant")]
-    Rebooted,
+    /// [possible stop](crate::node::possible_stop). The listed nodes have none: an emergency
+    /// power-off would have left them on, and a firmware update has to go on.
+    #[serde(serialize_with = "Since::<5>::variant")]
+    Rebooted(Vec<NodeId>),
 }
 
 impl Corrections {

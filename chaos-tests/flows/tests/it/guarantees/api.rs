@@ -105,7 +105,7 @@ impl Site<'_> {
             Event::LostStop => {
                 world.machine.switch_off_by_hand();
                 if world.bug != Some(Bug::ForgetReboot) {
-                    world.commit(Command::Corrections(CorrectionsCommand::Rebooted));
+                    world.commit(world.state.reboot_command());
                 }
                 world.take_over();
                 self.now.judge.has_command_in_flight = false;

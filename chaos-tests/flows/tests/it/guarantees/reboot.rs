@@ -3,8 +3,6 @@
 use super::DEPLOY;
 use super::events::Event;
 use super::search::{Defaults, Search};
-use baton_model::command::Command;
-use baton_model::corrections::CorrectionsCommand;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::Verb;
 
@@ -26,7 +24,7 @@ fn work_on_a_running_machine_ends_after_a_reboot_as_after_a_takeover() {
                     return None;
                 }
                 if is_rebooted {
-                    world.commit(Command::Corrections(CorrectionsCommand::Rebooted));
+                    world.commit(world.state.reboot_command());
                 }
                 assert_eq!(site.play(Event::Takeover, |_| false), Ok(()));
                 Some((site.node().provision_state, site.now.world.machine.is_on()))

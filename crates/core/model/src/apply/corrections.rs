@@ -98,7 +98,10 @@ impl Entry<'_> {
             CorrectionsCommand::Accept(nodes) => {
                 self.decide_nodes(nodes, |_, record| protections::accept(record));
             }
-            CorrectionsCommand::Rebooted => self.corrections().last_reboot = self.position.serial(),
+            CorrectionsCommand::Rebooted(exempt) => {
+                self.corrections().last_reboot = self.position.serial();
+                self.decide_nodes(exempt, Self::end_possible_stop);
+            }
         }
         self.done()
     }

@@ -25,8 +25,11 @@ impl Entry<'_> {
         });
         if let Some(work) = &work {
             protections::follow_request(record, work);
-            if protections::asks_for_start(work) && self.is_after_reboot(record, work, changes) {
+            if work.asks_for_start() && self.is_after_reboot(record, work, changes) {
                 self.end_possible_stop(record);
+                if matches!(work, IntentKind::Provision { .. }) {
+                    record.reboot_before_provision = record.cleared_reboot;
+                }
             }
         }
         match work {
@@ -65,10 +68,16 @@ impl Entry<'_> {
             ..
         } = work
         {
-            // The request is as old as the work of the relative that sends it.
+            // A parent starts its child in a step, which is as old as the provision request.
             let parent = node.parent_node.and_then(|parent| self.state.node(parent));
-            let mut relatives = self.state.children_of(node.id).chain(parent);
-            return relatives.any(|one| one.is_locked() && one.cleared_reboot >= reboot);
+            let is_new_step = parent.is_some_and(|parent| {
+                parent.has_provision_lock() && parent.reboot_before_provision >= reboot
+            });
+            // A child starts the parent that supplies it. If the child has run, so has the parent.
+            return is_new_step
+                || self.state.children_of(node.id).any(|child| {
+                    child.is_locked() && !child.has_own_supply() && child.cleared_reboot >= reboot
+                });
         }
         guard_of(changes).is_none_or(|guard| guard.precondition.confirmed.as_of >= reboot)
     }

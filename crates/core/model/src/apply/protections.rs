@@ -8,7 +8,6 @@ use crate::node::held::HoldReason;
 use crate::node::intent::IntentKind;
 use crate::node::power::{Caller, PowerState};
 use crate::node::protection::ProtectionKind as Kind;
-use crate::node::provision::Verb;
 use crate::node::record::{Fault, NodeRecord};
 use crate::qualification::{Saved, fingerprint};
 
@@ -77,15 +76,6 @@ pub(super) fn note_emergency(record: &mut NodeRecord) {
     }
 }
 
-/// Whether a request for this work asks for a start of the machine.
-pub(super) fn asks_for_start(work: &IntentKind) -> bool {
-    match work {
-        IntentKind::Power { request, .. } => request.target() == PowerState::On,
-        IntentKind::Provision { verb } => !matches!(verb, Verb::Manage | Verb::Abort),
-        IntentKind::Command(_) | IntentKind::Connect(_) | IntentKind::Password(_) => false,
-    }
-}
-
 /// Begins or ends an emergency stop for an accepted request.
 pub(super) fn follow_request(record: &mut NodeRecord, work: &IntentKind) {
     if let IntentKind::Power {
@@ -94,7 +84,7 @@ pub(super) fn follow_request(record: &mut NodeRecord, work: &IntentKind) {
     } = work
     {
         note_emergency(record);
-    } else if asks_for_start(work) && is_migrated(record) {
+    } else if work.asks_for_start() && is_migrated(record) {
         record.lift(|kind| kind == Kind::EmergencyStop);
     }
 }

@@ -5,7 +5,7 @@
 //! log entry that records the result. A conductor that takes over the node can therefore see which
 //! work was running, for whom, and since when.
 
-use super::power::{Caller, PowerRequest};
+use super::power::{Caller, PowerRequest, PowerState};
 use super::provision::Verb;
 use crate::command::Session;
 use crate::ids::{ConductorId, Epoch, Incarnation, IntentId, LogIndex, RequestId, WallMs};
@@ -132,6 +132,16 @@ pub enum Rewiring {
 }
 
 impl IntentKind {
+    /// Whether a request for this work asks for a start of the machine.
+    #[must_use]
+    pub fn asks_for_start(&self) -> bool {
+        match self {
+            Self::Power { request, .. } => request.target() == PowerState::On,
+            Self::Provision { verb } => !matches!(verb, Verb::Manage | Verb::Abort),
+            Self::Command(_) | Self::Connect(_) | Self::Password(_) => false,
+        }
+    }
+
     /// Whether the work cuts the power, in an emergency or not.
     #[must_use]
     pub const fn is_hard_power_off(&self) -> bool {

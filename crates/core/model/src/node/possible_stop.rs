@@ -8,6 +8,8 @@
 use super::emergency::obstacle;
 use super::flash_guard::relative_flashes;
 use super::record::NodeRecord;
+use crate::command::Command;
+use crate::corrections::CorrectionsCommand;
 use crate::state::ClusterState;
 
 /// Why older work fails.
@@ -19,8 +21,19 @@ impl ClusterState {
     #[must_use]
     pub fn possible_stop(&self, node: &NodeRecord) -> Option<u64> {
         let reboot = self.corrections().last_reboot;
-        // An emergency power-off leaves these machines on, and a firmware update has to go on.
-        let is_exempt = || obstacle(node).is_some() || relative_flashes(self, node);
-        (node.cleared_reboot < reboot && !is_exempt()).then_some(reboot)
+        (node.cleared_reboot < reboot).then_some(reboot)
+    }
+
+    /// Returns the command that records a reboot without a majority. It visits every node.
+    #[must_use]
+    pub fn reboot_command(&self) -> Command {
+        let exempt = self.nodes().filter(|node| {
+            // An obstacle that is newer than a possible stop has not prevented that stop.
+            self.possible_stop(node).is_none()
+                && (obstacle(node).is_some() || relative_flashes(self, node))
+        });
+        Command::Corrections(CorrectionsCommand::Rebooted(
+            exempt.map(|node| node.id).collect(),
+        ))
     }
 }

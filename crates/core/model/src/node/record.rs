@@ -224,6 +224,9 @@ pub struct NodeRecord {
     /// The log position of the last reboot whose [possible stop](super::possible_stop) has ended.
     #[serde(default, with = "Since::<5>")]
     pub cleared_reboot: u64,
+    /// The log position of the last such reboot that is older than the last provision request.
+    #[serde(default, with = "Since::<5>")]
+    pub reboot_before_provision: u64,
 
     /// `name`
     pub name: Option<Box<str>>,

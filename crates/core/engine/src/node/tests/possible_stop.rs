@@ -8,7 +8,7 @@ use baton_model::node::held::HoldReason;
 fn rebooted() -> World {
     let mut world = running();
     world.commit(Command::RaiseLevel(5));
-    world.decide(CorrectionsCommand::Rebooted);
+    world.commit(world.state.reboot_command());
     world
 }
 
@@ -47,7 +47,7 @@ fn an_older_request_fails_with_the_reason_and_a_newer_one_starts_the_machine() {
     world.lease_until = Mono(0);
     world.power(2, PowerRequest::On);
     world.advance(SECOND * 2);
-    world.decide(CorrectionsCommand::Rebooted);
+    world.commit(world.state.reboot_command());
     world.lease_until = Mono(u64::MAX);
     world.advance(SECOND * 20);
     assert_eq!(world.bmc, Ok(PowerReading::Off));

@@ -1,9 +1,10 @@
 //! Tests of which requests end a possible stop.
 
 use super::*;
-use crate::corrections::CorrectionsCommand;
 use crate::ids::{IntentId, RequestId};
 use crate::node::power::Caller;
+use crate::node::provision::Verb;
+use crate::node::unfinished::Unfinished;
 use crate::precondition::{Confirmation, Precondition};
 use crate::rollout::Guard;
 
@@ -17,18 +18,23 @@ impl Log {
     }
 
     fn reboot(&mut self) {
-        self.run(Command::Corrections(CorrectionsCommand::Rebooted));
+        self.run(self.state.reboot_command());
     }
 
     /// Returns whether the node still has a possible stop after the request.
     fn request_start(&mut self, id: NodeId, caller: Caller, by: Option<Confirmation>) -> bool {
+        let kind = IntentKind::Power {
+            request: PowerRequest::On,
+            timeout_s: None,
+            caller: Some(caller),
+        };
+        self.request_work(id, kind, by)
+    }
+
+    fn request_work(&mut self, id: NodeId, kind: IntentKind, by: Option<Confirmation>) -> bool {
         let lock = Intent {
             id: IntentId(0),
-            kind: IntentKind::Power {
-                request: PowerRequest::On,
-                timeout_s: None,
-                caller: Some(caller),
-            },
+            kind,
             holder: ONE.conductor,
             incarnation: ONE.incarnation,
             epoch: Epoch(0),
@@ -86,4 +92,44 @@ fn a_node_that_is_created_after_the_reboot_has_none() {
     log.reboot();
     let new = log.node(|_| {});
     assert_eq!(log.state.possible_stop(log.get(new)), None);
+}
+
+#[test]
+fn an_older_step_of_a_running_parent_starts_no_child() {
+    for is_older in [true, false] {
+        let (mut log, parent, child) = Log::with_parent_and_child();
+        log.reboot();
+        log.request_work(parent, IntentKind::Provision { verb: Verb::Clean }, None);
+        if is_older {
+            log.reboot();
+            let reboot = log.state.possible_stop(log.get(parent)).unwrap();
+            log.act(parent, ONE, vec![NodeChange::RanAfterReboot(reboot)]);
+        }
+        assert_eq!(log.state.possible_stop(log.get(parent)), None);
+        assert_eq!(log.request_start(child, Caller::Relative, None), is_older);
+    }
+}
+
+#[test]
+fn only_a_firmware_job_from_before_the_reboot_exempts_the_machines() {
+    for is_older in [true, false] {
+        let (mut log, parent, child) = Log::with_parent_and_child();
+        if !is_older {
+            log.reboot();
+        }
+        let job = Unfinished {
+            job: true,
+            ..Unfinished::default()
+        };
+        let maintenance = NodeChange::EnterMaintenance {
+            fault: Fault::Clean,
+            reason: "a job may be running".into(),
+        };
+        log.act(parent, ONE, vec![maintenance, NodeChange::Unfinished(job)]);
+        assert!(log.get(parent).unfinished.job);
+        log.reboot();
+        for id in [parent, child] {
+            assert_eq!(log.state.possible_stop(log.get(id)).is_none(), is_older);
+        }
+    }
 }
