@@ -4,6 +4,8 @@
 use super::DEPLOY;
 use super::events::Event;
 use super::search::{Defaults, Search};
+use baton_fleet::kinds::Action;
+use baton_model::node::power::PowerRequest;
 use proptest::prelude::*;
 use proptest::test_runner::{TestError, TestRunner};
 
@@ -46,4 +48,20 @@ fn many_long_sequences_with_plain_defaults() {
 #[ignore = "slow"]
 fn many_long_sequences_with_the_defaults_of_setup() {
     hold(Defaults::Setup, 100);
+}
+
+#[test]
+fn a_lockout_overtakes_an_erasure_that_waits_for_the_lock() {
+    let end_maintenance = Event::Selected(Action::EndMaintenance);
+    let path = [
+        (Event::Power(PowerRequest::Off), None),
+        (Event::Named(Action::EndMaintenance), None),
+        (Event::Overwrite, Some(2)),
+        (end_maintenance, Some(26)),
+        (end_maintenance, Some(3)),
+        (end_maintenance, Some(2)),
+        (Event::Selected(Action::Erase), Some(3)),
+        (Event::Selected(Action::Lockout), None),
+    ];
+    assert!(Search::new(Defaults::Plain, &[Event::Backup, DEPLOY]).is_safe(&path));
 }

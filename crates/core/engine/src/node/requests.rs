@@ -1,32 +1,28 @@
-//! User requests: validates them, queues them while the node is locked, and takes the node's lock
-//! for each.
+//! User requests: validates them, and takes the node's lock for each.
 //!
 //! An *intent* is the lock as it is stored in the node record, and *work* is the operation that
 //! runs under the lock. The *owner* is the conductor that manages the node.
 
-use super::lock::purpose_of;
 use super::login::LoginStatus;
+use super::queue::QueuedRequest;
 use super::suspend::suspends;
-use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, check_request, compat};
-use crate::interface::{CallerId, Context, Effect, LogEvent};
+use super::{AfterCommit, NodeCore, Phase, check_request, compat};
+use crate::interface::{CallerId, Context, Effect};
 use crate::pool::Priority;
-use crate::work::{self, NodeView, Rules, Work, WorkEvent, WorkKind, early_end, safety};
-use baton_model::command::{NodeChange, UserAction};
+use crate::work::{self, NodeView, Rules, WorkKind, early_end, safety};
+use baton_model::command::NodeChange;
 use baton_model::compat::texts;
-use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId};
 use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
-use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::power::Caller;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
-use baton_model::rollout::Guard;
 use baton_model::timeline::Entry;
-use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A power request begins with a read of the power state, the *initial read*. This is how long the
@@ -38,34 +34,6 @@ const INITIAL_READ_TIMEOUT: Duration = Duration::from_millis(100);
 /// for as long as the request is allowed to wait for the lock, plus a few seconds. This margin
 /// covers those extra seconds.
 const RETRY_MARGIN: Duration = Duration::from_secs(30);
-
-/// A request that waits for the lock.
-#[derive(Clone, Debug)]
-pub(super) struct QueuedRequest {
-    caller: CallerId,
-    id: RequestId,
-    request: NodeRequest,
-    guard: Option<Box<Guard>>,
-    action: Option<Box<UserAction>>,
-    since: Mono,
-    /// When the request times out with 409.
-    pub(super) deadline: Mono,
-    /// Whether this request is a reason to retry a refused BMC login. Becomes `false` if the BMC
-    /// refuses a login while the request waits.
-    retries_login: bool,
-}
-
-impl QueuedRequest {
-    const fn is_emergency(&self) -> bool {
-        matches!(
-            self.request,
-            NodeRequest::Power {
-                caller: Caller::Emergency,
-                ..
-            }
-        )
-    }
-}
 
 impl NodeCore {
     pub(super) fn on_request(
@@ -162,23 +130,8 @@ impl NodeCore {
                     out.push(Effect::refuse(caller, NodeError::NotOwner(None)));
                 } else if let Err(refused) = self.check(context, &request) {
                     out.push(Effect::refuse(caller, refused));
-                } else if self.queue.len() >= QUEUE_MAX {
-                    out.push(self.lock_refused(&request));
-                    out.push(Effect::refuse(
-                        caller,
-                        Refused::locked(self.record.id, context.host),
-                    ));
                 } else {
-                    if let Some(purpose) = purpose_of(&self.record, &request) {
-                        out.push(Effect::Log(LogEvent::LockRequested { purpose }));
-                    }
-                    if let NodeRequest::Power { request, .. }
-                    | NodeRequest::PacedPower((request, _)) = request
-                        && !request.is_reboot()
-                    {
-                        self.contact.forget_reading_of(request.target());
-                    }
-                    self.queue.push_back(QueuedRequest {
+                    let waiting = QueuedRequest {
                         caller,
                         id,
                         request,
@@ -187,104 +140,10 @@ impl NodeCore {
                         since: context.now,
                         deadline: context.now + context.settings.lock_wait,
                         retries_login: true,
-                    });
-                    // Stop waiting for a scheduled power state read, because a user's request has
-                    // priority. The response to that read then only refreshes the cached reading.
-                    match self.phase {
-                        Phase::Reading { ticket, .. } => {
-                            self.contact.detach_read(ticket);
-                            self.phase = Phase::Idle;
-                        }
-                        Phase::Confirming { .. } => self.phase = Phase::Idle,
-                        Phase::Idle
-                        | Phase::InitialRead { .. }
-                        | Phase::Proposing { .. }
-                        | Phase::Working(_) => {}
-                    }
+                    };
+                    self.enqueue(context, waiting, out);
                 }
             }
-        }
-    }
-
-    /// Stops queued requests from retrying a login that the BMC has just refused. The requests were
-    /// made before the refusal, so they do not suggest that someone has fixed the login, and BMCs
-    /// lock accounts after a few attempts.
-    pub(super) fn login_was_refused(&mut self) {
-        for waiting in &mut self.queue {
-            waiting.retries_login = false;
-        }
-    }
-
-    /// Whether a queued request needs the running work to release the lock. This applies to work in
-    /// a waiting provision state, such as `clean wait`.
-    pub(super) fn is_lock_wanted(&self, context: Context<'_>) -> bool {
-        let mut queued = self.queue.iter();
-        queued.any(|waiting| suspends(&waiting.request, context.level))
-    }
-
-    /// Whether the lock is held for an emergency power-off, or for a hard power-off that has an
-    /// emergency power-off behind it. That one is not broken, because it does the same.
-    pub(super) fn is_urgent(&self) -> bool {
-        self.record.lock_caller() == Some(Caller::Emergency)
-            || self.running_power_request() == Some(PowerRequest::Off)
-                && self.queue.iter().any(QueuedRequest::is_emergency)
-    }
-
-    fn running_power_request(&self) -> Option<PowerRequest> {
-        match self.record.intent.as_ref()?.kind {
-            IntentKind::Power { request, .. } => Some(request),
-            _ => None,
-        }
-    }
-
-    /// Ends a soft power request that only waits, if a hard power-off is queued: a system that
-    /// hangs ignores the power button. Returns whether it did.
-    pub(super) fn replace_soft_request(
-        &mut self,
-        context: Context<'_>,
-        out: &mut Vec<Effect>,
-    ) -> bool {
-        let is_hard_off = |waiting: &QueuedRequest| {
-            matches!(
-                waiting.request,
-                NodeRequest::Power {
-                    request: PowerRequest::Off,
-                    ..
-                } | NodeRequest::PacedPower((PowerRequest::Off, _))
-            )
-        };
-        if self
-            .running_power_request()
-            .is_some_and(PowerRequest::is_soft)
-            && self.queue.iter().any(is_hard_off)
-            && let Some(work) = self.phase.take_work_if(Work::awaits_power)
-        {
-            let event = WorkEvent::Interrupted("a hard power-off has replaced it");
-            self.drive_work(context, work, event, out);
-            return true;
-        }
-        false
-    }
-
-    /// Responds with 409 to the queued requests whose deadline has passed.
-    pub(super) fn expire_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        let waits = |waiting: &QueuedRequest| waiting.deadline > context.now;
-        if self.queue.iter().all(waits) {
-            return;
-        }
-        let (waiting, expired) = self.queue.drain(..).partition::<VecDeque<_>, _>(waits);
-        self.queue = waiting;
-        for waiting in expired {
-            out.push(self.lock_refused(&waiting.request));
-            let refused = Refused::locked(self.record.id, context.host);
-            out.push(Effect::refuse(waiting.caller, refused));
-        }
-    }
-
-    /// Responds with `NotOwner` to all queued requests, so that they are retried at the new owner.
-    pub(super) fn dismiss_waiting(&mut self, out: &mut Vec<Effect>) {
-        for waiting in self.queue.drain(..) {
-            out.push(Effect::refuse(waiting.caller, NodeError::NotOwner(None)));
         }
     }
 

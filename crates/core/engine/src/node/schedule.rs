@@ -91,6 +91,10 @@ impl NodeCore {
             }
         }
         if self.is_backing_off(context.now) {
+            // This cannot loop, because each attempt takes a request from the queue.
+            if self.is_emergency_waiting() && self.record.intent.is_none() {
+                self.serve_waiting(context, out);
+            }
             return;
         }
         if self.record.intent.is_some() {

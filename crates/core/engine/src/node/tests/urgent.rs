@@ -101,3 +101,36 @@ fn without_sessions_an_emergency_switches_at_once_and_undoes_a_late_start() {
         );
     }
 }
+
+#[test]
+fn an_emergency_overtakes_a_full_queue_and_cancels_its_starts() {
+    let mut world = running_with_redfish();
+    world.lists(&[(7, TaskState::Running)]);
+    world.power(1, PowerRequest::Off);
+    world.power(2, PowerRequest::SoftOff);
+    for caller in (3..).take(QUEUE_MAX - 1) {
+        world.power(caller, PowerRequest::On);
+    }
+    world.request(1000, EMERGENCY);
+    assert_eq!(world.commands, [OFF]);
+    world.lists(&[]);
+    world.interval();
+    assert_eq!(world.bmc, Ok(PowerReading::Off));
+    assert_eq!(world.responses.len(), QUEUE_MAX + 2);
+    for (caller, response) in &world.responses {
+        match response {
+            Err(NodeError::Refused(refused)) => assert_eq!(refused.status, 412),
+            other => assert!(other.is_ok() && [1, 2, 1000].contains(caller), "{caller}"),
+        }
+    }
+}
+
+#[test]
+fn an_emergency_skips_the_pause_after_a_failed_proposal() {
+    let mut world = running_with_redfish();
+    world.log_down = true;
+    world.power(1, PowerRequest::Reboot);
+    world.log_down = false;
+    world.request(2, EMERGENCY);
+    assert_eq!(world.commands, [OFF]);
+}
