@@ -49,11 +49,11 @@ fn the_next_conductor_does_not_search_the_bmc_again() {
         Some(node["live"]["confirmed_at"].clone()).filter(|at| !at.is_null())
     };
     // Power sync reads the UUID of the machine once, unless a request cancels its read.
-    let before = eventually("the last read", confirmed_at);
+    let before = confirmed_at();
     let sync = format!("/admin/v1/nodes/{name}/sync");
     eventually("power sync", || {
         exchange(dev.admin(1), "POST", &sync, "")?;
-        confirmed_at().filter(|at| *at != before)
+        confirmed_at().filter(|at| Some(at) != before.as_ref())
     });
     switch("power on");
     switch("power off");
