@@ -9,6 +9,7 @@ use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::name_of;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Guarantee {
@@ -116,6 +117,8 @@ pub(super) struct Judge {
     is_in_use: bool,
     /// Whether nobody has asked for a start since a stop of which baton has no record.
     has_lost_stop: bool,
+    /// Whether a step that installs a system has begun before the erasure was accepted.
+    has_older_installation: bool,
     /// After a restore: whether the backup shows the machine as off.
     restored_as_off: Option<bool>,
     /// Whether a command was on its way when the last protection was acknowledged.
@@ -231,8 +234,9 @@ impl Judge {
         )
     }
 
-    pub(super) const fn deployed(&mut self) {
+    pub(super) fn deployed(&mut self) -> Result<(), Guarantee> {
         (self.is_in_use, self.restored_as_off) = (true, None);
+        ensure(!self.promises.erasure.holds(), Guarantee::ErasureIsDone)
     }
 
     /// What was promised after the backup is lost.
@@ -246,8 +250,11 @@ impl Judge {
     }
 
     /// A machine that is off needs no stop. baton cannot tell a switched-off system from the free
-    /// machine of its backup.
+    /// machine of its backup, and cannot take back a step that has begun.
     pub(super) fn check_assumptions(&mut self, node: &NodeRecord, machine: &Machine) {
+        if !self.promises.erasure.holds() || self.has_older_installation {
+            self.has_older_installation = INSTALL_STEPS.contains(&&*name_of(&node.deploy_step));
+        }
         self.asked.stop_has_waited.take_if(|_| !machine.is_on());
         if self.restored_as_off == Some(true) && node.power_state.is_none() && !machine.is_on() {
             self.is_in_use = false;
@@ -291,7 +298,11 @@ impl Judge {
             }
             Seen::Step(step) if INSTALL_STEPS.contains(&&**step) => {
                 ensure(!self.is_in_use, Guarantee::SystemIsKept)?;
-                ensure(!promises.erasure.holds(), Guarantee::ErasureIsDone)
+                let is_older = std::mem::take(&mut self.has_older_installation);
+                ensure(
+                    is_older || !promises.erasure.holds(),
+                    Guarantee::ErasureIsDone,
+                )
             }
             _ => Ok(()),
         }

@@ -50,10 +50,11 @@ fn many_long_sequences_with_the_defaults_of_setup() {
     hold(Defaults::Setup, 100);
 }
 
-#[test]
-fn a_lockout_overtakes_an_erasure_that_waits_for_the_lock() {
+/// Whether the events keep all guarantees if they arrive while the undeployment of an erasure waits
+/// for the lock of a deployment.
+fn is_safe_during_erasure(actions: &[Action]) -> bool {
     let end_maintenance = Event::Selected(Action::EndMaintenance);
-    let path = [
+    let mut path = vec![
         (Event::Power(PowerRequest::Off), None),
         (Event::Named(Action::EndMaintenance), None),
         (Event::Overwrite, Some(2)),
@@ -61,7 +62,24 @@ fn a_lockout_overtakes_an_erasure_that_waits_for_the_lock() {
         (end_maintenance, Some(3)),
         (end_maintenance, Some(2)),
         (Event::Selected(Action::Erase), Some(3)),
-        (Event::Selected(Action::Lockout), None),
     ];
-    assert!(Search::new(Defaults::Plain, &[Event::Backup, DEPLOY]).is_safe(&path));
+    path.extend(
+        actions
+            .iter()
+            .map(|action| (Event::Selected(*action), None)),
+    );
+    Search::new(Defaults::Plain, &[Event::Backup, DEPLOY]).is_safe(&path)
+}
+
+#[test]
+fn a_lockout_overtakes_an_erasure_that_waits_for_the_lock() {
+    assert!(is_safe_during_erasure(&[Action::Lockout]));
+}
+
+#[test]
+fn an_interrupted_erasure_lets_no_older_deployment_finish() {
+    assert!(is_safe_during_erasure(&[
+        Action::SetMaintenance,
+        Action::EndMaintenance
+    ]));
 }

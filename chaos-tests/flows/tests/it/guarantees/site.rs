@@ -134,6 +134,7 @@ impl<'a> Site<'a> {
         let (mut last, mut changed_at) = (self.changes(), self.now.world.now);
         self.begin(event);
         for _ in 0..STEPS_MAX {
+            self.judge_deployment()?;
             self.run_operations();
             self.judge()?;
             if std::mem::replace(&mut last, self.changes()) != last {
@@ -253,7 +254,6 @@ impl<'a> Site<'a> {
             world,
             judge,
             judged,
-            provision_state,
             ..
         } = &mut self.now;
         let (node, journal) = (world.node(), world.machine.journal());
@@ -262,9 +262,15 @@ impl<'a> Site<'a> {
         for (_, seen) in &journal[std::mem::replace(judged, journal.len())..] {
             judge.judge(seen)?;
         }
-        let before = std::mem::replace(provision_state, node.provision_state);
-        if before == ProvisionState::Deploying && node.provision_state == ProvisionState::Active {
-            judge.deployed();
+        Ok(())
+    }
+
+    /// Must run before a fleet operation can react to the end of a deployment.
+    fn judge_deployment(&mut self) -> Result<(), Guarantee> {
+        let state = self.node().provision_state;
+        let before = std::mem::replace(&mut self.now.provision_state, state);
+        if before == ProvisionState::Deploying && state == ProvisionState::Active {
+            self.now.judge.deployed()?;
         }
         Ok(())
     }

@@ -158,6 +158,10 @@ impl FlowWork {
             changes.extend(aborted(node, view.context.environment()));
             return Next::Done(changes);
         }
+        // The erasure's undeployment would have ended this deployment, but it was interrupted.
+        if self.flow == Flow::Deploy && node.is_protected_by(ProtectionKind::Erasure) {
+            return Next::Fail("a user has requested the erasure of the machine".to_owned());
+        }
         if node.provision_state.is_waiting() {
             changes.insert(0, by(Verb::Resume));
         }
