@@ -9,7 +9,11 @@ use super::args::{AdminArgs, FormatArgs, ReportArgs};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
 use baton_admin_types as wire;
+use baton_model::node::held::HoldReason;
 use clap::{Args, Subcommand};
+
+const AFTER_RESTORE: &str = "`resume` skips the machines with HELD restore, which may be in use. Run \
+     `baton adopt NAME` for a machine that is in use; `accept` allows baton to erase the machine";
 
 /// `baton corrections`
 #[derive(Debug, Subcommand)]
@@ -191,6 +195,10 @@ fn table(report: &wire::Corrections) -> String {
         }
     }
     let nodes = &report.nodes;
+    let mut holds = nodes.iter().flat_map(|node| &node.held);
+    if holds.any(|held| held.reason == HoldReason::Restore.as_str()) {
+        lines.push(AFTER_RESTORE.to_owned());
+    }
     if !nodes.is_empty() {
         let power = |state: Option<&String>| state.map(|state| state.replace("power ", ""));
         let mut rows =
@@ -211,4 +219,24 @@ fn table(report: &wire::Corrections) -> String {
         lines.push(format!("\n{}", columns(&rows).trim_end()));
     }
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_restored_machine_gets_its_own_advice() {
+        for reason in HoldReason::ALL {
+            let held =
+                json!({"expected": "power off", "reason": reason.as_str(), "explanation": ""});
+            let report = json!({
+                "braked": false, "queued": 0, "unreachable": 0, "total": 1,
+                "nodes": [{"name": "n1", "rack": "r1", "held": held}],
+            });
+            let text = table(&serde_json::from_value(report).unwrap());
+            assert_eq!(text.contains("baton adopt"), reason == HoldReason::Restore);
+        }
+    }
 }

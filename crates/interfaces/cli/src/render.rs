@@ -72,7 +72,7 @@ pub(super) fn fleet(
         let count = problem.count;
         let mut line = format!("{count:>6} {}", display_text(&problem.what));
         if let Some(since) = problem.since.as_deref() {
-            line.push_str(&format!(", since {since}"));
+            line = format!("{}, since {since}", line.trim_end_matches('.'));
         }
         lines.push(line);
         let names = names(&problem.names, count);
