@@ -46,6 +46,8 @@ NOVA_FIELDS = (
 )
 # Machines that are switched off and on, for an average. sled rewrites its pages in bursts, so a few would not do.
 SWITCHED = 500
+# A request waits 100 ms for a slow BMC. Many more clients would share log entries, and so lower the figure.
+SWITCHING_CLIENTS = 8
 # So few that the first simulator has all of them.
 SAMPLED_BMCS = 100
 # The last machine that is read after a takeover still has to open its event stream: five requests.
@@ -136,11 +138,14 @@ class Scale:
             # Not `write_bytes`, which counts a whole folio of the page cache, up to 2 MiB, for a small write.
             return proc_field(measured.pid, "io", "wchar")
 
+        def switch(name: str) -> None:
+            states[name] = "power off" if states[name] == "power on" else "power on"
+            by.api.must("PUT", f"/v1/nodes/{name}/states/power", {"target": states[name]})
+
         before, begin = written(), time.monotonic()
         for _ in range(2):
-            for name, state in states.items():
-                states[name] = "power off" if state == "power on" else "power on"
-                by.api.must("PUT", f"/v1/nodes/{name}/states/power", {"target": states[name]})
+            with concurrent.futures.ThreadPoolExecutor(SWITCHING_CLIENTS) as clients:
+                list(clients.map(switch, list(states)))
             for name, state in states.items():
                 until(f"{state} of {name}", functools.partial(settled, by, name, state), every=0.5)
         after = written()

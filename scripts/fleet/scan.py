@@ -11,10 +11,10 @@ import time
 from collections.abc import Iterator
 
 from figures import Figure
-from realistic import LONG_INTERVAL_S, Realistic
+from realistic import LONG_INTERVAL_S, add_fleet_options, fleet
 from suite import arguments, compare
 
-from cluster import cpu_of, proc_field
+from cluster import cpu_of, proc_field, until
 
 SCAN_AFTER_S = 60
 # The start of the node actors is over after this time.
@@ -31,13 +31,11 @@ def sample(pid: int) -> tuple[float, float]:
 
 
 def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
-    cluster = Realistic(program, options.nodes, 0, LONG_INTERVAL_S, conductors=1)
-    cluster.history = 64
-    with cluster:
+    with fleet(program, options, options.nodes, conductors=1) as cluster:
         conductor = cluster.conductors[0]
         conductor.kill(signal.SIGTERM)
         conductor.restart(program, {"BATON__CONDUCTOR__SYNC_POWER_STATE_INTERVAL": "0"})
-        cluster.wait_for(conductor)
+        until("the restart", lambda: conductor.host in cluster.alive(conductor))
         time.sleep(QUIET_AFTER_S)
         idle, _ = sample(conductor.pid)
         # Exactly one minute after the first sample, so that both have the same periodic work.
@@ -51,4 +49,6 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
 if __name__ == "__main__":
     parser = arguments(__doc__)
     parser.add_argument("--nodes", type=int, default=10_000)
+    add_fleet_options(parser)
+    parser.set_defaults(interval=LONG_INTERVAL_S)
     sys.exit(compare(parser.parse_args(), measure))
