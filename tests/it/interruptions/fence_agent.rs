@@ -27,11 +27,16 @@ fn exits(command: &mut Command, code: i32) -> String {
 impl Node<'_> {
     #[track_caller]
     fn fence(&self, action: &str, code: i32) -> String {
+        exits(&mut self.fence_command(action), code)
+    }
+
+    fn fence_command(&self, action: &str) -> Command {
         let mut agent = Command::new(BATON);
         agent
             .arg0("fence_baton")
             .args(["-o", action, "-n", self.name, "--config"]);
-        exits(agent.arg(self.dev.config(1)), code)
+        agent.arg(self.dev.config(1));
+        agent
     }
 }
 
@@ -44,10 +49,15 @@ fn the_agent_reports_only_what_the_bmc_confirms() {
     for node in [&ipmi, &redfish] {
         node.fence("off", 0);
         node.fence("status", 2);
-        node.press_the_button();
-        eventually("the start", || node.is_on().then_some(()));
-        assert_eq!(node.record()["power_state"], "power off");
-        node.fence("status", 0);
+        // Power sync switches a fenced machine off again, and can be quicker than the agent.
+        let output = eventually("the status of the running machine", || {
+            node.press_the_button();
+            eventually("the start", || node.is_on().then_some(()));
+            assert_eq!(node.record()["power_state"], "power off");
+            let output = node.fence_command("status").output().unwrap();
+            node.is_on().then_some(output)
+        });
+        assert!(output.status.success(), "{output:?}");
         node.fence("off", 0);
         assert!(!node.is_on());
         assert!(
