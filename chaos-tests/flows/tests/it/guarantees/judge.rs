@@ -126,7 +126,7 @@ pub(super) struct Judge {
 }
 
 impl Judge {
-    pub(super) fn note(&mut self, event: Event, progress: Progress) {
+    pub(super) fn note(&mut self, event: Event, progress: Progress, node: &NodeRecord) {
         let (promises, asked) = (&mut self.promises, &mut self.asked);
         match event.action() {
             Some(Action::Fence) => promises.fence.advance(progress),
@@ -134,6 +134,7 @@ impl Judge {
             Some(Action::EmergencyOff) => promises.stop.advance(progress),
             Some(Action::SetMaintenance) => promises.maintenance.advance(progress),
             Some(Action::Erase) if progress == Progress::Accepted => {
+                self.has_older_installation |= !promises.erasure.holds() && is_installing(node);
                 promises.erasure.advance(Progress::Succeeded);
             }
             Some(Action::Erase) if progress == Progress::Sent => promises.erasure.advance(progress),
@@ -252,9 +253,7 @@ impl Judge {
     /// A machine that is off needs no stop. baton cannot tell a switched-off system from the free
     /// machine of its backup, and cannot take back a step that has begun.
     pub(super) fn check_assumptions(&mut self, node: &NodeRecord, machine: &Machine) {
-        if !self.promises.erasure.holds() || self.has_older_installation {
-            self.has_older_installation = INSTALL_STEPS.contains(&&*name_of(&node.deploy_step));
-        }
+        self.has_older_installation = self.has_older_installation && is_installing(node);
         self.asked.stop_has_waited.take_if(|_| !machine.is_on());
         if self.restored_as_off == Some(true) && node.power_state.is_none() && !machine.is_on() {
             self.is_in_use = false;
@@ -342,6 +341,10 @@ impl Judge {
         let has_obeyed = obedience.is_none_or(|is_on| is_on == machine.is_on());
         ensure(has_obeyed, Guarantee::HealthyObeys)
     }
+}
+
+fn is_installing(node: &NodeRecord) -> bool {
+    INSTALL_STEPS.contains(&&*name_of(&node.deploy_step))
 }
 
 /// Whether the request says that the system on the machine is no longer needed.

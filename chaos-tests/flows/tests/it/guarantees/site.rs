@@ -183,7 +183,7 @@ impl<'a> Site<'a> {
 
     pub(super) fn note(&mut self, event: Event, progress: Progress) {
         let Snapshot { world, judge, .. } = &mut self.now;
-        judge.note(event, progress);
+        judge.note(event, progress, world.node());
         let is_command = |effect: &Effect| {
             matches!(
                 effect,
