@@ -22,8 +22,7 @@
 //!
 //! A call to a slow BMC occupies its slot for long, and causes no more load than a quick one. A
 //! takeover cannot wait for several windows of such calls. So until an overload is seen, the limit
-//! *ramps* up at once, in proportion to the round-trip time without load. The ramp can use up the
-//! CPU, so it pauses during the calls of users.
+//! *ramps* up at once, in proportion to the round-trip time without load.
 //!
 //! Invariant: `limit_min <= limit <= limit_max`, and a limit that is not reached is never raised.
 
@@ -92,8 +91,6 @@ const RAMP_BASE_RTT: Duration = Duration::from_millis(25);
 /// The ramp ends at this multiple of the initial limit at the latest, because it has no feedback.
 /// With 4, calls time out behind a simulated switch for 1,500 packets a second.
 const RAMP_FACTOR_MAX: u64 = 3;
-/// The longest pause of the ramp for a user's call: enough for a login to a slow BMC.
-const RAMP_PAUSE: Duration = Duration::from_secs(1);
 
 /// The adaptive concurrency limit. It searches for the knee, where more concurrency stops
 /// increasing throughput.
@@ -265,11 +262,6 @@ impl AdaptiveLimit {
         let is_used = window.bound && window.answers + window.silences > 0;
         let end = is_used.then(|| window.since + WINDOW_MAX);
         end.into_iter().chain(self.ramp_due()).min()
-    }
-
-    /// Pauses the ramp when a user's call starts, and continues it when one ends.
-    pub(super) fn user_call(&mut self, now: Mono, is_running: bool) {
-        self.next_ramp_step = now + if is_running { RAMP_PAUSE } else { RAMP_STEP };
     }
 
     /// Sets both ends of the next ramp from a window in which no job had to wait.

@@ -29,6 +29,7 @@ use super::bmc_state::BmcState;
 use super::concurrency_limit::AdaptiveLimit;
 use super::job::{CLASSES, Class, Failure, Job, JobId, LANES, Lane, PoolRefusal, Priority};
 use super::pace::TokenBucket;
+use super::precedence::Precedence;
 use super::stats::Counters;
 use baton_model::endpoint::{BlockKey, BmcKey, Endpoint};
 use baton_model::env::Mono;
@@ -144,6 +145,7 @@ const SUSPECT_QUOTA_INITIAL: usize = 64;
 pub struct SyncPool<T> {
     pub(super) settings: PoolSettings,
     pub(super) concurrency: AdaptiveLimit,
+    precedence: Precedence,
     /// A separate limit for calls that read sensors. Their outcomes adapt only this limit. They are
     /// not used to adapt the main limit, because sensor calls never fill all its slots.
     sensor_concurrency: AdaptiveLimit,
@@ -174,6 +176,7 @@ impl<T> SyncPool<T> {
         let settings = settings.clamped();
         Self {
             concurrency: AdaptiveLimit::new(&settings, now),
+            precedence: Precedence::default(),
             sensor_concurrency: AdaptiveLimit::new(&settings, now),
             sensors_in_flight: 0,
             bucket: TokenBucket::new(settings.packets_per_second, settings.packets_burst, now),

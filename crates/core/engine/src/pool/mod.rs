@@ -13,6 +13,7 @@ mod core;
 mod histogram;
 mod job;
 mod pace;
+mod precedence;
 mod stats;
 
 pub use self::core::{Effect, Ended, Outcome, SyncPool};

@@ -12,6 +12,8 @@ use super::{
 impl<T> SyncPool<T> {
     pub(super) fn dispatch(&mut self, now: Mono, out: &mut Vec<Effect<T>>) {
         self.tokens_at = None;
+        let limit = self.concurrency.limit();
+        self.precedence.update(now, self.waiting_reads(), limit);
         while let Some((class, id, block)) = self.choose() {
             let Some(entry) = self.jobs.get(&id) else {
                 return;
@@ -28,7 +30,7 @@ impl<T> SyncPool<T> {
         if self.sensors_in_flight >= self.sensor_concurrency.limit() {
             self.sensor_concurrency.bound();
         }
-        if !self.has_room(Lane::Healthy, false) && self.waits_for_room() {
+        if self.in_flight[0] >= limit && self.waits_for_room() {
             self.concurrency.bound();
         }
     }
@@ -70,17 +72,22 @@ impl<T> SyncPool<T> {
     }
 
     pub(super) fn has_room(&self, lane: Lane, reserve: bool) -> bool {
-        match lane {
-            Lane::Healthy => {
-                let extra = if reserve {
-                    self.settings.user_reserve
-                } else {
-                    0
-                };
-                self.in_flight[0] < self.concurrency.limit().saturating_add(extra)
+        let limit = self.concurrency.limit();
+        let slots = match lane {
+            Lane::Healthy if reserve => limit.saturating_add(self.settings.user_reserve),
+            Lane::Healthy if self.precedence.is_yielding() => {
+                limit.min(self.settings.limit_initial)
             }
-            Lane::Suspect => self.in_flight[1] < self.suspect_quota,
-        }
+            Lane::Healthy => limit,
+            Lane::Suspect => self.suspect_quota,
+        };
+        self.in_flight[lane as usize] < slots
+    }
+
+    /// Returns the number of waiting reads of power states, or 0 if no job waits for a slot.
+    fn waiting_reads(&self) -> usize {
+        let reads = self.waiting[Priority::Sync.index()] + self.waiting[Priority::Recovery.index()];
+        if self.waits_for_room() { reads } else { 0 }
     }
 
     pub(super) fn waits_for_room(&self) -> bool {
@@ -132,7 +139,7 @@ impl<T> SyncPool<T> {
             .remove(&(entry.job.start_by(&self.settings), id));
         self.starts += 1;
         if priority <= Priority::User {
-            self.concurrency.user_call(now, true);
+            self.precedence.user_call_started(now);
         }
         self.sensors_in_flight += usize::from(class.is_sensors());
         self.in_flight[lane as usize] += 1;

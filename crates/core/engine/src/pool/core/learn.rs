@@ -24,9 +24,6 @@ impl<T> SyncPool<T> {
         rtt: Duration,
         outcome: Outcome<'_>,
     ) {
-        if job.priority <= Priority::User {
-            self.concurrency.user_call(now, false);
-        }
         let jitter = self.next_random();
         let Some(state) = self.bmcs.get_mut(&job.endpoint.bmc) else {
             return;

@@ -459,7 +459,7 @@ fn a_takeover_reads_slow_bmcs_in_few_round_trips_and_loses_no_call_on_a_weak_swi
 }
 
 #[test]
-fn the_ramp_waits_for_the_call_of_a_user() {
+fn the_reads_of_a_takeover_yield_to_users_but_only_at_first() {
     let switch = Switch {
         rtt_us: 300_000,
         interval_us: 120_000_000,
@@ -473,16 +473,29 @@ fn the_ramp_waits_for_the_call_of_a_user() {
         now,
         out: Vec::new(),
     };
-    let request = fixture.submit(job(now, 5000, Priority::User));
-    for bmc in 5001..7000 {
+    for bmc in 5000..15_000 {
         fixture.submit(job(now, bmc, Priority::Sync));
     }
-    fixture.started();
-    fixture.pass(ms(50));
-    assert_eq!(fixture.started(), []);
-    fixture.end(request, Outcome::Answered);
-    fixture.pass(ms(50));
-    assert!(fixture.started().len() >= 16);
+    // The ramp has ended before the first request arrives.
+    for _ in 0..12 {
+        fixture.pass(ms(25));
+    }
+    let initial = PoolSettings::default().limit_initial;
+    let mut running = fixture.started();
+    assert!(running.len() > 2 * initial);
+    for round in 1..=20 {
+        let request = fixture.submit(job(fixture.now, 20_000 + round, Priority::User));
+        for call in running {
+            let PoolFixture { pool, now, out } = &mut fixture;
+            pool.finished(*now, call, ms(300), Outcome::Answered, out);
+        }
+        fixture.pool.assert_sound();
+        running = fixture.started();
+        assert!(running.contains(&request));
+        // Five seconds are over after 16 rounds. The guard against starvation can add one call.
+        assert_eq!(running.len() <= initial + 1, round <= 16, "round {round}");
+        fixture.pass(ms(300));
+    }
 }
 
 /// A small fleet needs so few concurrent calls that none waits for the concurrency limit. When a
