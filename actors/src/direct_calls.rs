@@ -107,7 +107,6 @@ impl<'a> DirectCalls<'a> {
                 bmc: self.endpoint.bmc,
                 node: self.node,
                 target: self.target,
-                may_be_subscribed: false,
             }));
         }
     }

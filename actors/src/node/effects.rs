@@ -353,14 +353,7 @@ impl NodeActor {
 
     fn leave_bmc(&self, bmc: BmcKey, target: BmcTarget) {
         let node = self.id;
-        let may_be_subscribed =
-            matches!(target, BmcTarget::Redfish(_)) && self.shared.settings().event_url.is_some();
-        let forget = Forget {
-            bmc,
-            node,
-            target,
-            may_be_subscribed,
-        };
+        let forget = Forget { bmc, node, target };
         if self.shared.pool.try_send(forget).is_err() {
             tracing::debug!(node = %self.id, "could not close the session of a BMC that is not used any more: queue \
                 full; it will expire");

@@ -62,8 +62,6 @@ pub struct Forget {
     pub node: NodeId,
     /// The target whose cached BMC session is closed.
     pub target: BmcTarget,
-    /// Whether the BMC may have an event subscription, which does not expire like a session.
-    pub may_be_subscribed: bool,
 }
 
 // --- CredentialsChanged --------------------------------------------------------------------------

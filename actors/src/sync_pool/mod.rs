@@ -47,8 +47,8 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 /// Mailbox capacity; 160 MiB when full. After a takeover or a long suspension of the process, all
 /// node actors wake at once and submit a job, and a cluster can have a million.
 pub const MAILBOX: usize = 1 << 20;
-/// Maximum number of BMC logouts that run concurrently. A logout is optional when a node leaves
-/// this conductor, so beyond this limit the BMC sessions are left to expire.
+/// Maximum number of BMC logouts that run concurrently. That is enough for a rack at once, and
+/// does not overload a network switch.
 const FORGETS_MAX: usize = 128;
 /// Timeout for closing a BMC session.
 const FORGET_BUDGET: Duration = Duration::from_secs(5);
@@ -77,7 +77,7 @@ pub struct SyncPoolActor {
     results_tx: mpsc::UnboundedSender<FinishedCall>,
     results_rx: Option<mpsc::UnboundedReceiver<FinishedCall>>,
     forgets: Arc<Semaphore>,
-    /// Cancels a logout that waits for its turn, if the node returns to this conductor.
+    /// Cancels a logout that waits for its turn, if there is a new call for the node.
     waiting_forgets: BTreeMap<(BmcKey, NodeId), oneshot::Sender<()>>,
     /// Cancels the slow read that runs at a BMC.
     slow_reads: BTreeMap<BmcKey, oneshot::Sender<()>>,
@@ -185,6 +185,10 @@ impl SyncPoolActor {
     }
 
     fn submit(&mut self, job: Job, payload: Payload, ctx: &mut Context<Self>) {
+        if let Some(cancel) = self.waiting_forgets.remove(&(job.endpoint.bmc, job.node)) {
+            // This fails if the logout has begun.
+            cancel.send(()).unwrap_or_default();
+        }
         if job.priority == Priority::Emergency
             && let Some(cancel) = self.slow_reads.remove(&job.endpoint.bmc)
         {
@@ -240,13 +244,14 @@ impl SyncPoolActor {
         send_report(ended.payload.reply_to, report);
     }
 
-    /// Closes the cached session with a BMC in the background. Beyond `FORGETS_MAX`, it waits for
-    /// its turn if it is `required_for` a node; that happens at most once for each that leaves.
-    fn end_session(&mut self, target: BmcTarget, required_for: Option<(BmcKey, NodeId)>) {
+    /// Closes the cached session with a BMC in the background. Beyond `FORGETS_MAX`, the logout
+    /// for a node that is `leaving` waits for its turn. The client would otherwise keep the session,
+    /// and use outdated paths of the BMC if the node returns.
+    fn end_session(&mut self, target: BmcTarget, leaving: Option<(BmcKey, NodeId)>) {
         let (forgets, machines) = (self.forgets.clone(), self.machines.clone());
         let permit = forgets.clone().try_acquire_owned().ok();
         let (cancel, mut cancelled) = oneshot::channel();
-        match (&permit, required_for) {
+        match (&permit, leaving) {
             (Some(_), _) => self.waiting_forgets.retain(|_, cancel| !cancel.is_closed()),
             (None, Some(key)) => drop(self.waiting_forgets.insert(key, cancel)),
             (None, None) => return,
@@ -311,10 +316,6 @@ impl Handler<Submit> for SyncPoolActor {
             target,
             reply_to,
         } = message;
-        if let Some(cancel) = self.waiting_forgets.remove(&(job.endpoint.bmc, job.node)) {
-            // This fails if the logout has begun.
-            cancel.send(()).unwrap_or_default();
-        }
         let reply_to = ReplyTo::Actor(reply_to);
         self.submit(job, Payload { target, reply_to }, ctx);
     }
@@ -340,15 +341,10 @@ impl Handler<Forget> for SyncPoolActor {
     type Result = ();
 
     fn handle(&mut self, message: Forget, ctx: &mut Context<Self>) {
-        let Forget {
-            bmc,
-            node,
-            target,
-            may_be_subscribed,
-        } = message;
+        let Forget { bmc, node, target } = message;
         self.core
             .forget(self.env.clock.now(), bmc, node, &mut self.effects);
-        self.end_session(target, may_be_subscribed.then_some((bmc, node)));
+        self.end_session(target, Some((bmc, node)));
         self.run_effects(ctx);
     }
 }

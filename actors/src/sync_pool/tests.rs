@@ -319,7 +319,7 @@ async fn limits_hold_at_the_bmcs_and_every_report_arrives_in_a_full_mailbox_too(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_logout_that_waits_is_cancelled_if_its_node_returns() {
+async fn each_node_that_leaves_is_logged_out_unless_it_returns_first() {
     local(async {
         let machines = Arc::new(Faulty::default());
         let mut bench = Bench::new(machines.clone(), PoolSettings::default());
@@ -330,7 +330,6 @@ async fn a_logout_that_waits_is_cancelled_if_its_node_returns() {
                 bmc: job.endpoint.bmc,
                 node: job.node,
                 target,
-                may_be_subscribed: true,
             };
             bench.pool.send(forget).await.unwrap();
         }
@@ -350,16 +349,7 @@ async fn a_node_that_leaves_gets_its_waiting_jobs_back_and_its_session_ended() {
         bench.submit_call(1, Call::ReadPower);
         bench.submit_call(1, Call::ReadPower);
         let (bmc, node) = (job.endpoint.bmc, job.node);
-        bench
-            .pool
-            .send(Forget {
-                bmc,
-                node,
-                target,
-                may_be_subscribed: false,
-            })
-            .await
-            .unwrap();
+        bench.pool.send(Forget { bmc, node, target }).await.unwrap();
         let report = bench.report().await;
         assert!(matches!(
             report.outcome,
