@@ -94,8 +94,8 @@ pub enum CorrectionsCommand {
     /// Accept the actual power state of these held machines instead of correcting it.
     Accept(Vec<NodeId>),
     /// A conductor was rebooted while the cluster had no majority, so every node has a
-    /// [possible stop](crate::node::possible_stop). The listed nodes have none: an emergency
-    /// power-off would have left them on, and a firmware update has to go on.
+    /// [possible stop](crate::node::possible_stop). The listed nodes have none: their firmware or
+    /// RAID job would have prevented an emergency power-off, and has to go on.
     #[serde(serialize_with = "Since::<5>::variant")]
     Rebooted(Vec<NodeId>),
 }

@@ -18,7 +18,7 @@ pub fn obstacle(node: &NodeRecord) -> Option<&'static str> {
 
 /// Whether the BMC might be running a firmware or RAID job, or the deploy agent might be running a
 /// firmware step.
-fn may_write_firmware(node: &NodeRecord) -> bool {
+pub(super) fn may_write_firmware(node: &NodeRecord) -> bool {
     let is_in_band = |step: &str| step.starts_with("deploy.") && step.contains("firmware");
     let flow = Flow::of(node.provision_state);
     let step = flow.and_then(|flow| Progress::of(node, flow).running().map(name));

@@ -5,7 +5,7 @@
 //! a majority, and every node then has a *possible stop*: baton does not start its machine. The
 //! possible stop ends when the machine is seen running, or when a newer request starts the machine.
 
-use super::emergency::obstacle;
+use super::emergency::may_write_firmware;
 use super::flash_guard::relative_flashes;
 use super::record::NodeRecord;
 use crate::command::Command;
@@ -28,9 +28,9 @@ impl ClusterState {
     #[must_use]
     pub fn reboot_command(&self) -> Command {
         let exempt = self.nodes().filter(|node| {
-            // An obstacle that is newer than a possible stop has not prevented that stop.
+            // A job that is newer than a possible stop has not prevented that stop.
             self.possible_stop(node).is_none()
-                && (obstacle(node).is_some() || relative_flashes(self, node))
+                && (may_write_firmware(node) || relative_flashes(self, node))
         });
         Command::Corrections(CorrectionsCommand::Rebooted(
             exempt.map(|node| node.id).collect(),

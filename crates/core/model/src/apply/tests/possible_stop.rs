@@ -133,3 +133,11 @@ fn only_a_firmware_job_from_before_the_reboot_exempts_the_machines() {
         }
     }
 }
+
+#[test]
+fn the_log_entry_does_not_grow_with_idle_nodes() {
+    let (mut log, ..) = Log::with_parent_and_child();
+    let before = log.state.reboot_command();
+    log.node(|node| node.disable_power_off = true);
+    assert_eq!(log.state.reboot_command(), before);
+}
