@@ -13,6 +13,7 @@ use baton_model::machine::Flow;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::intent::Rewiring;
 use baton_model::node::power::{Caller, PowerRequest};
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::Fault;
@@ -329,4 +330,17 @@ fn no_request_starts_a_fenced_machine() {
     let later = world.now + Duration::from_secs(120);
     world.run_until(|world| world.now > later);
     assert_eq!(world.edges(), [Edge::Off]);
+}
+
+#[test]
+fn a_deployment_that_fails_for_an_erasure_keeps_the_result_of_its_step() {
+    let scenario = steps::one("raid.apply_configuration", "redfish", Flow::Deploy).unwrap();
+    let mut world = World::until(&scenario, |world| world.machine.is_writing());
+    let mut undisturbed = world.clone();
+    assert_eq!(undisturbed.finish(), Ok(()));
+    world.edit(vec![NodeEdit::Protect((ProtectionKind::Erasure, None))]);
+    world.run_until(|world| !world.error().is_empty());
+    assert!(world.error().contains("the erasure"), "{}", world.error());
+    assert!(!world.node().maintenance && !world.machine.is_writing());
+    assert_eq!(world.node().raid_config, undisturbed.node().raid_config);
 }

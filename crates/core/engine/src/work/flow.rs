@@ -158,10 +158,6 @@ impl FlowWork {
             changes.extend(aborted(node, view.context.environment()));
             return Next::Done(changes);
         }
-        // The erasure's undeployment would have ended this deployment, but it was interrupted.
-        if self.flow == Flow::Deploy && node.is_protected_by(ProtectionKind::Erasure) {
-            return Next::Fail("a user has requested the erasure of the machine".to_owned());
-        }
         if node.provision_state.is_waiting() {
             changes.insert(0, by(Verb::Resume));
         }
@@ -182,19 +178,24 @@ impl FlowWork {
         {
             token = agent::revoke(view);
         }
-        if let Some(index) = progress.next().map(|(index, _)| index) {
+        // The erasure's undeployment would have ended this deployment, but it was interrupted.
+        let must_fail = self.flow == Flow::Deploy && node.is_protected_by(ProtectionKind::Erasure);
+        if !must_fail && let Some(index) = progress.next().map(|(index, _)| index) {
             changes.extend(progress.enter(index).into_iter().chain(token));
             return Next::Save(changes);
         }
-        if ramdisk::may_still_be_running(node) && !has_ended {
-            if had_step {
-                // Store the last step as done first, so that it is not repeated after a takeover.
-                changes.extend(progress.pause().into_iter().chain(token));
-                return Next::Save(changes);
-            }
-            if !self.leaves_agent(view) {
-                return Next::Run(self.end_ramdisk(view));
-            }
+        let has_ramdisk = ramdisk::may_still_be_running(node) && !has_ended;
+        if had_step && (must_fail || has_ramdisk) {
+            // Store the last step as done first, so that its results are kept, and it is not
+            // repeated after a takeover.
+            changes.extend(progress.pause().into_iter().chain(token));
+            return Next::Save(changes);
+        }
+        if must_fail {
+            return Next::Fail("a user has requested the erasure of the machine".to_owned());
+        }
+        if has_ramdisk && !self.leaves_agent(view) {
+            return Next::Run(self.end_ramdisk(view));
         }
         self.finish(view, changes)
     }
