@@ -1,9 +1,12 @@
 //! The thread pools of a conductor's process, separated so that they cannot block each other.
 //!
+//! Raft and the renewal of the session have their own threads. A runtime runs its tasks in turn, so
+//! each step of a renewal would otherwise wait for hundreds of downloads or API requests, and the
+//! session would expire.
+//!
 //! Calls to BMCs have their own threads. When a conductor takes over ten thousand Redfish BMCs from
-//! another conductor, the TLS handshakes take seconds, and Raft heartbeats and API calls must not
-//! queue behind the handshakes. With separate pools, the kernel's scheduler gives CPU time to both
-//! pools.
+//! another conductor, the TLS handshakes take seconds, and API calls must not queue behind the
+//! handshakes. With separate pools, the kernel's scheduler gives CPU time to each pool.
 //!
 //! The pool for BMCs has only half as many threads as there are cores. With fewer threads, tasks
 //! move between threads less often. When there is no contention, these moves are the main cost of
@@ -13,8 +16,12 @@ use anyhow::Context as _;
 use std::os::unix::process::CommandExt as _;
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// The tokio runtimes for I/O and for calls to BMCs. The actors have a separate runtime.
+/// Raft has few tasks that can be busy at once: its core, `apply`, a connection and a snapshot.
+const RAFT_THREADS_MAX: usize = 4;
+
+/// The tokio runtimes for Raft, HTTP and calls to BMCs. The actors have a separate runtime.
 pub(crate) struct Runtimes {
+    raft: Runtime,
     io: Runtime,
     bmc: Runtime,
 }
@@ -23,12 +30,18 @@ impl Runtimes {
     /// Starts the threads.
     pub(crate) fn start() -> anyhow::Result<Self> {
         Ok(Self {
+            raft: threads("baton-raft", cores().min(RAFT_THREADS_MAX))?,
             io: threads("baton-io", cores())?,
             bmc: threads("baton-bmc", cores() / 2)?,
         })
     }
 
-    /// Returns the runtime for Raft, peer connections and HTTP.
+    /// Returns the runtime for Raft, peer connections and the session.
+    pub(crate) fn raft(&self) -> &Handle {
+        self.raft.handle()
+    }
+
+    /// Returns the runtime for HTTP and images.
     pub(crate) fn io(&self) -> &Handle {
         self.io.handle()
     }
@@ -42,6 +55,7 @@ impl Runtimes {
     pub(crate) fn shut_down(self) {
         self.bmc.shutdown_background();
         self.io.shutdown_background();
+        self.raft.shutdown_background();
     }
 }
 

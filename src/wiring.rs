@@ -93,7 +93,7 @@ impl Process {
         let startup = Startup::begin(config.admin.listen, certificates, Probes::start());
         let startup = on(io, async { Ok(startup.await) }).await?;
         let cluster = Box::pin(Cluster::start(options, env.clone(), sinks));
-        let cluster = on(io, async { Ok(cluster.await?) }).await?;
+        let cluster = on(runtimes.raft(), async { Ok(cluster.await?) }).await?;
         let env = cluster.env();
         let bmc = start_bmc(config, &env, runtimes.bmc()).await?;
         let redfish = bmc.redfish().clone();
@@ -127,7 +127,7 @@ impl Process {
             prefix: config.block_prefix(),
             race_window: config.notifier.race_window,
             consoles: Some(config.console.clone()),
-            runtime: io.clone(),
+            runtime: runtimes.raft().clone(),
             bmc_runtime: runtimes.bmc().clone(),
         };
         let conductor = Conductor::start(parts, Settings::from(config));

@@ -108,7 +108,7 @@ pub struct Parts {
     pub consoles: Option<ConsoleSection>,
     /// The threads of node actors.
     pub placement: Placement,
-    /// The runtime for tasks that must not be delayed by a busy actor.
+    /// The runtime for tasks that must not be delayed by a busy actor or by HTTP clients.
     pub runtime: Handle,
     /// The runtime for BMC calls and consoles.
     pub bmc_runtime: Handle,

@@ -171,6 +171,7 @@ pub(crate) async fn assemble(
         processes: processes.clone(),
         member_lookup: OnceLock::new(),
         retirement: Some(retirement.clone()),
+        runtime: tokio::runtime::Handle::current(),
         tasks: tasks.clone(),
         stop: stop.clone(),
     });

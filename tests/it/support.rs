@@ -157,7 +157,7 @@ impl Dev {
         rest.split('/').next().unwrap().parse().expect("a port")
     }
 
-    fn pid(&self, conductor: u8) -> u32 {
+    pub(crate) fn pid(&self, conductor: u8) -> u32 {
         let start = format!("conductor {conductor} ");
         let lines = self.lines_with(" process ");
         let line = lines

@@ -1,7 +1,9 @@
-//! What a takeover costs at the BMC.
+//! What a takeover costs at the BMC, and what must not cause one.
 
 use crate::support::{Dev, eventually, exchange, get};
 use serde_json::json;
+use std::io::Read as _;
+use std::process::{Command, Stdio};
 
 #[test]
 #[ignore = "slow"]
@@ -70,5 +72,34 @@ fn the_next_conductor_does_not_search_the_bmc_again() {
         "{power_off}: more than two reads, the manager, two lists and the reset"
     );
     assert_eq!(dev.machine(name)["power"], "off");
+    dev.stop();
+}
+
+/// Stopped threads stand for threads that serve hundreds of downloads.
+#[test]
+#[ignore = "needs root"]
+fn a_conductor_keeps_its_nodes_while_its_http_threads_are_busy() {
+    let (data, name) = (tempfile::tempdir().unwrap(), "sim-00000");
+    let dev = Dev::start(1, data.path());
+    dev.pin(name, 2);
+    let mut stopper = Command::new("python3")
+        .args(["-c", include_str!("stop_threads.py")])
+        .args([&dev.pid(2).to_string(), "baton-io"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let output = stopper.stdout.as_mut().unwrap();
+    output.read_exact(&mut [0]).expect("the threads stop");
+    for power in ["off", "on", "off"] {
+        let target = json!({"target": format!("power {power}")});
+        dev.send(1, "PUT", &format!("/v1/nodes/{name}/states/power"), &target);
+        eventually("conductor 2 to switch the machine", || {
+            let node = get(dev.api(1), &format!("/v1/nodes/{name}"))?;
+            let is_done = node["reservation"].is_null() && dev.machine(name)["power"] == power;
+            (is_done && node["conductor"] == "conductor-2").then_some(())
+        });
+    }
+    assert!(stopper.wait().unwrap().success());
     dev.stop();
 }

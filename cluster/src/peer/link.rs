@@ -22,6 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -134,6 +135,9 @@ pub struct Dialer {
     /// Used when a peer refuses this member permanently: stops this member and, if necessary, marks
     /// its data as unusable. `None` if this process is not a member.
     pub(crate) retirement: Option<Retirement>,
+    /// Runs the connections' tasks, whichever thread opens a connection. A renewal of the session
+    /// can share its connection with the requests of a busy API.
+    pub runtime: Handle,
     /// Owns the connections' tasks.
     pub tasks: TaskTracker,
     /// Cancels the connections' tasks.
@@ -154,6 +158,7 @@ impl Dialer {
             processes: Arc::default(),
             member_lookup: OnceLock::new(),
             retirement: None,
+            runtime: Handle::current(),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
         }
@@ -293,8 +298,9 @@ impl Link {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let Dialer { tasks, stop, .. } = &*self.0.dialer;
-        tasks.spawn(stop.clone().run_until_cancelled_owned(task));
+        let dialer = &self.0.dialer;
+        let task = dialer.stop.clone().run_until_cancelled_owned(task);
+        dialer.tasks.spawn_on(task, &dialer.runtime);
     }
 
     /// Waits for a usable connection, or until an attempt to connect fails.

@@ -1,5 +1,5 @@
 //! Short file calls in directories that can be on a mount that hangs. Each kind of directory gets
-//! only a part of the runtime's 512 blocking threads, which logins and Raft need too.
+//! only a part of the runtime's 512 blocking threads, which logins and other requests need too.
 
 use std::io;
 use tokio::sync::Semaphore;

@@ -35,11 +35,14 @@ impl FileHandler for Inner {
         }
         let begin = || Box::pin(Arc::clone(&self).perform(request.clone())) as _;
         let work = self.requested.join(request.clone(), begin);
-        self.runtime.spawn(timeout(SILENCE_MAX, work.clone()));
+        // The caller is a thread of Raft, which must not run the work itself.
+        let task = self.runtime.spawn(timeout(SILENCE_MAX, work));
         Box::pin(async {
-            timeout(RESPONSE_WAIT, work)
-                .await
-                .unwrap_or(FileResponse::Pending)
+            match timeout(RESPONSE_WAIT, task).await {
+                Ok(Ok(Ok(response))) => response,
+                Ok(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                _ => FileResponse::Pending,
+            }
         })
     }
 }

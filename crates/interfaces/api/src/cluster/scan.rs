@@ -1,6 +1,5 @@
 //! Work that grows with the fleet. It runs on a copy of the state (`StateView::copy`), so it does
-//! not delay `apply`. These functions keep it from delaying Raft and the renewal of the session,
-//! which run on the same threads as the HTTP handlers.
+//! not delay `apply`. These functions keep it from delaying other HTTP requests.
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 

@@ -258,7 +258,7 @@ impl Backlog {
                     self.metrics.dropped.inc();
                 }
             }
-            // Yield, because the API and Raft run on the same threads as this task.
+            // Yield, because the API runs on the same threads as this task.
             tokio::task::yield_now().await;
         }
     }

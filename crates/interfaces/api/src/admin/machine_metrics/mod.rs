@@ -58,7 +58,7 @@ pub(super) async fn scrape(
     };
     let all = blocking(|| collect(&admin, &selector));
     let chunks = unfold((all, permit), |(mut all, permit)| async move {
-        // Raft runs on the same threads.
+        // Other requests run on the same threads.
         tokio::task::yield_now().await;
         Some((Ok::<_, Infallible>(all.next_chunk()?), (all, permit)))
     });
