@@ -100,6 +100,7 @@ def stages(cluster: Cluster, victim: Conductor, by: Conductor, orphans: set[str]
     return (election if victim is cluster.roles()[0] else {}) | {
         "3. session ended": lambda: victim.host not in cluster.alive(by),
         "4. actors started": lambda: all(map(has_actor, sample)),
+        "5. BMCs logged in": lambda: cluster.counted("counters", "logins") >= len(orphans),
     }
 
 
@@ -110,16 +111,13 @@ def switch_off(cluster: Cluster, by: Conductor, name: str) -> float:
     return off_at(cluster, name)
 
 
-def one_round(cluster: Cluster, writer: Writer, victim_leads: bool, is_first: bool) -> Iterator[tuple[str, float]]:
+def one_round(cluster: Cluster, writer: Writer, victim_leads: bool) -> Iterator[tuple[str, float]]:
     """Kills a conductor, and yields the seconds that each part of the takeover has taken."""
     leader, followers = cluster.roles()
     victim = leader if victim_leads else random.choice(followers)
     survivors = [one for one in cluster.conductors if one is not victim]
     orphans = cluster.owned(survivors[0])[victim.host]
     ends = stages(cluster, victim, survivors[0], orphans)
-    # Later, the survivors still have sessions from an earlier takeover, so the number of logins is unknown.
-    if is_first:
-        ends["5. BMCs logged in"] = lambda: cluster.counted("counters", "logins") >= len(orphans)
     asked = random.sample(sorted(orphans & running(cluster)), ASKED)
     # A real machine has been switched before, at its deployment.
     switch(survivors[0], asked, "power off")
@@ -205,7 +203,7 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
         try:
             for number in range(1, options.rounds + 1):
                 victim = "leader" if number % 2 == 1 else "follower"
-                for name, seconds in one_round(cluster, writer, victim == "leader", number == 1):
+                for name, seconds in one_round(cluster, writer, victim == "leader"):
                     yield Figure(f"{victim} killed: {name}", seconds, "s")
                 time.sleep(random.uniform(2, 4))
             errors = writer.errors
