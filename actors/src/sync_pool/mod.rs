@@ -245,8 +245,8 @@ impl SyncPoolActor {
     }
 
     /// Closes the cached session with a BMC in the background. Beyond `FORGETS_MAX`, the logout
-    /// for a node that is `leaving` waits for its turn. The client would otherwise keep the session,
-    /// and use outdated paths of the BMC if the node returns.
+    /// for a node that is `leaving` waits for its turn. The client would otherwise keep the
+    /// session, and use outdated paths of the BMC if the node returns.
     fn end_session(&mut self, target: BmcTarget, leaving: Option<(BmcKey, NodeId)>) {
         let (forgets, machines) = (self.forgets.clone(), self.machines.clone());
         let permit = forgets.clone().try_acquire_owned().ok();

@@ -2,7 +2,7 @@
 //!
 //! A user's call starts before all waiting reads. But hundreds of concurrent logins use up the CPU,
 //! and so slow down each of the seven or more round trips of a power request. So during a *burst*,
-//! when more reads wait than can run, the reads *yield*: they keep to the initial concurrency limit.
+//! when more reads wait than can run, the reads *yield*: they keep to the initial limit.
 
 use baton_model::env::Mono;
 use std::time::Duration;
