@@ -5,15 +5,18 @@
 
 use crate::rack::{Endpoint, Rack};
 use crate::support::{BATON, eventually, exchange, get};
+use rustix::process::Signal;
 use serde_json::json;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, Command};
 use std::sync::Barrier;
+use std::time::Duration;
 
 const CLIENTS: usize = 32;
 
-struct Running(Child);
+/// Kills the process when it is dropped.
+pub(crate) struct Running(pub(crate) Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
@@ -22,20 +25,28 @@ impl Drop for Running {
     }
 }
 
-/// Sends a request and returns the response status. Like Python's HTTP clients, it sends the whole
-/// request before it reads the response.
-fn status(port: u16, request: &str, body: &str) -> u16 {
+/// Sends the head of a request whose body has `length` bytes.
+fn begin(port: u16, request: &str, length: usize) -> TcpStream {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    let length = body.len();
     let head = format!(
         "{request} HTTP/1.1\r\nhost: 127.0.0.1\r\nx-openstack-ironic-api-version: 1.112\r\n\
          content-type: application/json\r\ncontent-length: {length}\r\n\r\n"
     );
     stream.write_all(head.as_bytes()).unwrap();
+    stream
+}
+
+/// Sends the body and returns the response status. Like Python's HTTP clients, it sends the whole
+/// request before it reads the response.
+fn finish(mut stream: TcpStream, body: &str) -> u16 {
     stream.write_all(body.as_bytes()).unwrap();
     let mut line = [0; "HTTP/1.1 200".len()];
     stream.read_exact(&mut line).unwrap();
     str::from_utf8(&line[9..]).unwrap().parse().unwrap()
+}
+
+fn status(port: u16, request: &str, body: &str) -> u16 {
+    finish(begin(port, request, body.len()), body)
 }
 
 /// Enrolls the node `one`, and makes it available.
@@ -126,6 +137,38 @@ fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
     assert!(conductor.0.try_wait().unwrap().is_none());
     let usual = drive(&json!({"user_data": "x".repeat(500_000)}).to_string());
     assert_eq!(status(port, provision, &usual), 202);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_refused_upload_is_closed_for_a_pause_of_its_client_but_not_of_the_conductor() {
+    let dir = tempfile::tempdir().unwrap();
+    let place = Endpoint::loopback();
+    let port = place.port;
+    let mut rack = Rack::configure(dir.path(), &[place], None);
+    rack.start_all();
+    // More than the buffers of a connection hold.
+    let body = " ".repeat(16 << 20);
+    let refused = || {
+        let stream = begin(port, "POST /v1/nodes", body.len());
+        stream.peek(&mut [0]).unwrap();
+        stream
+    };
+    let streams = [(); 8].map(|()| refused());
+    rack.at(1).signal(Signal::STOP);
+    std::thread::scope(|scope| {
+        for stream in streams {
+            scope.spawn(|| assert_eq!(finish(stream, &body), 413));
+        }
+        std::thread::sleep(Duration::from_secs(3));
+        rack.at(1).signal(Signal::CONT);
+    });
+
+    let mut silent = refused();
+    // Well before the timeout for the whole body.
+    let timeout = Duration::from_secs(20);
+    silent.set_read_timeout(Some(timeout)).unwrap();
+    silent.read_to_end(&mut Vec::new()).unwrap();
 }
 
 #[test]

@@ -28,9 +28,11 @@ const INSPECTION_VALUES_MAX: usize = 10 * VALUES_MAX;
 /// Timeout for receiving a body. A config drive of 64 MiB over 10 Mbit/s takes 54 s.
 pub(crate) const BODY_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// While the body of a refused request is being discarded, the connection is closed if the client
-/// sends nothing for this long. TCP retransmits a lost packet in less time.
-const DISCARD_PAUSE_MAX: Duration = Duration::from_secs(2);
+/// While the body of a refused request is being discarded, the connection is closed after this many
+/// timeouts in a row, which are 2 s. TCP retransmits a lost packet in less time. A single timeout
+/// would also expire if the conductor, and not the client, has paused.
+const DISCARD_TIMEOUTS_MAX: u32 = 8;
+const DISCARD_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A request body that is still being received. When this value is dropped, the rest of the body is
 /// read and discarded. Most clients send the whole body before they read the response, and would
@@ -44,10 +46,14 @@ impl Drop for Unread {
         }
         let mut rest = Limited::new(std::mem::take(&mut self.0), 2 * LARGE_BODY_BYTES_MAX);
         let discard = async move {
-            while matches!(
-                timeout(DISCARD_PAUSE_MAX, rest.frame()).await,
-                Ok(Some(Ok(_)))
-            ) {}
+            let mut timeouts = 0;
+            while timeouts < DISCARD_TIMEOUTS_MAX {
+                match timeout(DISCARD_TIMEOUT, rest.frame()).await {
+                    Ok(Some(Ok(_))) => timeouts = 0,
+                    Ok(_) => return,
+                    Err(_) => timeouts += 1,
+                }
+            }
         };
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(timeout(BODY_READ_TIMEOUT, discard));
