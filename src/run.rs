@@ -77,8 +77,8 @@ async fn serve(
     // Standard output can block like the log.
     tokio::task::spawn_blocking(move || output::print(&addresses));
     notify_systemd(NotifyState::Ready);
-    // This loop notifies the systemd watchdog, and runs on the same thread as the conductor's
-    // actors. So systemd restarts the process if that thread hangs.
+    // This loop runs on the thread of the conductor's actors, and lets an HTTP thread notify the
+    // systemd watchdog. So systemd restarts the process if this thread or all HTTP threads hang.
     let watchdog = sd_notify::watchdog_enabled().unwrap_or(WATCHDOG_FALLBACK);
     let mut alive = tokio::time::interval(watchdog / 2);
     // A drain runs inside the loop, because it can take longer than systemd allows for a stop. Its
@@ -90,7 +90,9 @@ async fn serve(
         tokio::select! {
             biased;
             () = stop.received() => break graceful,
-            _ = alive.tick() => notify_systemd(NotifyState::Watchdog),
+            _ = alive.tick() => {
+                runtimes.io().spawn(async { notify_systemd(NotifyState::Watchdog) });
+            }
             fatal = process.cluster.failed() => {
                 let why = if fatal.expelled {
                     "the cluster refuses this process"

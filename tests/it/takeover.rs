@@ -1,9 +1,13 @@
 //! What a takeover costs at the BMC, and what must not cause one.
 
-use crate::support::{Dev, eventually, exchange, get};
+use crate::limits::Running;
+use crate::rack::{Endpoint, Rack};
+use crate::support::{BATON, Dev, eventually, exchange, get};
 use serde_json::json;
 use std::io::Read as _;
-use std::process::{Command, Stdio};
+use std::os::unix::net::UnixDatagram;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 #[test]
 #[ignore = "slow"]
@@ -75,6 +79,20 @@ fn the_next_conductor_does_not_search_the_bmc_again() {
     dev.stop();
 }
 
+/// The threads continue when the returned process is waited for, or dropped.
+fn stop_http_threads(pid: u32) -> Child {
+    let mut stopper = Command::new("python3")
+        .args(["-c", include_str!("stop_threads.py")])
+        .args([&pid.to_string(), "baton-io"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("Python starts");
+    let output = stopper.stdout.as_mut().expect("a pipe");
+    output.read_exact(&mut [0]).expect("the threads stop");
+    stopper
+}
+
 /// Stopped threads stand for threads that serve hundreds of downloads.
 #[test]
 #[ignore = "needs root"]
@@ -82,15 +100,7 @@ fn a_conductor_keeps_its_nodes_while_its_http_threads_are_busy() {
     let (data, name) = (tempfile::tempdir().unwrap(), "sim-00000");
     let dev = Dev::start(1, data.path());
     dev.pin(name, 2);
-    let mut stopper = Command::new("python3")
-        .args(["-c", include_str!("stop_threads.py")])
-        .args([&dev.pid(2).to_string(), "baton-io"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let output = stopper.stdout.as_mut().unwrap();
-    output.read_exact(&mut [0]).expect("the threads stop");
+    let mut stopper = stop_http_threads(dev.pid(2));
     for power in ["off", "on", "off"] {
         let target = json!({"target": format!("power {power}")});
         dev.send(1, "PUT", &format!("/v1/nodes/{name}/states/power"), &target);
@@ -102,4 +112,32 @@ fn a_conductor_keeps_its_nodes_while_its_http_threads_are_busy() {
     }
     assert!(stopper.wait().unwrap().success());
     dev.stop();
+}
+
+/// The protocol is that of `sd_notify(3)` and `sd_watchdog_enabled(3)`.
+#[test]
+#[ignore = "needs root"]
+fn the_watchdog_of_systemd_notices_http_threads_that_hang() {
+    let dir = tempfile::tempdir().unwrap();
+    let rack = Rack::configure(dir.path(), &[Endpoint::loopback()], None);
+    let path = dir.path().join("notify");
+    let systemd = UnixDatagram::bind(&path).unwrap();
+    let timeout = Duration::from_secs(2);
+    systemd.set_read_timeout(Some(timeout)).unwrap();
+    let run = r#"WATCHDOG_USEC=200000 WATCHDOG_PID=$$ exec "$0" run --config "$1""#;
+    let mut command = Command::new("sh");
+    command.args(["-c", run, BATON]).arg(rack.at(1).config());
+    let conductor = Running(command.env("NOTIFY_SOCKET", path).spawn().unwrap());
+    let receive = || {
+        let mut message = [0; "WATCHDOG=1".len()];
+        systemd.recv(&mut message).ok().map(|_| message)
+    };
+    let ping = || receive().filter(|message| message == b"WATCHDOG=1");
+    eventually("a notification", ping);
+    let mut stopper = stop_http_threads(conductor.0.id());
+    eventually("no more notifications", || {
+        receive().is_none().then_some(())
+    });
+    assert!(stopper.wait().unwrap().success());
+    eventually("a further notification", ping);
 }
