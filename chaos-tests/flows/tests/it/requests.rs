@@ -1,6 +1,7 @@
 //! Tests of the specific results of interrupting a provisioning flow, such as a cleaning. The
 //! general invariants do not cover these results.
 
+use crate::faults::Fault as Interruption;
 use crate::scenarios::{self, Scenario};
 use crate::steps;
 use crate::world::{NODE, World};
@@ -343,4 +344,34 @@ fn a_deployment_that_fails_for_an_erasure_keeps_the_result_of_its_step() {
     assert!(world.error().contains("the erasure"), "{}", world.error());
     assert!(!world.node().maintenance && !world.machine.is_writing());
     assert_eq!(world.node().raid_config, undisturbed.node().raid_config);
+}
+
+#[test]
+fn no_interruption_continues_a_deployment_after_an_erasure_was_requested() {
+    let scenario = steps::one("raid.apply_configuration", "redfish", Flow::Deploy).unwrap();
+    let mut world = World::until(&scenario, |world| world.machine.is_writing());
+    let written = Event::Step("deploy.write_image".into());
+    let has_image = |world: &World| {
+        world
+            .machine
+            .journal()
+            .iter()
+            .any(|(_, event)| *event == written)
+    };
+    let mut undisturbed = world.clone();
+    undisturbed.ends_in(State::Active);
+    assert!(has_image(&undisturbed));
+    world.edit(vec![NodeEdit::Protect((ProtectionKind::Erasure, None))]);
+    while world.error().is_empty() {
+        let point = world.next_point().expect("the deployment fails");
+        let faults = Interruption::ALL.into_iter();
+        for fault in faults.filter(|fault| fault.applies(world.node(), &point)) {
+            let mut world = world.clone();
+            fault.inject(&mut world, point.clone()).unwrap();
+            assert_eq!(world.finish(), Ok(()), "{fault:?} at {point:?}");
+            let is_active = world.node().provision_state == State::Active;
+            assert!(!has_image(&world) && !is_active, "{fault:?} at {point:?}");
+        }
+        world.pass(point);
+    }
 }
