@@ -5,7 +5,6 @@
 
 use crate::rack::{Endpoint, Rack};
 use crate::support::{BATON, eventually, exchange, get};
-use rustix::process::Signal;
 use serde_json::json;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -141,7 +140,7 @@ fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
 
 #[test]
 #[ignore = "slow"]
-fn a_refused_upload_is_closed_for_a_pause_of_its_client_but_not_of_the_conductor() {
+fn a_refused_upload_gets_its_response_after_a_pause() {
     let dir = tempfile::tempdir().unwrap();
     let place = Endpoint::loopback();
     let port = place.port;
@@ -149,26 +148,11 @@ fn a_refused_upload_is_closed_for_a_pause_of_its_client_but_not_of_the_conductor
     rack.start_all();
     // More than the buffers of a connection hold.
     let body = " ".repeat(16 << 20);
-    let refused = || {
-        let stream = begin(port, "POST /v1/nodes", body.len());
-        stream.peek(&mut [0]).unwrap();
-        stream
-    };
-    let streams = [(); 8].map(|()| refused());
-    rack.at(1).signal(Signal::STOP);
-    std::thread::scope(|scope| {
-        for stream in streams {
-            scope.spawn(|| assert_eq!(finish(stream, &body), 413));
-        }
-        std::thread::sleep(Duration::from_secs(3));
-        rack.at(1).signal(Signal::CONT);
-    });
-
-    let mut silent = refused();
-    // Well before the timeout for the whole body.
-    let timeout = Duration::from_secs(20);
-    silent.set_read_timeout(Some(timeout)).unwrap();
-    silent.read_to_end(&mut Vec::new()).unwrap();
+    let stream = begin(port, "POST /v1/nodes", body.len());
+    stream.peek(&mut [0]).unwrap();
+    #[expect(clippy::disallowed_methods, reason = "the pause is the test")]
+    std::thread::sleep(Duration::from_secs(3));
+    assert_eq!(finish(stream, &body), 413);
 }
 
 #[test]

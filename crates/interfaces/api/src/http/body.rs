@@ -28,12 +28,6 @@ const INSPECTION_VALUES_MAX: usize = 10 * VALUES_MAX;
 /// Timeout for receiving a body. A config drive of 64 MiB over 10 Mbit/s takes 54 s.
 pub(crate) const BODY_READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// While the body of a refused request is being discarded, the connection is closed after this many
-/// timeouts in a row, which are 2 s. TCP retransmits a lost packet in less time. A single timeout
-/// would also expire if the conductor, and not the client, has paused.
-const DISCARD_TIMEOUTS_MAX: u32 = 8;
-const DISCARD_TIMEOUT: Duration = Duration::from_millis(250);
-
 /// A request body that is still being received. When this value is dropped, the rest of the body is
 /// read and discarded. Most clients send the whole body before they read the response, and would
 /// otherwise get a TCP reset instead of the response.
@@ -45,16 +39,7 @@ impl Drop for Unread {
             return;
         }
         let mut rest = Limited::new(std::mem::take(&mut self.0), 2 * LARGE_BODY_BYTES_MAX);
-        let discard = async move {
-            let mut timeouts = 0;
-            while timeouts < DISCARD_TIMEOUTS_MAX {
-                match timeout(DISCARD_TIMEOUT, rest.frame()).await {
-                    Ok(Some(Ok(_))) => timeouts = 0,
-                    Ok(_) => return,
-                    Err(_) => timeouts += 1,
-                }
-            }
-        };
+        let discard = async move { while let Some(Ok(_)) = rest.frame().await {} };
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(timeout(BODY_READ_TIMEOUT, discard));
         }
@@ -205,6 +190,16 @@ mod tests {
         assert_eq!(read().await.expect_err("no room").status, 503);
         drop(held);
         assert!(read().await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refused_body_has_as_much_time_as_any_other() {
+        let (client, data) = tokio::sync::oneshot::channel::<Bytes>();
+        drop(Unread(Body::from_stream(futures_util::stream::once(data))));
+        tokio::time::sleep(Duration::from_secs(59)).await;
+        assert!(!client.is_closed());
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert!(client.is_closed());
     }
 
     #[test]
