@@ -233,6 +233,8 @@ class Realistic(Cluster):
 
     def check_record(self, api: Endpoint) -> None:
         path = f"/v1/nodes/{loader.name(self.nodes - 1)}"
+        if self.redfish:
+            until("the background read of the BIOS settings", lambda: api.must("GET", f"{path}/bios")["bios"])
         for part, count in ("ports", 4), ("history", self.history), ("bios", 400 if self.redfish else 0):
             if (found := len(api.must("GET", f"{path}/{part}")[part])) < count:
                 raise RuntimeError(f"{path}/{part} has {found} entries instead of {count}")
