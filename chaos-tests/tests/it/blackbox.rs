@@ -31,7 +31,10 @@ const RELEASE_0_4: &str = "../released/ba382df/baton";
 
 /// Runs a round with `program`, a path from the directory of the harness. Returns its summary.
 fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Value {
-    let out = format!("{}/blackbox-{name}", env!("CARGO_TARGET_TMPDIR"));
+    // A retry must not replace the logs of the round that has failed.
+    #[expect(clippy::disallowed_methods, reason = "nextest sets it")]
+    let attempt = std::env::var("NEXTEST_ATTEMPT").unwrap_or_else(|_| "1".to_owned());
+    let out = format!("{}/blackbox-{name}/{attempt}", env!("CARGO_TARGET_TMPDIR"));
     let harness = Path::new(env!("CARGO_BIN_EXE_baton-chaos"));
     let baton = harness.with_file_name(program);
     assert!(

@@ -94,11 +94,35 @@ fn violation(records: &Records, covers: &[RequestWindow<'_>], entry: &Entry) -> 
     (!is_restored).then(|| {
         let state = recorded.map_or("unknown", |on| if on { "on" } else { "off" });
         format!(
-            "machine m{} went {edge} at {} s by c{by}; nobody had asked for it, and it was recorded {state}",
+            "machine m{} went {edge} at {} s by c{by}; nobody had asked for it, and it was recorded {state}; before that: {}",
             entry.machine,
-            Seconds(entry.at)
+            Seconds(entry.at),
+            events_before(records, entry)
         )
     })
+}
+
+/// Lists the recent power requests, broken locks and BMC commands of the entry's machine.
+fn events_before(records: &Records, entry: &Entry) -> String {
+    let calls = records.calls.iter().filter(|call| {
+        machine_of(&call.node) == Some(entry.machine)
+            && matches!(
+                call.request,
+                ClientRequest::Power(_) | ClientRequest::BreakLock
+            )
+    });
+    let journal = records
+        .journal
+        .iter()
+        .filter(|one| one.machine == entry.machine);
+    let mut events: Vec<_> = calls
+        .map(|call| (call.start, format!("{call:?}")))
+        .chain(journal.map(|one| (one.at, format!("{one:?}"))))
+        .filter(|(at, _)| (entry.at.saturating_sub(2 * UNKNOWN_MS)..=entry.at).contains(at))
+        .collect();
+    events.sort();
+    let texts: Vec<_> = events.into_iter().map(|(_, text)| text).collect();
+    texts.join("; ")
 }
 
 fn allows(ask: &ClientRequest, edge: &str) -> bool {
