@@ -17,6 +17,9 @@ const SLACK_MS: Ms = 1000;
 /// A request that got no response can still be executed this long after it was sent, by a cluster
 /// member that was paused or partitioned.
 const UNKNOWN_MS: Ms = 30_000;
+/// If the fault of that member lasts longer, the request can be executed this long after its end:
+/// 5 s to catch up with the log, and 5 s to commit.
+const AFTER_FAULT_MS: Ms = 10_000;
 
 /// A power request, and the time until which it justifies power changes.
 struct RequestWindow<'a> {
@@ -43,7 +46,13 @@ fn cover<'a>(records: &'a Records, call: &'a Call) -> Option<RequestWindow<'a>> 
     };
     let settled_from = match call.result {
         ClientResult::Done => call.end,
-        ClientResult::Unknown(_) => call.start + UNKNOWN_MS,
+        ClientResult::Unknown(_) => records
+            .injections
+            .iter()
+            .filter(|fault| fault.members.contains(&call.member))
+            .filter(|fault| (fault.start..=fault.end).contains(&call.start))
+            .map(|fault| fault.end + AFTER_FAULT_MS)
+            .fold(call.start + UNKNOWN_MS, Ms::max),
         ClientResult::Saw(_) | ClientResult::Absent | ClientResult::Refused(..) => return None,
     };
     let machine = machine_of(&call.node)?;

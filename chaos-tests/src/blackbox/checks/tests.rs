@@ -1,10 +1,13 @@
 //! Tests of the checks of provisioning flows and grey failures. Each check must accept a correct
 //! history of events, and must report a violation for an incorrect variant of that history.
 
-use super::{active, at_rest, cleaned, held, jobs, networks, obeyed, reported, stays_on, survived};
+use super::{
+    active, asked_for, at_rest, cleaned, held, jobs, networks, obeyed, reported, stays_on, survived,
+};
 use crate::blackbox::flows::{Flow, Interruption, Journal, Kind, NetworkChange};
-use crate::blackbox::history::ClientResult;
+use crate::blackbox::history::{Call, ClientRequest, ClientResult};
 use crate::blackbox::services::{Entry, MACHINES, PowerActivity};
+use crate::blackbox::views;
 use crate::blackbox::world::{self, Injection, Outcome, Probe, ProbeResult, Records};
 use baton_bmc_sim::activity::{self, Device, Event, Harm};
 use serde_json::json;
@@ -276,4 +279,32 @@ fn load_ends_no_conductor() {
     finds(check("large values", 12_000), "c3 ended");
     assert_eq!(check("memory limit", 9000), None);
     assert_eq!(check("full disk", 12_000), None);
+}
+
+#[test]
+fn a_request_to_a_paused_member_counts_until_shortly_after_the_pause() {
+    let idle = json!({"nodes": [{"name": "m0", "power_state": "power on"}]});
+    for (member, at, violations) in [(2, 45_000, 0), (2, 52_000, 1), (1, 45_000, 1)] {
+        let mut records = with_fault("late network request");
+        let times = (0..60_000).step_by(100);
+        records.views = times.flat_map(|at| views::of(&idle, at, at)).collect();
+        records.calls.push(Call {
+            node: "m0".to_owned(),
+            member,
+            start: 11_000,
+            end: 19_000,
+            request: ClientRequest::Power("rebooting"),
+            result: ClientResult::Unknown(String::new()),
+        });
+        records.journal.push(Entry {
+            machine: 0,
+            number: 1,
+            at,
+            by: Some(2),
+            event: PowerActivity::Edge("off".to_owned()),
+        });
+        let found = asked_for::check(&records);
+        assert_eq!(found.len(), violations, "{member}, {at}: {found:?}");
+        assert!(found.iter().all(|text| text.contains("rebooting")));
+    }
 }
