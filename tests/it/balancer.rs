@@ -4,24 +4,15 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::rack::{Endpoint, Rack};
-use crate::support::{BATON, eventually};
+use crate::support::{BATON, Running, eventually};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, Output};
+use std::process::{Command, Output};
 
 const RUNBOOK: &str = include_str!("../../docs/how-to/create-a-cluster.md");
 
 /// The exit code of curl if the connection ends during the TLS handshake.
 const CURL_TLS_FAILED: i32 = 35;
-
-struct KillOnDrop(Child);
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
-}
 
 #[test]
 #[ignore = "needs programs"]
@@ -75,7 +66,7 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
     std::fs::write(&file, text).unwrap();
     let mut balancer = Command::new("/usr/sbin/haproxy");
     let balancer = balancer.arg("-db").arg("-f").arg(&file).spawn();
-    let balancer = KillOnDrop(balancer.expect("run scripts/setup"));
+    let balancer = Running(balancer.expect("run scripts/setup"));
 
     let succeeds = || request_succeeds(port, &certs);
     eventually("an answer", || succeeds().then_some(()));

@@ -4,25 +4,15 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::rack::{Endpoint, Rack};
-use crate::support::{BATON, eventually, exchange, get};
+use crate::support::{BATON, Running, eventually, exchange, get};
 use serde_json::json;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::Barrier;
 use std::time::Duration;
 
 const CLIENTS: usize = 32;
-
-/// Kills the process when it is dropped.
-pub(crate) struct Running(pub(crate) Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
-}
 
 /// Sends the head of a request whose body has `length` bytes.
 fn begin(port: u16, request: &str, length: usize) -> TcpStream {

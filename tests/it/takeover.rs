@@ -1,8 +1,7 @@
 //! What a takeover costs at the BMC, and what must not cause one.
 
-use crate::limits::Running;
 use crate::rack::{Endpoint, Rack};
-use crate::support::{BATON, Dev, eventually, exchange, get};
+use crate::support::{BATON, Dev, Running, eventually, exchange, get};
 use serde_json::json;
 use std::io::Read as _;
 use std::os::unix::net::UnixDatagram;
