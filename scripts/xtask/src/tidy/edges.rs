@@ -168,16 +168,24 @@ const NEVER_IN_MODEL: &[&str] = &[
     "rand",
 ];
 
+/// The crates in this folder may use only each other, whatever `EDGES` says.
+const CORE: &str = "crates/core/";
+
+fn is_in_core(tree: &Tree, package: &str) -> bool {
+    let folder = package.trim_start_matches("baton-");
+    tree.get(&format!("{CORE}{folder}/Cargo.toml")).is_some()
+}
+
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let manifests = tree
         .files()
         .filter(|(path, _)| *path == "Cargo.toml" || path.ends_with("/Cargo.toml"));
     manifests
-        .flat_map(|(path, text)| check_manifest(path, text))
+        .flat_map(|(path, text)| check_manifest(tree, path, text))
         .collect()
 }
 
-fn check_manifest(path: &str, text: &str) -> Vec<Finding> {
+fn check_manifest(tree: &Tree, path: &str, text: &str) -> Vec<Finding> {
     let manifest: toml::Table = match toml::from_str(text) {
         Ok(manifest) => manifest,
         Err(error) => return vec![Finding::file(path, format!("cannot be read: {error}"))],
@@ -219,6 +227,10 @@ fn check_manifest(path: &str, text: &str) -> Vec<Finding> {
                     line,
                     format!("`{package}` must not use `{name}`; it may use {may}"),
                 ));
+            }
+            if path.starts_with(CORE) && name.starts_with("baton") && !is_in_core(tree, name) {
+                let text = format!("`{package}` must not use `{name}`, which is outside {CORE}");
+                findings.push(Finding::line(path, line, text));
             }
             let confined = CONFINED.iter().find(|(library, _)| library == name);
             let confined = confined
@@ -272,6 +284,16 @@ mod tests {
                 "bmc/Cargo.toml:7: `sled` is confined to baton-cluster",
             ]
         );
+    }
+
+    #[test]
+    fn the_core_uses_no_other_group() {
+        let fleet = "package.name = 'baton-fleet'\ndependencies.baton-inventory.workspace = true";
+        for (group, findings) in [("core", 0), ("util", 1)] {
+            let used = format!("crates/{group}/inventory/Cargo.toml");
+            let tree = Tree::of(&[("crates/core/fleet/Cargo.toml", fleet), (&used, "")]);
+            assert_eq!(check(&tree).len(), findings, "{group}");
+        }
     }
 
     #[test]
