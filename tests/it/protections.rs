@@ -4,7 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::deploy::reaches;
-use crate::rolling::{LAST_RELEASE, released};
+use crate::rolling::{FOURTH_RELEASE, released};
 use crate::support::{BATON, Dev, Running, eventually, exchange, get};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -173,7 +173,7 @@ fn a_dry_run_refuses_what_the_command_would_refuse_and_changes_nothing() {
 #[ignore = "needs history"]
 fn fences_become_protections_in_a_rolling_upgrade() {
     let data = tempfile::tempdir().unwrap();
-    let old = released(LAST_RELEASE).display().to_string();
+    let old = released(FOURTH_RELEASE).display().to_string();
     let mut dev = Dev::start_with(2, data.path(), &["--program", &old, "--sync-interval=1"]);
     let names = [NAME, "sim-00001"];
     let upgrade = |dev: &mut Dev, conductor| {
@@ -183,7 +183,7 @@ fn fences_become_protections_in_a_rolling_upgrade() {
             (dev.nodes(conductor).len() == names.len()).then_some(())
         });
     };
-    // The last release makes the first fence, and this version the second, at feature level 4.
+    // 0.4.0 makes the first fence, and this version the second, at feature level 4.
     for name in names {
         reaches(&dev, 1, name, "available");
     }
@@ -196,7 +196,8 @@ fn fences_become_protections_in_a_rolling_upgrade() {
     upgrade(&mut dev, 2);
     upgrade(&mut dev, 3);
     eventually("the feature level", || {
-        (get(dev.admin(1), "/admin/v1/members")?["feature_level"] == 5).then_some(())
+        (get(dev.admin(1), "/admin/v1/members")?["feature_level"] == baton_model::level::LEVEL)
+            .then_some(())
     });
 
     baton(&dev, "maintenance on sim-* --reason switch --yes", true);

@@ -11,18 +11,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Each file of expected API responses, with the script that prints the actual responses, the
-/// offset of its port from that of the API, and the releases that are older than the file.
-const SCRIPTS: [(&str, &str, u16, &[&str]); 4] = [
-    ("expected.json", "records.py", 0, &[]),
-    ("machines.json", "machines.py", 0, &["c7da276"]),
-    ("fleet.json", "admin.py", 1, &["c7da276", "011b929"]),
-    (
-        "people.json",
-        "people.py",
-        1,
-        &["c7da276", "011b929", "fcc05a3"],
-    ),
+/// offset of its port from that of the API, and how many releases are older than the file.
+const SCRIPTS: [(&str, &str, u16, usize); 5] = [
+    ("expected.json", "records.py", 0, 0),
+    ("machines.json", "machines.py", 0, 1),
+    ("fleet.json", "admin.py", 1, 2),
+    ("people.json", "people.py", 1, 3),
+    ("protections.json", "protections.py", 1, 4),
 ];
+
+/// The releases that lack some of these files, the oldest first.
+const OLDER: [&str; 4] = ["c7da276", "011b929", "fcc05a3", "ba382df"];
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -73,7 +72,7 @@ fn run_script(script: &str, port: u16) -> Value {
 fn check(version: &Path, conductor: &Conductor, cleared: &[&str]) {
     eventually("the conductor to respond", || conductor.nodes());
     for (file, script, offset, older) in SCRIPTS {
-        if older.iter().any(|name| version.ends_with(name)) {
+        if OLDER[..older].iter().any(|name| version.ends_with(name)) {
             continue;
         }
         let expected = std::fs::read(version.join(file)).expect("readable");

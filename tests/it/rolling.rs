@@ -18,10 +18,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The version that `scripts/released` builds by default.
-pub(crate) const LAST_RELEASE: &str = "ba382df";
-
-/// 0.3.0, which `scripts/released nightly` builds. A test is nightly if its name contains
-/// `third_release`.
+pub(crate) const LAST_RELEASE: &str = "619059d";
+/// 0.4.0, for nightly tests.
+pub(crate) const FOURTH_RELEASE: &str = "ba382df";
+/// 0.3.0, for nightly tests.
 pub(crate) const THIRD_RELEASE: &str = "fcc05a3";
 
 /// The number of concurrent clients, each with machines of its own.
@@ -178,6 +178,12 @@ fn a_direct_upgrade_from_the_second_release_is_uneventful() {
 #[ignore = "needs history"]
 fn a_direct_upgrade_from_the_third_release_is_uneventful() {
     upgrade_under_load(THIRD_RELEASE);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn a_direct_upgrade_from_the_fourth_release_is_uneventful() {
+    upgrade_under_load(FOURTH_RELEASE);
 }
 
 fn upgrade_under_load(version: &str) {

@@ -1,6 +1,6 @@
 //! Raft works between this version and the last release, which can have another openraft.
 
-use super::{LAST_RELEASE, released};
+use super::{FOURTH_RELEASE, LAST_RELEASE, released};
 use crate::rack::{Endpoint, Rack};
 use crate::reload::rewrite;
 use crate::support::BATON;
@@ -15,6 +15,14 @@ fn an_upgraded_member_works_with_a_majority_of_the_last_release() {
 #[ignore = "needs history"]
 fn a_member_of_the_last_release_works_with_an_upgraded_majority() {
     mixed_cluster(BATON, &released(LAST_RELEASE).display().to_string());
+}
+
+#[test]
+#[ignore = "needs history"]
+fn raft_works_with_the_older_openraft_of_the_fourth_release() {
+    let old = released(FOURTH_RELEASE).display().to_string();
+    mixed_cluster(&old, BATON);
+    mixed_cluster(BATON, &old);
 }
 
 /// Makes a snapshot, an election and leadership transfers cross the versions. c1 and c2 run the

@@ -1,7 +1,7 @@
 //! A rolling upgrade keeps config drives and old history. From 0.3.0, it moves them to the value
 //! file.
 
-use super::{LAST_RELEASE, THIRD_RELEASE, released};
+use super::{FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
 use crate::rack::{Conductor, Endpoint, Rack};
 use crate::reload::rewrite;
 use crate::support::{BATON, eventually};
@@ -48,6 +48,12 @@ fn large_records_stay_whole_in_a_rolling_upgrade() {
 #[ignore = "needs history"]
 fn large_records_of_the_third_release_move_to_the_value_file() {
     upgrade_large_records(THIRD_RELEASE);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn large_records_of_the_fourth_release_stay_whole() {
+    upgrade_large_records(FOURTH_RELEASE);
 }
 
 fn upgrade_large_records(version: &str) {

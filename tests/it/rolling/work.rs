@@ -1,7 +1,7 @@
 //! Rolling upgrades and rollbacks in which a deployment and a firmware update are running each time
 //! a conductor is restarted with another version.
 
-use super::{LAST_RELEASE, THIRD_RELEASE, released};
+use super::{FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
 use crate::deploy::reaches;
 use crate::firmware::update;
 use crate::reload::rewrite;
@@ -134,6 +134,12 @@ fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_second_rel
 #[ignore = "needs history"]
 fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_third_release() {
     upgrade_during_work(THIRD_RELEASE);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_fourth_release() {
+    upgrade_during_work(FOURTH_RELEASE);
 }
 
 fn upgrade_during_work(version: &str) {

@@ -2,7 +2,7 @@
 //! configuration, invitations, backups, tokens and logins.
 
 use super::{Lab, RAMDISK, fails, succeeds};
-use crate::rolling::{LAST_RELEASE, THIRD_RELEASE, released};
+use crate::rolling::{FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
 use crate::support::{BATON, Running, eventually};
 use std::fs;
 use std::process::Command;
@@ -44,7 +44,17 @@ impl Lab {
 #[test]
 #[ignore = "needs history"]
 fn tokens_and_login_files_of_the_last_release_keep_their_rights() {
-    let mut lab = Lab::of_release(LAST_RELEASE);
+    keep_logins(LAST_RELEASE);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn tokens_and_login_files_of_the_fourth_release_keep_their_rights() {
+    keep_logins(FOURTH_RELEASE);
+}
+
+fn keep_logins(version: &str) {
+    let mut lab = Lab::of_release(version);
     succeeds(&mut lab.first("c1"));
     let old = lab.run("c1", 1);
     for (user, role) in [("ann", "admin"), ("rita", "reader"), ("rob", "admin")] {
@@ -77,7 +87,17 @@ fn tokens_and_login_files_of_the_last_release_keep_their_rights() {
 #[test]
 #[ignore = "needs history"]
 fn a_site_backup_of_the_last_release_restores_the_site() {
-    let mut lab = Lab::of_release(LAST_RELEASE);
+    restore_site(LAST_RELEASE);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn a_site_backup_of_the_fourth_release_restores_the_site() {
+    restore_site(FOURTH_RELEASE);
+}
+
+fn restore_site(version: &str) {
+    let mut lab = Lab::of_release(version);
     succeeds(&mut lab.first("c1"));
     let (old, password) = (lab.run("c1", 1), lab.password("c1"));
     assert!(lab.api("c1", 1, &password, "nodes", NODE).ends_with("201"));
@@ -108,6 +128,12 @@ fn a_site_and_the_invitations_of_the_last_release_keep_working() {
 #[ignore = "needs history"]
 fn a_site_and_the_invitations_of_the_third_release_keep_working() {
     upgrade_site(THIRD_RELEASE);
+}
+
+#[test]
+#[ignore = "needs history"]
+fn a_site_and_the_invitations_of_the_fourth_release_keep_working() {
+    upgrade_site(FOURTH_RELEASE);
 }
 
 fn upgrade_site(version: &str) {

@@ -14,6 +14,7 @@ const BY_COMMIT: &[(&str, &str)] = &[
     ("011b929", "0.1.0"),
     ("fcc05a3", "0.3.0"),
     ("ba382df", "0.4.0"),
+    ("619059d", "0.5.0"),
 ];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
