@@ -10,9 +10,8 @@ default:
 check: && tidy deny
     cargo fmt --all --check
     scripts/lint
-    cargo clippy --workspace --all-targets --features ssh -- -D warnings
-    scripts/check-file-calls
-    cargo clippy -p baton-bmc -p baton-bmc-sim -- -D warnings
+    scripts/clippy --workspace --all-targets --features ssh
+    scripts/clippy -p baton-bmc -p baton-bmc-sim -p baton-features
 
 # Layering, headers, error pages, golden formats.
 tidy:
@@ -35,11 +34,11 @@ test *args:
 
 # Chaos from some seeds on: `just chaos seed=7`, `just chaos seed=7 runs=500`.
 chaos seed="1" runs="20":
-    cargo run --profile test -p baton-chaos-tests -- --seed {{ trim_start_match(seed, "seed=") }} --runs {{ trim_start_match(runs, "runs=") }}
+    cargo chaos --seed {{ trim_start_match(seed, "seed=") }} --runs {{ trim_start_match(runs, "runs=") }}
 
 # Real conductors in trouble: `just blackbox minutes=5`, `just blackbox minutes=0 seed=7`.
 blackbox minutes="5" seed="1":
-    cargo run --profile test -p baton-chaos-tests -- blackbox --minutes {{ trim_start_match(minutes, "minutes=") }} --seed {{ trim_start_match(seed, "seed=") }}
+    cargo chaos blackbox --minutes {{ trim_start_match(minutes, "minutes=") }} --seed {{ trim_start_match(seed, "seed=") }}
 
 # Three conductors and sixty simulated machines on this machine; arguments go to `baton dev`.
 dev *args:

@@ -385,10 +385,11 @@ mod tests {
         let printed = Cli::command().render_version();
         let words: Vec<&str> = printed.split_whitespace().collect();
         assert_eq!(words[..2], ["baton", env!("CARGO_PKG_VERSION")]);
-        let missing = if cfg!(feature = "openssl") {
-            ""
-        } else {
-            ", without OpenSSL"
+        let missing = match (cfg!(feature = "ssh"), cfg!(feature = "openssl")) {
+            (true, true) => "",
+            (true, false) => ", without OpenSSL",
+            (false, true) => ", without SSH consoles",
+            (false, false) => ", without SSH consoles and OpenSSL",
         };
         assert_eq!(
             words[2..].join(" "),

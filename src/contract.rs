@@ -9,11 +9,16 @@ use baton_cluster::{ClusterError, Fatal};
 use baton_config::{Config, Environment};
 use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory as _, Parser as _};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 /// Whether baton can parse a command line. The command is not run.
 fn is_accepted(line: &str) -> bool {
-    match Cli::command().try_get_matches_from(line.split(' ')) {
+    thread_local! {
+        /// Building the parser takes much longer than parsing a line.
+        static PARSER: RefCell<Command> = RefCell::new(Cli::command());
+    }
+    match PARSER.with_borrow_mut(|parser| parser.try_get_matches_from_mut(line.split(' '))) {
         Ok(_) => true,
         Err(error) => error.kind() == ErrorKind::DisplayVersion,
     }

@@ -185,7 +185,7 @@ fn repeat_command(plan: &Plan) -> String {
     let day = plan.bad_day.and_then(|day| day.to_possible_value());
     let day = day.map(|day| format!(" --bad-day {}", day.get_name()));
     format!(
-        "cargo run --profile test -p baton-chaos-tests -- --seed {} --conductors {} --machines {} --flow-machines {} --trouble-s {} --temper {} --plant {}{} --trace",
+        "cargo chaos --seed {} --conductors {} --machines {} --flow-machines {} --trouble-s {} --temper {} --plant {}{} --trace",
         plan.seed,
         plan.conductors,
         plan.machines,

@@ -3,7 +3,7 @@
 //! removes the differences.
 
 use crate::browser::Browser;
-use crate::support::{BATON, Client, Dev, eventually, exchange, get};
+use crate::support::{BATON, Client, Dev, Timers, eventually, exchange, get};
 use serde_json::json;
 use std::process::Command;
 
@@ -149,65 +149,71 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
     dev.stop();
 }
 
-#[test]
-#[ignore = "needs programs"]
-fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
-    let data = tempfile::tempdir().expect("a directory");
-    let vendors = ["--redfish=4", "--personality=idrac,ilo,xcc,supermicro"];
-    let dev = Dev::start_with(4, data.path(), &vendors);
-    let mut client = Client::start(&dev, 1);
-    let mut firmware = crate::firmware::update(&dev, &["bios"], "takes_ms=10000");
-    firmware["order"] = 1.into();
-    let steps = json!([firmware, {"interface": "bios", "step": "apply_configuration", "order": 2,
-        "args": {"settings": [{"name": "BootRetry", "value": "Disabled"}]}}]);
-    let (steps, extra) = (
-        format!("--steps={steps}"),
-        r#"--extra=baseline={"bios":"9.9"}"#,
-    );
-    client.run(&["runbook", "create", "--name=CUSTOM_WEB", &steps, extra]);
-    let names: Vec<String> = dev.nodes(1).into_keys().collect();
-    for name in &names {
-        client.run(&["node", "add", "trait", name, "CUSTOM_WEB"]);
-        // Only machines of different models start together, and no vendor is recorded this early.
-        client.run(&["node", "set", name, "--resource-class", name]);
-        dev.pin(name, 2);
-    }
-    let mut browser = Browser::start(dev.admin(1));
-    browser.shows(
-        "baselines",
-        "0 matching . 4 differing.*BootRetryEnabledDisabled",
-    );
+mod nightly {
+    use super::*;
 
-    let fault =
-        json!({"machines": "all", "faults": [{"kind": "update", "problem": "no-response"}]});
-    exchange(dev.control(), "PUT", "/v1/faults", &fault.to_string()).expect("the fault is set");
-    let mut apply = Command::new(BATON);
-    apply.args(["baseline", "--apply=CUSTOM_WEB", "*", "--at-once=4"]);
-    apply.arg(format!("--admin=127.0.0.1:{}", dev.admin(1)));
-    let applying = std::thread::spawn(move || apply.output().expect("baton starts"));
-    // The conductor dies after it has sent each job, and before it knows the task of any.
-    let counter = |number: usize, key: &str| {
-        let machine = get(dev.control(), &format!("/v1/machines/{number}"));
-        machine.expect("the simulator responds")["counters"][key].clone()
-    };
-    eventually("the jobs at the BMCs", || {
-        (0..4)
-            .all(|number| counter(number, "swallowed") == 1)
-            .then_some(())
-    });
-    for node in dev.nodes(1).values() {
-        assert_eq!(node["conductor"], "conductor-2");
-        assert!(node.to_string().contains(r#""stage":"Send""#), "{node}");
+    /// Quicker: `machines_are_compared_with_a_baseline`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn four_vendors_reach_a_baseline_although_their_conductor_dies() {
+        let data = tempfile::tempdir().expect("a directory");
+        let vendors = ["--redfish=4", "--personality=idrac,ilo,xcc,supermicro"];
+        let dev = Dev::start_timed(Timers::Takeover, 4, data.path(), &vendors, &[]);
+        let mut client = Client::start(&dev, 1);
+        let mut firmware = crate::firmware::update(&dev, &["bios"], "takes_ms=10000");
+        firmware["order"] = 1.into();
+        let steps = json!([firmware, {"interface": "bios", "step": "apply_configuration", "order": 2,
+            "args": {"settings": [{"name": "BootRetry", "value": "Disabled"}]}}]);
+        let (steps, extra) = (
+            format!("--steps={steps}"),
+            r#"--extra=baseline={"bios":"9.9"}"#,
+        );
+        client.run(&["runbook", "create", "--name=CUSTOM_WEB", &steps, extra]);
+        let names: Vec<String> = dev.nodes(1).into_keys().collect();
+        for name in &names {
+            client.run(&["node", "add", "trait", name, "CUSTOM_WEB"]);
+            // Only machines of different models start together, and no vendor is recorded this
+            // early.
+            client.run(&["node", "set", name, "--resource-class", name]);
+            dev.pin(name, 2);
+        }
+        let mut browser = Browser::start(dev.admin(1));
+        browser.shows(
+            "baselines",
+            "0 matching . 4 differing.*BootRetryEnabledDisabled",
+        );
+
+        let fault =
+            json!({"machines": "all", "faults": [{"kind": "update", "problem": "no-response"}]});
+        exchange(dev.control(), "PUT", "/v1/faults", &fault.to_string()).expect("the fault is set");
+        let mut apply = Command::new(BATON);
+        apply.args(["baseline", "--apply=CUSTOM_WEB", "*", "--at-once=4"]);
+        apply.arg(format!("--admin=127.0.0.1:{}", dev.admin(1)));
+        let applying = std::thread::spawn(move || apply.output().expect("baton starts"));
+        // The conductor dies after it has sent each job, and before it knows the task of any.
+        let counter = |number: usize, key: &str| {
+            let machine = get(dev.control(), &format!("/v1/machines/{number}"));
+            machine.expect("the simulator responds")["counters"][key].clone()
+        };
+        eventually("the jobs at the BMCs", || {
+            (0..4)
+                .all(|number| counter(number, "swallowed") == 1)
+                .then_some(())
+        });
+        for node in dev.nodes(1).values() {
+            assert_eq!(node["conductor"], "conductor-2");
+            assert!(node.to_string().contains(r#""stage":"Send""#), "{node}");
+        }
+        dev.kill(2);
+        let applied = applying.join().expect("no panic");
+        assert!(applied.status.success(), "{applied:?}");
+        for name in &names {
+            crate::deploy::reaches(&dev, 1, name, "available");
+            let setting = client.table(&["node", "bios", "setting", "show", name, "BootRetry"]);
+            assert_eq!(setting["value"], "Disabled");
+        }
+        assert!((0..4).all(|number| counter(number, "harms") == 0));
+        browser.shows("baselines", "4 matching . 0 differing . 0 unknown");
+        dev.stop();
     }
-    dev.kill(2);
-    let applied = applying.join().expect("no panic");
-    assert!(applied.status.success(), "{applied:?}");
-    for name in &names {
-        crate::deploy::reaches(&dev, 1, name, "available");
-        let setting = client.table(&["node", "bios", "setting", "show", name, "BootRetry"]);
-        assert_eq!(setting["value"], "Disabled");
-    }
-    assert!((0..4).all(|number| counter(number, "harms") == 0));
-    browser.shows("baselines", "4 matching . 0 differing . 0 unknown");
-    dev.stop();
 }

@@ -1,7 +1,7 @@
 //! The simulated Nova of `baton dev` is notified of every power change of an instance, even if a
 //! conductor dies.
 
-use crate::support::{Dev, eventually, exchange, get};
+use crate::support::{Dev, Timers, eventually, exchange, get};
 use serde_json::{Value, json};
 
 const INSTANCE: &str = "11111111-2222-4333-8444-555555555555";
@@ -20,7 +20,7 @@ fn event_status(dev: &Dev, conductor: u8, node: &str) -> Option<Value> {
 #[ignore = "slow"]
 fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_was_killed() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start(2, data.path());
+    let dev = Dev::start_timed(Timers::Takeover, 2, data.path(), &[], &[]);
     let compute = dev.compute();
     let name = dev.nodes(1).into_keys().next().expect("two nodes");
     dev.set(&name, "/instance_uuid", INSTANCE);

@@ -1,6 +1,6 @@
 //! `baton config`: checking, showing and converting a configuration.
 
-use crate::support::{BATON, Running, on_path};
+use crate::support::{BATON, Timers, on_path, start_conductors};
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -344,7 +344,7 @@ fn the_configurations_of_installers_are_converted_and_start() {
         );
         host.succeeds("cluster init -c baton.toml");
         let mut command = host.command("run -c baton.toml");
-        let mut baton = Running(command.stdout(Stdio::piped()).spawn().expect("baton runs"));
+        let mut baton = start_conductors(command.stdout(Stdio::piped()), Timers::Default);
         let mut first = String::new();
         let mut printed = BufReader::new(baton.0.stdout.take().expect("piped"));
         printed.read_line(&mut first).expect("a line");

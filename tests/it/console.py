@@ -30,7 +30,7 @@ def wait_for(text: str) -> None:
 assert b"is not enabled" in subprocess.run(command, capture_output=True, check=False).stderr
 expect.set_options(timeout=60_000)
 with sync_playwright() as playwright:
-    page = playwright.chromium.launch(executable_path=shutil.which("chromium")).new_page()
+    page = playwright.chromium.launch(executable_path=shutil.which("chromium-headless-shell")).new_page()
     page.goto(f"{base}/#/node/sim-00000")
     page.get_by_role("button", name="Enable the console").click()
     page.locator("#ask-yes").click()

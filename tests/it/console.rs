@@ -4,7 +4,10 @@
 #![expect(clippy::expect_used, reason = "a test of real processes")]
 
 use crate::rack::{Conductor, Endpoint, Rack};
-use crate::support::{BATON, Client, DEADLINE, Dev, Running, eventually, exchange, get, on_path};
+use crate::support::{
+    BATON, Client, DEADLINE, Dev, Running, Timers, eventually, exchange, get, on_path,
+    start_conductors,
+};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -97,7 +100,8 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
             port + 3,
         ),
     ).expect("writable");
-    let _baton = start(Command::new(BATON).args(["run", "--config"]).arg(config));
+    let mut run = Command::new(BATON);
+    let _baton = start_conductors(run.args(["run", "--config"]).arg(config), Timers::Tuned);
     let node = json!({
         "name": "stuck", "driver": "ipmi", "boot_interface": "ipxe",
         "driver_info": {

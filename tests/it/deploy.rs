@@ -1,7 +1,7 @@
 //! Simulated machines are deployed with the real `baremetal` client. The machines fetch their boot
 //! files from baton, and run a simulated deploy agent.
 
-use crate::support::{Client, Dev, eventually, exchange, get};
+use crate::support::{Client, Dev, Timers, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -122,7 +122,13 @@ fn machines_are_inspected_and_rescued_by_their_agent() {
 #[ignore = "needs programs"]
 fn a_deployment_survives_its_conductor() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--step-delay", "5000"]);
+    let dev = Dev::start_timed(
+        Timers::Takeover,
+        2,
+        data.path(),
+        &["--step-delay", "5000"],
+        &[],
+    );
     let mut client = Client::start(&dev, 1);
     let name = machine(&dev, "redfish");
     client.run(&["node", "deploy", &name]);

@@ -1,7 +1,7 @@
 //! A new user's first steps: start `baton dev`, list nodes, power machines on and off by hand, kill
 //! conductors.
 
-use crate::support::{BATON, Client, Dev, eventually, exchange, get};
+use crate::support::{BATON, Client, Dev, Timers, eventually, exchange, get};
 use serde_json::Value;
 use std::process::Command;
 
@@ -15,7 +15,7 @@ fn is_settled(node: &Value, power: &str) -> bool {
 #[ignore = "needs programs"]
 fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_killed() {
     let data = tempfile::tempdir().expect("a directory");
-    let mut dev = Dev::start(6, data.path());
+    let mut dev = Dev::start_timed(Timers::Default, 6, data.path(), &[], &[]);
 
     // All machines are enrolled and have a power state; half use IPMI and half Redfish.
     let listed = Client::start(&dev, 1).table(&["node", "list", "--long"]);
@@ -133,26 +133,32 @@ fn a_cluster_of_three_keeps_power_true_and_loses_nothing_when_conductors_are_kil
     dev.stop();
 }
 
-#[test]
-#[ignore = "slow"]
-fn the_demo_starts_the_machines_that_ran_before_the_outage_of_their_rack() {
-    let data = tempfile::tempdir().expect("a directory");
-    let arguments = ["--demo", "--sync-interval", "1", "--redfish", "5"];
-    let dev = Dev::start_with(20, data.path(), &arguments);
-    dev.line("demo           rack r2 has lost its power; 4 of its 5");
-    dev.line("demo           baton has noticed it");
-    dev.line("demo           the power is back");
-    let power = || (5..10).map(|number| dev.machine(&format!("sim-{number:05}"))["power"].take());
-    let status = dev.baton(1, &["status"]).stdout;
-    let status = String::from_utf8_lossy(&status);
-    assert!(
-        status.contains("4 off after a power outage in r2"),
-        "{status}"
-    );
-    assert!(power().all(|state| state == "off"));
-    let resumed = dev.baton(2, &["corrections", "resume"]);
-    assert!(resumed.status.success(), "{resumed:?}");
-    dev.line("demo           rack r2 has recovered");
-    assert_eq!(Vec::from_iter(power()), ["on", "on", "on", "on", "off"]);
-    dev.stop();
+mod nightly {
+    use super::*;
+
+    /// Quicker: `the_power_returns_after_all_nodes_have_a_fault`.
+    #[test]
+    #[ignore = "slow"]
+    fn the_demo_starts_the_machines_that_ran_before_the_outage_of_their_rack() {
+        let data = tempfile::tempdir().expect("a directory");
+        let arguments = ["--demo", "--sync-interval", "1", "--redfish", "5"];
+        let dev = Dev::start_timed(Timers::Default, 20, data.path(), &arguments, &[]);
+        dev.line("demo           rack r2 has lost its power; 4 of its 5");
+        dev.line("demo           baton has noticed it");
+        dev.line("demo           the power is back");
+        let power =
+            || (5..10).map(|number| dev.machine(&format!("sim-{number:05}"))["power"].take());
+        let status = dev.baton(1, &["status"]).stdout;
+        let status = String::from_utf8_lossy(&status);
+        assert!(
+            status.contains("4 off after a power outage in r2"),
+            "{status}"
+        );
+        assert!(power().all(|state| state == "off"));
+        let resumed = dev.baton(2, &["corrections", "resume"]);
+        assert!(resumed.status.success(), "{resumed:?}");
+        dev.line("demo           rack r2 has recovered");
+        assert_eq!(Vec::from_iter(power()), ["on", "on", "on", "on", "off"]);
+        dev.stop();
+    }
 }

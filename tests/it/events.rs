@@ -3,7 +3,7 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
-use crate::support::{Dev, eventually, exchange, get};
+use crate::support::{Dev, Timers, eventually, exchange, get};
 use baton_cluster::peer::certs::{CertsRequest, make};
 use baton_model::ids::WallMs;
 use serde_json::{Value, json};
@@ -136,7 +136,13 @@ fn streams_report_changes_survive_failures_and_end_with_their_nodes() {
     let data = tempfile::tempdir().unwrap();
     let arguments = ["--redfish=4", "--personality=openbmc,xcc,idrac,ilo"];
     let record = ("BATON__CONDUCTOR__FORCE_POWER_STATE_DURING_SYNC", "false");
-    let dev = Dev::start_configured(4, data.path(), &arguments, &[DAILY, record]);
+    let dev = Dev::start_timed(
+        Timers::Takeover,
+        4,
+        data.path(),
+        &arguments,
+        &[DAILY, record],
+    );
     let [openbmc, xcc, idrac, ilo] = [0, 1, 2, 3].map(|number| Node(&dev, number));
     openbmc.move_to(2, "stream");
     xcc.move_to(1, "stream");
@@ -258,7 +264,7 @@ fn subscriptions_report_changes_are_restored_and_none_is_left_behind() {
     let url = format!("https://{listen}");
     let push = ("BATON__REDFISH__EVENT_URL", url.as_str());
     let arguments = ["--redfish=3", "--personality=hpe-ilo6,generic,generic"];
-    let mut dev = Dev::start_configured(3, data.path(), &arguments, &[DAILY, push]);
+    let mut dev = Dev::start_timed(Timers::Takeover, 3, data.path(), &arguments, &[DAILY, push]);
     // Only conductor 1 receives events, and passes them on.
     let command = dev.terminate(1);
     drop(free);

@@ -4,7 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::rolling::send;
-use crate::support::{Dev, eventually, get};
+use crate::support::{Dev, Timers, eventually, get};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
@@ -77,7 +77,7 @@ fn work(
 #[test]
 fn a_call_is_put_off_once_at_most_when_the_leader_dies() {
     let data = tempfile::tempdir().expect("a directory");
-    let mut dev = Dev::start(6, data.path());
+    let mut dev = Dev::start_timed(Timers::Default, 6, data.path(), &[], &[]);
     let ports: Vec<u16> = (1..=3).map(|conductor| dev.api(conductor)).collect();
     let names: Vec<String> = dev.nodes(1).into_keys().take(CLIENTS).collect();
     let (stop, done) = (AtomicBool::new(false), AtomicU32::new(0));
@@ -111,7 +111,7 @@ fn a_call_is_put_off_once_at_most_when_the_leader_dies() {
 #[test]
 fn a_leader_that_loses_its_majority_does_not_flood_the_log() {
     let data = tempfile::tempdir().unwrap();
-    let dev = Dev::start(1, data.path());
+    let dev = Dev::start_timed(Timers::Default, 1, data.path(), &[], &[]);
     let leader = eventually("a leader", || {
         get(dev.admin(1), "/admin/v1/cluster")?["leader"].as_u64()
     });

@@ -6,8 +6,7 @@
 
 use crate::identity;
 use crate::rack::{Conductor, Endpoint, Rack};
-use crate::setup::succeeds;
-use crate::support::eventually;
+use crate::support::{eventually, succeeds};
 use rustix::process::Signal;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};

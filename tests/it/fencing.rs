@@ -5,7 +5,7 @@
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
-use crate::support::{Dev, eventually, exchange, get};
+use crate::support::{Dev, Timers, eventually, exchange, get};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -42,19 +42,11 @@ fn a_conductor_stopped_before_the_packet_and_continued_after_takeover_changes_no
     stopped_before_the_packet(Duration::ZERO);
 }
 
-/// A pause far beyond every timeout of sessions, elections and commands. The test runs in parallel
-/// with the other process tests.
-#[test]
-#[ignore = "slow"]
-fn the_same_after_a_minute() {
-    stopped_before_the_packet(Duration::from_secs(60));
-}
-
 /// Pauses a conductor right before it sends two power commands. The pause lasts until other
 /// conductors have finished these power changes, and no less than `at_least`.
 fn stopped_before_the_packet(at_least: Duration) {
     let data = tempfile::tempdir().expect("a directory");
-    let mut dev = Dev::start(12, data.path());
+    let mut dev = Dev::start_timed(Timers::Default, 12, data.path(), &[], &[]);
 
     // Restart a conductor that manages both an IPMI node and a Redfish node, with a test hook that
     // can block its power commands.
@@ -141,4 +133,17 @@ fn stopped_before_the_packet(at_least: Duration) {
     }
     settle(&dev, survivor, &names, "power on");
     dev.stop();
+}
+
+mod nightly {
+    use super::*;
+
+    /// A pause far beyond every timeout of sessions, elections and commands. The test runs in
+    /// parallel with the other process tests.
+    /// Quicker: `a_conductor_stopped_before_the_packet`.
+    #[test]
+    #[ignore = "slow"]
+    fn the_same_after_a_minute() {
+        stopped_before_the_packet(Duration::from_secs(60));
+    }
 }

@@ -8,7 +8,7 @@ mod vendors;
 
 use crate::browser::Browser;
 use crate::deploy::reaches;
-use crate::support::{Client, Dev, eventually, exchange, get};
+use crate::support::{Client, Dev, Timers, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -163,7 +163,13 @@ impl Machine {
 #[ignore = "needs programs"]
 fn a_bios_is_updated_once_although_its_conductor_dies() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", "ilo"]);
+    let dev = Dev::start_timed(
+        Timers::Takeover,
+        1,
+        data.path(),
+        &["--redfish", "1", "--personality", "ilo"],
+        &[],
+    );
     let mut machine = Machine::new(&dev);
     let mut step = update(&dev, &["bios"], CONTENT);
     step["args"]["settings"][0]["checksum"] = SHA1.into();
@@ -241,7 +247,13 @@ fn a_wrong_or_forbidden_file_never_reaches_the_bmc_and_media_are_listed() {
 /// runs the Redfish task with the number `task`.
 fn walk(vendor: &str, task: usize) {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);
+    let dev = Dev::start_timed(
+        Timers::Takeover,
+        1,
+        data.path(),
+        &["--redfish", "1", "--personality", vendor],
+        &[],
+    );
     let mut machine = Machine::new(&dev);
     let step = |interface, step| json!({"interface": interface, "step": step});
     let target = json!({"logical_disks": [
@@ -316,12 +328,17 @@ fn walk(vendor: &str, task: usize) {
     dev.stop();
 }
 
-#[test]
-#[ignore = "needs programs"]
-fn firmware_and_raid_of_four_vendors() {
-    std::thread::scope(|scope| {
-        for (vendor, task) in [("xcc", 1), ("idrac", 2), ("ilo", 4), ("supermicro", 5)] {
-            scope.spawn(move || walk(vendor, task));
-        }
-    });
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_bios_is_updated_once`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn firmware_and_raid_of_four_vendors() {
+        std::thread::scope(|scope| {
+            for (vendor, task) in [("xcc", 1), ("idrac", 2), ("ilo", 4), ("supermicro", 5)] {
+                scope.spawn(move || walk(vendor, task));
+            }
+        });
+    }
 }

@@ -4,7 +4,7 @@
 
 use crate::manual::{Example, page};
 use crate::rack::Endpoint;
-use crate::support::{BATON, Running, eventually, exchange, get};
+use crate::support::{BATON, Running, Timers, eventually, exchange, get, start_conductors};
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -23,12 +23,18 @@ pub(crate) struct Rehearsal {
     /// The first of the conductor's four ports. The simulator has the next three.
     port: u16,
     examples: Vec<Example>,
+    timers: Timers,
 }
 
 impl Rehearsal {
     /// Follows the page until the machines are enrolled. `options` are for the simulator.
     pub(crate) fn enroll(options: &str) -> Self {
+        Self::enroll_timed(Timers::Tuned, options)
+    }
+
+    fn enroll_timed(timers: Timers, options: &str) -> Self {
         let mut site = Self {
+            timers,
             conductor: None,
             simulator: None,
             dir: tempfile::tempdir().expect("a directory"),
@@ -92,7 +98,8 @@ impl Rehearsal {
 
     fn start_conductor(&mut self) {
         let line = self.shown("baton run");
-        self.conductor = Some(self.spawn(line.trim_end_matches('&')));
+        let mut shell = self.shell(&format!("exec {}", line.trim_end_matches('&')));
+        self.conductor = Some(start_conductors(&mut shell, self.timers));
         eventually("a ready conductor", || get(self.port + 1, "/readyz"));
     }
 
@@ -204,7 +211,7 @@ impl Rehearsal {
 #[test]
 #[ignore = "needs programs"]
 fn three_commands_install_a_rack() {
-    let site = Rehearsal::enroll("");
+    let site = Rehearsal::enroll_timed(Timers::Default, "");
     let deploy = site.shown("baton deploy");
     let printed = site.succeeds(&deploy);
     site.assert_deployed_once(40);

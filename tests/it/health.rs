@@ -2,7 +2,7 @@
 
 use crate::browser::Browser;
 use crate::deploy::reaches;
-use crate::support::{Client, Dev, eventually, exchange, get};
+use crate::support::{Client, Dev, Timers, eventually, exchange, get};
 use rustix::process::Signal;
 use std::process::Command;
 
@@ -95,7 +95,8 @@ fn power_sync_starts_a_machine_with_a_failed_disk_but_not_with_a_failed_fan() {
 #[ignore = "needs programs"]
 fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(
+    let dev = Dev::start_timed(
+        Timers::Takeover,
         5,
         data.path(),
         &[
@@ -103,6 +104,7 @@ fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
             "--personality=idrac,ilo,xcc,supermicro",
             "--sync-interval=1",
         ],
+        &[],
     );
     for conductor in dev.conductors() {
         let periodic = "\n[sensor_data]\nsend_sensor_data = true\ninterval = 1\nenable_for_undeployed_nodes = true\n";

@@ -68,7 +68,9 @@ pub(crate) fn a_copy_during_a_pause(rack: &mut Rack, root: &Path) {
     rack.write(leader);
     rack.at(victim).signal(Signal::CONT);
     let mut child = twin.child.take().expect("it was started");
-    let ended = eventually("the end of the copy", || child.try_wait().expect("a child"));
+    let ended = eventually("the end of the copy", || {
+        child.0.try_wait().expect("a child")
+    });
     // This exit code keeps the service manager from restarting the second process.
     assert_eq!(ended.code(), Some(78), "{}", twin.log());
     let log = twin.log();

@@ -3,9 +3,10 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
-use crate::rack::Endpoint;
-use crate::setup::{outcome, serve, succeeds};
-use crate::support::{BATON, Running, eventually, get};
+use crate::setup::{Lab, serve};
+use crate::support::{
+    BATON, Running, Timers, eventually, get, outcome, start_conductors, succeeds,
+};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::fs;
@@ -28,7 +29,7 @@ fn disk(version: u8) -> (Vec<u8>, String) {
 pub(crate) struct Site {
     pub(crate) conductors: Vec<Running>,
     _simulator: Option<Running>,
-    dir: tempfile::TempDir,
+    pub(crate) lab: Lab,
     /// The first of the conductors' four ports. The simulator has the next two.
     pub(crate) port: u16,
 }
@@ -36,11 +37,12 @@ pub(crate) struct Site {
 impl Site {
     /// Starts `count` conductors, the first with these `options`, and enrolls the machines.
     pub(crate) fn start(count: u8, options: &str) -> Self {
-        let (dir, port) = (tempfile::tempdir().unwrap(), Endpoint::loopback().port);
+        let lab = Lab::empty(tempfile::tempdir().unwrap());
+        let port = lab.port;
         let mut site = Self {
             conductors: Vec::new(),
             _simulator: None,
-            dir,
+            lab,
             port,
         };
         for name in ["key.pub", "kernel", "ramdisk"] {
@@ -60,7 +62,7 @@ impl Site {
                 site.run(&format!("setup --dir c1 --invite c{host}=127.0.0.{host}"));
                 site.run(&format!("setup --dir c{host} --join c{host}.invitation"));
             }
-            let conductor = site.spawn(&format!("run --config c{host}/baton.toml"));
+            let conductor = site.lab.start(&format!("c{host}"), &[]);
             site.conductors.push(conductor);
         }
         eventually("all conductors", || {
@@ -74,13 +76,11 @@ impl Site {
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+        self.lab.path(name)
     }
 
     pub(crate) fn baton(&self, line: &str) -> Command {
-        let mut command = Command::new(BATON);
-        command.args(line.split_whitespace()).current_dir(&self.dir);
-        command
+        self.lab.baton(line)
     }
 
     pub(crate) fn spawn(&self, line: &str) -> Running {
@@ -99,19 +99,14 @@ impl Site {
 
     /// Sends a request to the API of the last conductor.
     fn api(&self, path: &str, options: &str) -> Option<Value> {
-        let clouds = fs::read_to_string(self.path("c1/clouds.yaml")).unwrap();
-        let password = clouds.split('"').nth(1).unwrap();
+        let password = self.lab.password("c1");
         let line = format!(
             "-sf -m 20 --noproxy * --cacert c1/ca.pem -u admin:{password} -H X-OpenStack-Ironic-API-Version:latest \
              https://127.0.0.{}:{}/v1/{path} {options}",
             self.conductors.len(),
             self.port
         );
-        let mut curl = Command::new("curl");
-        outcome(curl.args(line.split_whitespace()).current_dir(&self.dir))
-            .1
-            .parse()
-            .ok()
+        outcome(&mut self.lab.command("curl", &line)).1.parse().ok()
     }
 
     pub(crate) fn machines(&self, part: &str) -> Vec<Value> {
@@ -161,7 +156,7 @@ fn machines_get_the_verified_image_after_its_source_and_its_conductor_are_gone()
     site.api("nodes/sim-00001", owner).unwrap();
     let (image, sha256) = disk(1);
     fs::write(site.path("latest.raw"), image).unwrap();
-    let url = serve(site.dir.path());
+    let url = serve(&site.path(""));
     let options = format!("--image {url}/latest.raw --checksum {sha256} --detach --at-once 3");
     succeeds(&mut site.deploy(&options));
     fs::write(site.path("latest.raw"), disk(2).0).unwrap();
@@ -215,7 +210,7 @@ fn a_conductor_without_a_copy_gets_it_later_but_no_damaged_one() {
     let [original, copy] = [1, 2].map(|host| site.stored(host).remove(0));
     stop(&mut site.conductors[1]);
     fs::remove_file(copy).unwrap();
-    site.conductors[1] = site.spawn("run --config c2/baton.toml");
+    site.conductors[1] = site.lab.start("c2", &[]);
     let mut damaged = fs::read(&original).unwrap();
     damaged[100_000] ^= 1;
     fs::write(original, damaged).unwrap();
@@ -294,11 +289,11 @@ fn one_boot_serves_cleaning_and_deployment_with_media_from_the_network_of_the_bm
 fn an_image_cache_that_hangs_is_named_and_stops_no_power_command() {
     let mut site = Site::start(1, "");
     site.conductors.clear();
-    let mut conductor = Command::new("unshare");
-    conductor.args(["--mount", BATON, "run", "--config", "c1/baton.toml"]);
-    let conductor = conductor.current_dir(&site.dir).spawn().unwrap();
-    let target = conductor.id().to_string();
-    site.conductors.push(Running(conductor));
+    let mut unshare = site.lab.command("unshare", "--mount");
+    unshare.args([BATON, "run", "--config", "c1/baton.toml"]);
+    let conductor = start_conductors(&mut unshare, Timers::Tuned);
+    let target = conductor.0.id().to_string();
+    site.conductors.push(conductor);
     let status = || outcome(&mut site.baton("status --config c1/baton.toml")).1;
     eventually("the start", || site.api("nodes", ""));
     // A FUSE mount whose server never reads a request. It ends with that server.

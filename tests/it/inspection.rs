@@ -5,7 +5,7 @@
 mod hooks;
 
 use crate::deploy::{machine, reaches};
-use crate::support::{Client, Dev, eventually, exchange, get};
+use crate::support::{Client, Dev, Timers, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
@@ -68,7 +68,7 @@ fn an_inspection_with_hooks_and_rules_survives_its_conductor() {
             "ipa-inspection-collectors=default,pci-devices",
         ),
     ];
-    let dev = Dev::start_configured(2, data.path(), &[], &options);
+    let dev = Dev::start_timed(Timers::Takeover, 2, data.path(), &[], &options);
     let mut client = Client::start(&dev, 1);
     let name = inspectable(&dev, &mut client, "ipxe");
     let port = ports(&dev, 1, &name).remove(0);
@@ -207,7 +207,6 @@ fn a_node_without_ports_gets_them_from_an_inspection_and_can_be_deployed() {
     let options = [
         ("BATON__AUTO_DISCOVERY__ENABLED", "false"),
         ("BATON__INSPECTOR__UPDATE_PXE_ENABLED", "true"),
-        ("BATON__IPMI__MIN_COMMAND_INTERVAL", "0"),
     ];
     let dev = Dev::start_configured(2, data.path(), &["--step-delay", "200"], &options);
     let mut client = Client::start(&dev, 1);

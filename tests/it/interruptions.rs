@@ -27,10 +27,7 @@ fn start(data: &Path, step_ms: &str, fast_track: bool) -> Dev {
         "--step-delay",
         step_ms,
     ];
-    let options = [
-        ("BATON__DEPLOY__FAST_TRACK", &*fast_track.to_string()),
-        ("BATON__IPMI__MIN_COMMAND_INTERVAL", "0"),
-    ];
+    let options = [("BATON__DEPLOY__FAST_TRACK", &*fast_track.to_string())];
     Dev::start_configured(2, data, &arguments, &options)
 }
 

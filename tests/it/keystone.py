@@ -57,7 +57,7 @@ assert [node.name for node in operator.nodes()] == ["a", "b", "c"]
 
 with sync_playwright() as playwright:
     quiet = ["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--no-first-run"]
-    page = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=quiet).new_page()
+    page = playwright.chromium.launch(executable_path=shutil.which("chromium-headless-shell"), args=quiet).new_page()
     page.goto(f"{dashboard}/#/node/a")
     for typed, shown in (("mistyped", "The token was refused"), (operator.get_token(), ours.id)):
         page.fill("#token", typed)

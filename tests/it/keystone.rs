@@ -2,7 +2,7 @@
 //! through openstacksdk.
 
 use crate::rack::Endpoint;
-use crate::support::{BATON, eventually, get, on_path};
+use crate::support::{BATON, Timers, eventually, get, on_path, start_conductors};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -39,12 +39,8 @@ fn callers_may_do_what_their_roles_and_projects_grant() {
     );
     let file = dir.path().join("baton.toml");
     std::fs::write(&file, config).unwrap();
-    let mut baton = Command::new(BATON)
-        .args(["run", "--config"])
-        .arg(&file)
-        .stderr(std::fs::File::create(dir.path().join("log")).unwrap())
-        .spawn()
-        .unwrap();
+    let mut run = Command::new(BATON);
+    let _baton = start_conductors(run.args(["run", "--config"]).arg(&file), Timers::Tuned);
     eventually("a leader", || {
         get(port + 1, "/admin/v1/cluster")?["leader"].as_u64()
     });
@@ -56,9 +52,5 @@ fn callers_may_do_what_their_roles_and_projects_grant() {
         port + 1
     )
     .unwrap();
-    let ended = callers.wait().unwrap();
-    baton.kill().unwrap();
-    baton.wait().unwrap();
-    let log = std::fs::read_to_string(dir.path().join("log")).unwrap();
-    assert!(ended.success(), "{log}");
+    assert!(callers.wait().unwrap().success());
 }

@@ -1,7 +1,7 @@
 //! The days after the first: a rehearsed site is run with `baton` alone.
 
 use crate::first_rack::{CONFIG, Rehearsal};
-use crate::setup::outcome;
+use crate::support::outcome;
 use serde_json::{Value, json};
 use std::process::Stdio;
 

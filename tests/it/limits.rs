@@ -4,7 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::rack::{Endpoint, Rack};
-use crate::support::{BATON, Running, eventually, exchange, get};
+use crate::support::{BATON, eventually, exchange, get};
 use serde_json::json;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -63,19 +63,13 @@ fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
     let dir = tempfile::tempdir().unwrap();
     let place = Endpoint::loopback();
     let port = place.port;
-    let rack = Rack::configure(dir.path(), &[place], None);
+    let mut rack = Rack::configure(dir.path(), &[place], None);
     let mut limited = Command::new("sh");
-    limited.args([
-        "-c",
-        r#"ulimit -v 3145728; exec "$0" run --config "$1""#,
-        BATON,
-    ]);
+    limited.args(["-c", r#"ulimit -v 3145728; exec "$0" "$@""#, BATON]);
     // Limit the number of malloc arenas, which count against `ulimit -v`: glibc reserves 64 MiB of
     // address space for each arena, and by default creates up to eight arenas per core.
-    limited
-        .arg(rack.conductors[0].config())
-        .env("MALLOC_ARENA_MAX", "16");
-    let mut conductor = Running(limited.spawn().unwrap());
+    rack.at_mut(1)
+        .start_command(limited.env("MALLOC_ARENA_MAX", "16"));
     provide(port);
 
     let drive = |drive: &str| format!(r#"{{"target":"active","configdrive":{drive}}}"#);
@@ -123,7 +117,7 @@ fn a_conductor_with_3_gib_refuses_the_worst_requests_and_goes_on() {
         );
         eventually("a response", || get(port, "/v1/nodes/one"));
     }
-    assert!(conductor.0.try_wait().unwrap().is_none());
+    assert!(rack.at_mut(1).runs());
     let usual = drive(&json!({"user_data": "x".repeat(500_000)}).to_string());
     assert_eq!(status(port, provision, &usual), 202);
 }

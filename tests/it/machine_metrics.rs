@@ -2,7 +2,7 @@
 
 use crate::browser::Browser;
 use crate::deploy::reaches;
-use crate::support::{BATON, Dev, Running, client, eventually, exchange, get};
+use crate::support::{BATON, Dev, Running, Timers, client, eventually, exchange, get};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -157,7 +157,13 @@ fn rack_has(dev: &Dev, rack: &str, watts_and_metered: [&str; 2]) {
 #[ignore = "needs programs"]
 fn prometheus_has_the_series_of_the_exporter_before_and_after_a_takeover() {
     let [data, folder] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
-    let dev = Dev::start_with(2, data.path(), &["--sync-interval=3600"]);
+    let dev = Dev::start_timed(
+        Timers::Takeover,
+        2,
+        data.path(),
+        &["--sync-interval=3600"],
+        &[],
+    );
     let (_prometheus, port) = start_prometheus(&dev, folder.path());
     let _simulator = enroll_foreign(&dev, folder.path());
     let run = |arguments: &[&str]| assert!(dev.baton(1, arguments).status.success());

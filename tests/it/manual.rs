@@ -2,7 +2,7 @@
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
-use crate::support::{BATON, Dev, eventually, exchange, get};
+use crate::support::{BATON, Dev, Timers, eventually, exchange, get};
 use baton_model::node::provision::{MOVES, ProvisionState, Verb};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -122,7 +122,7 @@ fn the_commands_of_the_tutorial_work() {
         "cargo run -- dev --data-dir /tmp/baton-tutorial"
     );
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start(60, data.path());
+    let dev = Dev::start_timed(Timers::Default, 60, data.path(), &[], &[]);
     let process = dev.line("conductor 2    process ");
     let pid = process.split_whitespace().nth(3).expect("a process id");
     let values = vec![
@@ -155,7 +155,7 @@ fn the_commands_of_the_tutorial_work() {
 #[ignore = "needs programs"]
 fn the_guides_enroll_two_machines_and_adopt_one_without_a_command_to_it() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(2, data.path(), &["--conductors", "1"]);
+    let dev = Dev::start_timed(Timers::Default, 2, data.path(), &["--conductors", "1"], &[]);
     for path in ["/v1/nodes/sim-00000", "/v1/nodes/sim-00001"] {
         eventually("the deletion", || exchange(dev.api(1), "DELETE", path, ""));
     }

@@ -125,18 +125,6 @@ fn the_majority_is_also_checked_if_the_leader_runs_the_last_release() {
     leave_with_a_leader_of(LAST_RELEASE);
 }
 
-#[test]
-#[ignore = "needs history"]
-fn the_majority_is_also_checked_if_the_leader_runs_the_third_release() {
-    leave_with_a_leader_of(THIRD_RELEASE);
-}
-
-#[test]
-#[ignore = "needs history"]
-fn the_majority_is_also_checked_if_the_leader_runs_the_fourth_release() {
-    leave_with_a_leader_of(FOURTH_RELEASE);
-}
-
 fn leave_with_a_leader_of(version: &str) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rack = three(dir.path());
@@ -158,4 +146,22 @@ fn leave_with_a_leader_of(version: &str) {
     }
     eventually("one member", || (members(rack.at(1))? == 1).then_some(()));
     rack.write(1);
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `the_majority_is_also_checked_if_the_leader_runs_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn the_majority_is_also_checked_if_the_leader_runs_the_third_release() {
+        leave_with_a_leader_of(THIRD_RELEASE);
+    }
+
+    /// Quicker: `the_majority_is_also_checked_if_the_leader_runs_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn the_majority_is_also_checked_if_the_leader_runs_the_fourth_release() {
+        leave_with_a_leader_of(FOURTH_RELEASE);
+    }
 }

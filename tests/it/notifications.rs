@@ -22,14 +22,20 @@ fn each_change_is_heard_once_with_the_payload_of_ironic() {
     run("events");
 }
 
-#[test]
-#[ignore = "needs programs"]
-fn a_broker_in_trouble_delays_only_notifications() {
-    run("outages");
-}
+mod nightly {
+    use super::*;
 
-#[test]
-#[ignore = "needs programs"]
-fn sensor_readings_are_heard_and_hold_up_nothing_else() {
-    run("sensors");
+    /// Quicker: `each_change_is_heard_once`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn a_broker_in_trouble_delays_only_notifications() {
+        run("outages");
+    }
+
+    /// Quicker: `each_change_is_heard_once`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn sensor_readings_are_heard_and_hold_up_nothing_else() {
+        run("sensors");
+    }
 }

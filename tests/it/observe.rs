@@ -423,87 +423,92 @@ impl Drop for Ironic {
     }
 }
 
-#[test]
-#[ignore = "needs programs"]
-fn a_real_ironic_is_observed_while_it_switches_machines() {
-    // The BMCs would obey this account.
-    let (fleet, ironic) = (Fleet::start(Privilege::Administrator, 16), Ironic::start());
-    let mut nodes = fleet.nodes();
-    nodes[3]["properties"] = json!({"memory_mb": 512});
-    nodes[5]["deploy_interface"] = "anaconda".into();
-    let instance = "1be26c0b-03f2-4d2e-ae87-c02d7f33c123";
-    let mut late = nodes.pop().unwrap();
-    late["instance_uuid"] = instance.into();
-    for node in &mut nodes {
-        node["driver_info"]["redfish_verify_ca"] = false.into();
-        ironic.send("POST", "nodes", node);
-        *node = ironic.bring(
-            node["name"].as_str().unwrap(),
-            "provision",
-            "manage",
-            "manageable",
-        );
-    }
-    ironic.send(
-        "POST",
-        "ports",
-        &json!({"node_uuid": nodes[3]["uuid"], "address": "00:00:5e:00:53:01"}),
-    );
-    ironic.send("PUT", "nodes/m4/maintenance", &json!({}));
-    ironic.send(
-        "POST",
-        "nodes",
-        &json!({"name": "none", "driver": "fake-hardware"}),
-    );
+mod nightly {
+    use super::*;
 
-    let (sender, requests) = std::sync::mpsc::channel();
-    let record = move |_, line: &str, _: &str| sender.send(line.to_owned()).ok().and(None);
-    let address = proxy(ironic.1, Arc::new(Mutex::new(Box::new(record))));
-    let (process, port) =
-        fleet.observe(&format!("http://{address} --interval 1 --grace 4 --events"));
-    ironic.send("POST", "nodes", &late);
-    let shown = eventually("the new node with Ironic's fields", || {
-        get(port, "/v1/nodes/m5").filter(|node| node["instance_uuid"] == instance)
-    });
-    assert_eq!(
-        [&shown["provision_state"], &shown["power_state"]],
-        ["enroll", "power on"]
-    );
-    assert_eq!(get(port, "/v1/nodes/m4").unwrap()["maintenance"], true);
-    fleet.farm.force_power(1, false);
-    fleet.farm.force_power(4, false);
-    std::thread::scope(|scope| {
-        scope.spawn(|| send_every_route(port, 2));
-        for node in ["m0", "m2"] {
-            ironic.bring(node, "power", "power off", "power off");
-            let read = || get(port, &format!("/v1/nodes/{node}"));
-            eventually("Ironic's change", || {
-                read().filter(|node| node["power_state"] == "power off")
-            });
+    /// Quicker: `a_file_is_observed`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn a_real_ironic_is_observed_while_it_switches_machines() {
+        // The BMCs would obey this account.
+        let (fleet, ironic) = (Fleet::start(Privilege::Administrator, 16), Ironic::start());
+        let mut nodes = fleet.nodes();
+        nodes[3]["properties"] = json!({"memory_mb": 512});
+        nodes[5]["deploy_interface"] = "anaconda".into();
+        let instance = "1be26c0b-03f2-4d2e-ae87-c02d7f33c123";
+        let mut late = nodes.pop().unwrap();
+        late["instance_uuid"] = instance.into();
+        for node in &mut nodes {
+            node["driver_info"]["redfish_verify_ca"] = false.into();
+            ironic.send("POST", "nodes", node);
+            *node = ironic.bring(
+                node["name"].as_str().unwrap(),
+                "provision",
+                "manage",
+                "manageable",
+            );
         }
-    });
-    let expected = [
-        "m1 correction switch it on",
-        "m1 difference power_state: Ironic has power on, the BMC power off",
-        "m3 difference memory_mb: Ironic has 512",
-        "m3 difference ports: none in common",
-        "m5 obstacle baton has no deploy_interface `anaconda`",
-        "none note its driver has no BMC",
-    ];
-    fleet.wait_for(&process, &expected);
-    eventually("the event stream", || (fleet.streams() == 1).then_some(()));
-    fleet.stop(process);
-    for machine in [0, 2] {
+        ironic.send(
+            "POST",
+            "ports",
+            &json!({"node_uuid": nodes[3]["uuid"], "address": "00:00:5e:00:53:01"}),
+        );
+        ironic.send("PUT", "nodes/m4/maintenance", &json!({}));
+        ironic.send(
+            "POST",
+            "nodes",
+            &json!({"name": "none", "driver": "fake-hardware"}),
+        );
+
+        let (sender, requests) = std::sync::mpsc::channel();
+        let record = move |_, line: &str, _: &str| sender.send(line.to_owned()).ok().and(None);
+        let address = proxy(ironic.1, Arc::new(Mutex::new(Box::new(record))));
+        let (process, port) =
+            fleet.observe(&format!("http://{address} --interval 1 --grace 4 --events"));
+        ironic.send("POST", "nodes", &late);
+        let shown = eventually("the new node with Ironic's fields", || {
+            get(port, "/v1/nodes/m5").filter(|node| node["instance_uuid"] == instance)
+        });
         assert_eq!(
-            fleet
-                .farm
-                .with(machine, |bmc, _| bmc.core.writes.contains_key("admin")),
-            Some(true)
+            [&shown["provision_state"], &shown["power_state"]],
+            ["enroll", "power on"]
+        );
+        assert_eq!(get(port, "/v1/nodes/m4").unwrap()["maintenance"], true);
+        fleet.farm.force_power(1, false);
+        fleet.farm.force_power(4, false);
+        std::thread::scope(|scope| {
+            scope.spawn(|| send_every_route(port, 2));
+            for node in ["m0", "m2"] {
+                ironic.bring(node, "power", "power off", "power off");
+                let read = || get(port, &format!("/v1/nodes/{node}"));
+                eventually("Ironic's change", || {
+                    read().filter(|node| node["power_state"] == "power off")
+                });
+            }
+        });
+        let expected = [
+            "m1 correction switch it on",
+            "m1 difference power_state: Ironic has power on, the BMC power off",
+            "m3 difference memory_mb: Ironic has 512",
+            "m3 difference ports: none in common",
+            "m5 obstacle baton has no deploy_interface `anaconda`",
+            "none note its driver has no BMC",
+        ];
+        fleet.wait_for(&process, &expected);
+        eventually("the event stream", || (fleet.streams() == 1).then_some(()));
+        fleet.stop(process);
+        for machine in [0, 2] {
+            assert_eq!(
+                fleet
+                    .farm
+                    .with(machine, |bmc, _| bmc.core.writes.contains_key("admin")),
+                Some(true)
+            );
+        }
+        let requests = Vec::from_iter(requests.try_iter());
+        assert!(
+            requests.len() > 5 && requests.iter().all(|line| line.starts_with("GET ")),
+            "{requests:?}"
         );
     }
-    let requests = Vec::from_iter(requests.try_iter());
-    assert!(
-        requests.len() > 5 && requests.iter().all(|line| line.starts_with("GET ")),
-        "{requests:?}"
-    );
 }

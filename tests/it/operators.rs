@@ -142,7 +142,7 @@ fn operators_make_grow_mend_save_and_restore_a_cluster() {
         .expect("known");
     all[number].cluster_ok(&["leave"]);
     let mut child = all[number].child.take().expect("it ran");
-    let ended = eventually("its end", || child.try_wait().expect("a child"));
+    let ended = eventually("its end", || child.0.try_wait().expect("a child"));
     assert!(ended.success(), "{}", all[number].log());
     wait_for_voters(&all[0], 5, 0);
     let log = all[number].start_and_fail();

@@ -7,36 +7,6 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
-#[ignore = "needs root"]
-fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let run = |script: &str, argument: &str| {
-        let ended = Command::new(root.join(script)).arg(argument).output();
-        let ended = ended.expect("it starts");
-        let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
-        let stderr = String::from_utf8_lossy(&ended.stderr);
-        assert!(ended.status.success(), "{stdout}\n{stderr}");
-        stdout
-    };
-    let made = run("scripts/package", BATON);
-    let package = made.lines().find(|line| line.ends_with(".deb"));
-    assert!(made.contains(".rpm"), "{made}");
-    let package = package.expect("a Debian package");
-    // Without the system's CAs, baton in a minimal image trusts no HTTPS server.
-    let mut field = Command::new("dpkg-deb");
-    let depends = field.arg("--field").arg(root.join(package)).arg("Depends");
-    let depends = depends.output().expect("it starts").stdout;
-    assert!(String::from_utf8_lossy(&depends).contains("ca-certificates"));
-    assert!(String::from_utf8_lossy(&depends).contains("libssl3 (>= 3."));
-    let mut list = Command::new("dpkg-deb");
-    let files = list.arg("--contents").arg(root.join(package)).output();
-    let files = files.expect("it starts").stdout;
-    assert!(String::from_utf8_lossy(&files).contains("/usr/sbin/fence_baton -> ../bin/baton"));
-    let printed = run("tests/ansible/run", package);
-    assert!(printed.contains("conductors  2 of 3 up"), "{printed}");
-}
-
-#[test]
 #[ignore = "needs programs"]
 fn a_program_without_ssh_consoles_or_openssl_is_not_packaged() {
     is_not_packaged("SSH consoles");
@@ -59,4 +29,39 @@ fn is_not_packaged(missing: &str) {
         !ended.status.success() && stderr.contains("--features ssh,openssl"),
         "{stderr}"
     );
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
+    #[test]
+    #[ignore = "needs root"]
+    fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let run = |script: &str, argument: &str| {
+            let ended = Command::new(root.join(script)).arg(argument).output();
+            let ended = ended.expect("it starts");
+            let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
+            let stderr = String::from_utf8_lossy(&ended.stderr);
+            assert!(ended.status.success(), "{stdout}\n{stderr}");
+            stdout
+        };
+        let made = run("scripts/package", BATON);
+        let package = made.lines().find(|line| line.ends_with(".deb"));
+        assert!(made.contains(".rpm"), "{made}");
+        let package = package.expect("a Debian package");
+        // Without the system's CAs, baton in a minimal image trusts no HTTPS server.
+        let mut field = Command::new("dpkg-deb");
+        let depends = field.arg("--field").arg(root.join(package)).arg("Depends");
+        let depends = depends.output().expect("it starts").stdout;
+        assert!(String::from_utf8_lossy(&depends).contains("ca-certificates"));
+        assert!(String::from_utf8_lossy(&depends).contains("libssl3 (>= 3."));
+        let mut list = Command::new("dpkg-deb");
+        let files = list.arg("--contents").arg(root.join(package)).output();
+        let files = files.expect("it starts").stdout;
+        assert!(String::from_utf8_lossy(&files).contains("/usr/sbin/fence_baton -> ../bin/baton"));
+        let printed = run("tests/ansible/run", package);
+        assert!(printed.contains("conductors  2 of 3 up"), "{printed}");
+    }
 }

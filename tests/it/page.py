@@ -77,7 +77,7 @@ for path, methods in described["paths"].items():
 ask("/v1/nodes/sim-00003/maintenance", "PUT", {"reason": MARKUP})
 with sync_playwright() as playwright:
     browser = playwright.chromium.launch(
-        executable_path=shutil.which("chromium"),
+        executable_path=shutil.which("chromium-headless-shell"),
         args=["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--no-first-run"],
     )
     wrong: list[str] = []

@@ -1,7 +1,7 @@
 //! The dashboard in a browser, the Prometheus alert rules, and the export of traces.
 
 use crate::rack::{Conductor, Endpoint};
-use crate::support::{Dev, eventually, exchange, get, on_path};
+use crate::support::{Dev, Timers, eventually, exchange, get, on_path};
 use serde_json::json;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 #[ignore = "needs programs"]
 fn the_page_works_in_a_browser() {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start(10, data.path());
+    let dev = Dev::start_timed(Timers::Takeover, 10, data.path(), &[], &[]);
     let fault = r#"{"kind": "broken", "part": "fan"}"#;
     exchange(dev.control(), "PUT", "/v1/machines/5/faults", fault).expect("a fault");
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));

@@ -11,7 +11,8 @@ from playwright.sync_api import expect, sync_playwright
 
 with sync_playwright() as playwright:
     browser = playwright.chromium.launch(
-        executable_path=shutil.which("chromium"), args=["--disable-gpu", "--disable-background-networking"]
+        executable_path=shutil.which("chromium-headless-shell"),
+        args=["--disable-gpu", "--disable-background-networking"],
     )
     page = browser.new_page()
     for line in sys.stdin:

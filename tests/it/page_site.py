@@ -45,7 +45,7 @@ lines.append(f"bad;{MARKUP};r1")
 
 with sync_playwright() as playwright:
     browser = playwright.chromium.launch(
-        executable_path=shutil.which("chromium"),
+        executable_path=shutil.which("chromium-headless-shell"),
         args=["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--no-first-run"],
     )
     page = browser.new_page()

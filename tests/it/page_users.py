@@ -31,7 +31,7 @@ def ask(path: str, method: str = "GET", body: object = None, server: str = open_
 
 with sync_playwright() as playwright:
     browser = playwright.chromium.launch(
-        executable_path=shutil.which("chromium"),
+        executable_path=shutil.which("chromium-headless-shell"),
         args=["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--no-first-run"],
     )
     page = browser.new_page(viewport={"width": 390, "height": 800})

@@ -3,8 +3,7 @@
 
 use crate::namespace::Namespace;
 use crate::rack::{Conductor, Endpoint, Rack};
-use crate::setup::succeeds;
-use crate::support::{BATON, eventually};
+use crate::support::{BATON, eventually, succeeds};
 use std::net::IpAddr;
 use std::path::Path;
 use std::process::Command;

@@ -420,70 +420,6 @@ fn a_fault_fails_its_check_also_in_the_replay() {
 
 #[test]
 #[ignore = "slow"]
-fn every_fault_of_a_bmc_fails_its_check() {
-    let of_both = [
-        (json!({"kind": "silent"}), "", "login"),
-        (json!({"kind": "busy"}), "", "login"),
-        (json!({"kind": "garbage"}), "", "login"),
-        (json!({"kind": "reset-mid-body"}), "", "login"),
-        (
-            json!({"kind": "flapping", "period_ms": 700}),
-            "",
-            "power-state",
-        ),
-        (
-            json!({"kind": "ignores-commands"}),
-            WITHOUT_AGENT,
-            "power-on",
-        ),
-        (
-            json!({"kind": "wrong-state", "reports": "on"}),
-            WITHOUT_AGENT,
-            "power-off",
-        ),
-        (
-            json!({"kind": "rests-after-off", "for_ms": 600_000}),
-            WITHOUT_AGENT,
-            "reboot",
-        ),
-        (
-            json!({"kind": "ignores-boot-device"}),
-            WITHOUT_AGENT,
-            "boot-device",
-        ),
-        (
-            json!({"kind": "keeps-boot-device"}),
-            WITHOUT_AGENT,
-            "one-time-boot",
-        ),
-        (
-            json!({"kind": "no-boot"}),
-            "--level boot --timeout 10 --skip media-boot",
-            "network-boot",
-        ),
-    ];
-    let of_redfish = [
-        (json!({"kind": "internal-error"}), "", "login"),
-        (json!({"kind": "dead-streams"}), WITHOUT_AGENT, "events"),
-        (
-            json!({"kind": "no-boot"}),
-            "--level boot --timeout 10 --skip network-boot",
-            "media-boot",
-        ),
-    ];
-    assert_failures(
-        12,
-        &[
-            &of_both[..],
-            &[(json!({"kind": "session-full"}), "", "login")],
-        ]
-        .concat(),
-    );
-    assert_failures(0, &[&of_both[..], &of_redfish].concat());
-}
-
-#[test]
-#[ignore = "slow"]
 fn the_stored_transcripts_give_their_verdicts() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/transcripts");
     assert_eq!(
@@ -495,4 +431,73 @@ fn the_stored_transcripts_give_their_verdicts() {
     Site::start("1").replay(&Vec::from_iter(
         all.map(|(folder, one)| (&**folder, one.1, one.2)),
     ));
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_fault_fails_its_check`.
+    #[test]
+    #[ignore = "slow"]
+    fn every_fault_of_a_bmc_fails_its_check() {
+        let of_both = [
+            (json!({"kind": "silent"}), "", "login"),
+            (json!({"kind": "busy"}), "", "login"),
+            (json!({"kind": "garbage"}), "", "login"),
+            (json!({"kind": "reset-mid-body"}), "", "login"),
+            (
+                json!({"kind": "flapping", "period_ms": 700}),
+                "",
+                "power-state",
+            ),
+            (
+                json!({"kind": "ignores-commands"}),
+                WITHOUT_AGENT,
+                "power-on",
+            ),
+            (
+                json!({"kind": "wrong-state", "reports": "on"}),
+                WITHOUT_AGENT,
+                "power-off",
+            ),
+            (
+                json!({"kind": "rests-after-off", "for_ms": 600_000}),
+                WITHOUT_AGENT,
+                "reboot",
+            ),
+            (
+                json!({"kind": "ignores-boot-device"}),
+                WITHOUT_AGENT,
+                "boot-device",
+            ),
+            (
+                json!({"kind": "keeps-boot-device"}),
+                WITHOUT_AGENT,
+                "one-time-boot",
+            ),
+            (
+                json!({"kind": "no-boot"}),
+                "--level boot --timeout 10 --skip media-boot",
+                "network-boot",
+            ),
+        ];
+        let of_redfish = [
+            (json!({"kind": "internal-error"}), "", "login"),
+            (json!({"kind": "dead-streams"}), WITHOUT_AGENT, "events"),
+            (
+                json!({"kind": "no-boot"}),
+                "--level boot --timeout 10 --skip network-boot",
+                "media-boot",
+            ),
+        ];
+        assert_failures(
+            12,
+            &[
+                &of_both[..],
+                &[(json!({"kind": "session-full"}), "", "login")],
+            ]
+            .concat(),
+        );
+        assert_failures(0, &[&of_both[..], &of_redfish].concat());
+    }
 }

@@ -5,15 +5,17 @@
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::namespace::Namespace;
-use crate::support::{BATON, eventually, send_signal};
+use crate::support::{
+    BATON, Running, Timers, eventually, output_of, print_log_of_failure, send_signal,
+    start_conductors,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::io::{Read as _, Write as _};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,7 +75,7 @@ pub(crate) struct Conductor {
     pub(crate) host: String,
     pub(crate) endpoint: Endpoint,
     pub(crate) dir: PathBuf,
-    pub(crate) child: Option<Child>,
+    pub(crate) child: Option<Running>,
     /// A library for `LD_PRELOAD`, used at every start.
     pub(crate) preload: Option<PathBuf>,
 }
@@ -137,25 +139,24 @@ impl Conductor {
     }
 
     pub(crate) fn start_program(&mut self, program: &str) {
+        self.start_command(&mut self.command(program));
+    }
+
+    /// Starts `command`, with `run --config FILE` as further arguments.
+    pub(crate) fn start_command(&mut self, command: &mut Command) {
         let log = std::fs::File::options()
             .create(true)
             .append(true)
             .open(self.dir.join("log"))
             .unwrap();
-        let mut command = self.command(program);
         command.args(["run", "--config"]).arg(self.config());
         if let Some(preload) = &self.preload {
             command
                 .env("LD_PRELOAD", preload)
                 .env("BATON_FAULTS", self.dir.join("faults"));
         }
-        let child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .expect("baton starts");
-        self.child = Some(child);
+        command.stdout(Stdio::null()).stderr(log);
+        self.child = Some(start_conductors(command, Timers::Default));
     }
 
     /// Starts the conductor and waits until it fails. Returns the log of that run.
@@ -169,21 +170,23 @@ impl Conductor {
     /// Whether the process that was started last has not ended yet.
     pub(crate) fn runs(&mut self) -> bool {
         let child = self.child.as_mut().expect("it was started");
-        matches!(child.try_wait(), Ok(None))
+        matches!(child.0.try_wait(), Ok(None))
     }
 
     /// Waits until the process exits, and asserts that it has failed.
     pub(crate) fn wait_for_end(&mut self) {
         let mut child = self.child.take().expect("it was started");
         let host = self.host.clone();
-        let status = eventually(&format!("the end of {host}"), || child.try_wait().unwrap());
+        let status = eventually(&format!("the end of {host}"), || {
+            child.0.try_wait().unwrap()
+        });
         assert!(!status.success(), "{host} ended as if all were well");
     }
 
     /// Waits until the process exits. Returns `None` if a signal has killed it.
     pub(crate) fn exit_code(&mut self) -> Option<i32> {
         let child = self.child.as_mut().expect("it was started");
-        let status = eventually("its end", || child.try_wait().unwrap());
+        let status = eventually("its end", || child.0.try_wait().unwrap());
         self.child = None;
         status.code()
     }
@@ -198,21 +201,23 @@ impl Conductor {
         })
     }
 
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.as_ref().expect("it runs").0.id()
+    }
+
     pub(crate) fn signal(&self, signal: Signal) {
-        send_signal(self.child.as_ref().expect("it runs").id(), signal).unwrap();
+        send_signal(self.pid(), signal).unwrap();
     }
 
     pub(crate) fn kill(&mut self) {
-        let mut child = self.child.take().expect("it runs");
-        child.kill().unwrap();
-        child.wait().unwrap();
+        drop(self.child.take().expect("it runs"));
     }
 
     /// Stops the conductor gracefully.
     pub(crate) fn stop(&mut self) {
         self.signal(Signal::TERM);
         let mut child = self.child.take().expect("it runs");
-        let status = eventually("its end", || child.try_wait().unwrap());
+        let status = eventually("its end", || child.0.try_wait().unwrap());
         assert!(status.success(), "{}: {}", self.host, self.log());
     }
 
@@ -222,7 +227,7 @@ impl Conductor {
     pub(crate) fn cluster(&self, arguments: &[&str]) -> Output {
         let mut command = self.command(BATON);
         command.arg("cluster").args(arguments);
-        command.arg("--config").arg(self.config()).output().unwrap()
+        output_of(command.arg("--config").arg(self.config()))
     }
 
     /// Like `cluster`, but asserts success and returns standard output.
@@ -301,16 +306,7 @@ impl Conductor {
 
 impl Drop for Conductor {
     fn drop(&mut self) {
-        if let Some(child) = &mut self.child {
-            drop(child.kill());
-            drop(child.wait());
-        }
-        if std::thread::panicking() {
-            let log = self.log();
-            let tail: Vec<&str> = log.lines().rev().take(25).collect();
-            let tail: Vec<&str> = tail.into_iter().rev().collect();
-            eprintln!("--- {}\n{}", self.host, tail.join("\n"));
-        }
+        print_log_of_failure(&self.dir.join("log"));
     }
 }
 
@@ -441,20 +437,9 @@ fn request(address: SocketAddr, method: &str, path: &str, body: &Value) -> Optio
     } else {
         body.to_string()
     };
-    let limit = Duration::from_secs(10);
-    let mut stream = TcpStream::connect_timeout(&address, limit).ok()?;
-    stream.set_read_timeout(Some(limit)).ok()?;
-    write!(
-        stream,
-        "{method} {path} HTTP/1.0\r\nhost: {address}\r\nauthorization: Bearer {TOKEN}\r\ncontent-type: application/json\r\n\
-         x-openstack-ironic-api-version: 1.82\r\ncontent-length: {}\r\n\r\n{body}",
-        body.len()
-    )
-    .ok()?;
-    let mut response = Vec::new();
-    stream.read_to_end(&mut response).ok()?;
-    let text = String::from_utf8_lossy(&response);
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let status = head.split(' ').nth(1)?.parse().ok()?;
-    Some((status, serde_json::from_str(body).unwrap_or(Value::Null)))
+    let headers = format!(
+        "host: {address}\r\nauthorization: Bearer {TOKEN}\r\nx-openstack-ironic-api-version: 1.82"
+    );
+    let line = format!("{method} {path}");
+    crate::support::request(address, &line, &headers, &body, Duration::from_secs(10))
 }

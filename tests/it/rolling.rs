@@ -8,11 +8,12 @@ mod consensus;
 mod large;
 mod work;
 
-use crate::support::{BATON, Dev, eventually};
+use crate::support::{BATON, Dev, Timers, eventually, succeeds};
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -146,14 +147,11 @@ fn replace(dev: &mut Dev, conductor: u8, program: &Path, sent: &AtomicU32) {
     });
 }
 
-/// The program of a released version, which `scripts/released` builds.
+/// Returns the program of a released version, and builds it if the cache lacks it.
 pub(crate) fn released(version: &str) -> PathBuf {
-    let program = Path::new(BATON).with_file_name(format!("../released/{version}/baton"));
-    assert!(
-        program.exists(),
-        "{version} is not built: run `scripts/released`, or `scripts/released nightly` for all"
-    );
-    program
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/released");
+    let printed = succeeds(Command::new(script).arg(version));
+    printed.lines().next().expect("a path").into()
 }
 
 #[test]
@@ -162,35 +160,17 @@ fn a_rolling_upgrade_and_the_way_back_under_load_are_uneventful() {
     upgrade_under_load(LAST_RELEASE);
 }
 
-#[test]
-#[ignore = "needs history"]
-fn a_direct_upgrade_from_the_first_release_is_uneventful() {
-    upgrade_under_load("c7da276");
-}
-
-#[test]
-#[ignore = "needs history"]
-fn a_direct_upgrade_from_the_second_release_is_uneventful() {
-    upgrade_under_load("011b929");
-}
-
-#[test]
-#[ignore = "needs history"]
-fn a_direct_upgrade_from_the_third_release_is_uneventful() {
-    upgrade_under_load(THIRD_RELEASE);
-}
-
-#[test]
-#[ignore = "needs history"]
-fn a_direct_upgrade_from_the_fourth_release_is_uneventful() {
-    upgrade_under_load(FOURTH_RELEASE);
-}
-
 fn upgrade_under_load(version: &str) {
     let data = tempfile::tempdir().expect("a directory");
     let old = released(version);
     let program = old.display().to_string();
-    let mut dev = Dev::start_with(12, data.path(), &["--program", &program]);
+    let mut dev = Dev::start_timed(
+        Timers::Default,
+        12,
+        data.path(),
+        &["--program", &program],
+        &[],
+    );
     let ports: Vec<u16> = (1..=3).map(|conductor| dev.api(conductor)).collect();
     let names: Vec<String> = dev.nodes(1).into_keys().collect();
     let stop = Arc::new(AtomicBool::new(false));
@@ -235,4 +215,36 @@ fn upgrade_under_load(version: &str) {
         assert_eq!(node["last_error"], serde_json::Value::Null, "{name}");
     }
     dev.stop();
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_direct_upgrade_from_the_first_release_is_uneventful() {
+        upgrade_under_load("c7da276");
+    }
+
+    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_direct_upgrade_from_the_second_release_is_uneventful() {
+        upgrade_under_load("011b929");
+    }
+
+    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_direct_upgrade_from_the_third_release_is_uneventful() {
+        upgrade_under_load(THIRD_RELEASE);
+    }
+
+    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_direct_upgrade_from_the_fourth_release_is_uneventful() {
+        upgrade_under_load(FOURTH_RELEASE);
+    }
 }

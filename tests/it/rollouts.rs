@@ -5,7 +5,7 @@
 
 use crate::browser::Browser;
 use crate::deploy::reaches;
-use crate::support::{BATON, Dev, Running, eventually, exchange, get};
+use crate::support::{BATON, Dev, Running, Timers, eventually, exchange, get};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -56,7 +56,13 @@ fn a_rollout_outlasts_its_client_and_its_driver() {
     let data = tempfile::tempdir().expect("a directory");
     let audit = data.path().join("audit.log");
     let variables = [("BATON__LOG__AUDIT_FILE", audit.to_str().expect("a text"))];
-    let mut dev = Dev::start_configured(5, data.path(), &["--redfish=5"], &variables);
+    let mut dev = Dev::start_timed(
+        Timers::Takeover,
+        5,
+        data.path(),
+        &["--redfish=5"],
+        &variables,
+    );
     define_baseline(&dev);
     let baton = |dev: &Dev, line: &str, code, wanted: &str| {
         expect(command(dev, 3, line), code, wanted);

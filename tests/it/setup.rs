@@ -9,7 +9,9 @@ mod trust;
 
 use crate::namespace::Namespace;
 use crate::rack::Endpoint;
-use crate::support::{BATON, Running, client, eventually};
+use crate::support::{
+    BATON, Running, Timers, client, eventually, outcome, start_conductors, succeeds,
+};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,22 +24,6 @@ use std::process::{Command, Stdio};
 
 const KERNEL: &str = "a kernel";
 const RAMDISK: &str = "a ramdisk\nwith two lines";
-
-/// Returns whether the command succeeds, and everything that it prints.
-pub(crate) fn outcome(command: &mut Command) -> (bool, String) {
-    let output = command.output().unwrap();
-    let printed = [output.stdout, output.stderr].concat();
-    (
-        output.status.success(),
-        String::from_utf8_lossy(&printed).into(),
-    )
-}
-
-pub(crate) fn succeeds(command: &mut Command) -> String {
-    let (is_success, printed) = outcome(command);
-    assert!(is_success, "{command:?}: {printed}");
-    printed
-}
 
 fn fails(command: &mut Command, cause: &str) {
     let (is_success, printed) = outcome(command);
@@ -53,10 +39,10 @@ fn sha256_line(content: &str, name: &str) -> String {
 }
 
 /// A working directory with a kernel and a ramdisk. Each conductor has a directory in it.
-struct Lab {
+pub(crate) struct Lab {
     dir: tempfile::TempDir,
     program: String,
-    port: u16,
+    pub(crate) port: u16,
     namespace: Option<Namespace>,
 }
 
@@ -76,6 +62,11 @@ impl Lab {
             )
             .unwrap();
         }
+        Self::empty(dir)
+    }
+
+    /// Without a kernel and a ramdisk.
+    pub(crate) fn empty(dir: tempfile::TempDir) -> Self {
         let port = Endpoint::loopback().port;
         Self {
             dir,
@@ -85,7 +76,7 @@ impl Lab {
         }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
@@ -93,7 +84,7 @@ impl Lab {
         fs::read_to_string(self.path(name)).unwrap()
     }
 
-    fn command(&self, program: &str, line: &str) -> Command {
+    pub(crate) fn command(&self, program: &str, line: &str) -> Command {
         let namespace = self.namespace.as_ref();
         let mut command =
             namespace.map_or_else(|| Command::new(program), |one| one.command(program));
@@ -101,7 +92,7 @@ impl Lab {
         command
     }
 
-    fn baton(&self, line: &str) -> Command {
+    pub(crate) fn baton(&self, line: &str) -> Command {
         self.command(&self.program, line)
     }
 
@@ -117,7 +108,7 @@ impl Lab {
         ))
     }
 
-    fn password(&self, name: &str) -> String {
+    pub(crate) fn password(&self, name: &str) -> String {
         let clouds = self.read(&format!("{name}/clouds.yaml"));
         clouds.split('"').nth(1).unwrap().to_owned()
     }
@@ -132,10 +123,15 @@ impl Lab {
         outcome(&mut self.command("curl", &line)).1
     }
 
+    /// Starts a conductor with these environment variables.
+    pub(crate) fn start(&self, name: &str, variables: &[(&str, &str)]) -> Running {
+        let mut command = self.baton(&format!("run --config {name}/baton.toml"));
+        start_conductors(command.envs(variables.iter().copied()), Timers::Tuned)
+    }
+
     /// Starts a conductor, and waits until the user of its `clouds.yaml` is served.
     fn run(&self, name: &str, host: u8) -> Running {
-        let mut command = self.baton(&format!("run --config {name}/baton.toml"));
-        let running = Running(command.stdout(Stdio::null()).spawn().unwrap());
+        let running = self.start(name, &[]);
         let password = self.password(name);
         eventually("the API", || {
             self.api(name, host, &password, "nodes", "")
@@ -664,10 +660,11 @@ fn dnsmasq_boots_only_the_machines_of_baton_also_behind_a_relay() {
     ));
     let proxy = dnsmasq();
     let run = |discovers: &str| {
-        let mut run = lab.baton("run --config c1/baton.toml");
-        run.env("BATON__AUTO_DISCOVERY__ENABLED", discovers)
-            .env("BATON__AUTO_DISCOVERY__DRIVER", "ipmi");
-        Running(run.spawn().unwrap())
+        let variables = [
+            ("BATON__AUTO_DISCOVERY__ENABLED", discovers),
+            ("BATON__AUTO_DISCOVERY__DRIVER", "ipmi"),
+        ];
+        lab.start("c1", &variables)
     };
     let conductor = run("true");
     becomes(2, direct, "proxy");

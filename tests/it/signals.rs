@@ -3,7 +3,7 @@
 use crate::deploy::reaches;
 use crate::rack::{Endpoint, Rack};
 use crate::reload::rewrite;
-use crate::support::{BATON, Dev, eventually, exchange, get};
+use crate::support::{BATON, Dev, Timers, eventually, exchange, get};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -65,7 +65,13 @@ fn a_report_is_bounded_and_sigterm_ends_a_drain_without_a_limit() {
 fn a_drain_finishes_deployments_and_hands_them_over_at_its_timeout() {
     let data = tempfile::tempdir().expect("a directory");
     // The image takes longer than the 5 s after which SIGTERM would hand the deployment over.
-    let mut dev = Dev::start_with(2, data.path(), &["--redfish", "2", "--step-delay", "7000"]);
+    let mut dev = Dev::start_timed(
+        Timers::Takeover,
+        2,
+        data.path(),
+        &["--redfish", "2", "--step-delay", "7000"],
+        &[],
+    );
     let line = dev.line("image ");
     let image = line.split_whitespace().last().expect("an address");
     let cases = [(1, "sim-00000", 1), (2, "sim-00001", 600)];

@@ -1,7 +1,7 @@
 //! What a takeover costs at the BMC, and what must not cause one.
 
 use crate::rack::{Endpoint, Rack};
-use crate::support::{BATON, Dev, Running, eventually, exchange, get};
+use crate::support::{BATON, Dev, Timers, eventually, exchange, get};
 use serde_json::json;
 use std::io::Read as _;
 use std::os::unix::net::UnixDatagram;
@@ -17,7 +17,7 @@ fn the_next_conductor_does_not_search_the_bmc_again() {
         ("BATON__REDFISH__EVENT_STREAMS", "false"),
     ];
     let arguments = ["--redfish=1", "--personality=xcc"];
-    let dev = Dev::start_configured(1, data.path(), &arguments, &options);
+    let dev = Dev::start_timed(Timers::Default, 1, data.path(), &arguments, &options);
     eventually("the feature level", || {
         let cluster = get(dev.admin(1), "/admin/v1/members")?;
         (cluster["feature_level"].as_u64()? >= 5).then_some(())
@@ -97,7 +97,7 @@ fn stop_http_threads(pid: u32) -> Child {
 #[ignore = "needs root"]
 fn a_conductor_keeps_its_nodes_while_its_http_threads_are_busy() {
     let (data, name) = (tempfile::tempdir().unwrap(), "sim-00000");
-    let dev = Dev::start(1, data.path());
+    let dev = Dev::start_timed(Timers::Default, 1, data.path(), &[], &[]);
     dev.pin(name, 2);
     let mut stopper = stop_http_threads(dev.pid(2));
     for power in ["off", "on", "off"] {
@@ -118,22 +118,22 @@ fn a_conductor_keeps_its_nodes_while_its_http_threads_are_busy() {
 #[ignore = "needs root"]
 fn the_watchdog_of_systemd_notices_http_threads_that_hang() {
     let dir = tempfile::tempdir().unwrap();
-    let rack = Rack::configure(dir.path(), &[Endpoint::loopback()], None);
+    let mut rack = Rack::configure(dir.path(), &[Endpoint::loopback()], None);
     let path = dir.path().join("notify");
     let systemd = UnixDatagram::bind(&path).unwrap();
     let timeout = Duration::from_secs(2);
     systemd.set_read_timeout(Some(timeout)).unwrap();
-    let run = r#"WATCHDOG_USEC=200000 WATCHDOG_PID=$$ exec "$0" run --config "$1""#;
+    let run = r#"WATCHDOG_USEC=200000 WATCHDOG_PID=$$ exec "$0" "$@""#;
     let mut command = Command::new("sh");
-    command.args(["-c", run, BATON]).arg(rack.at(1).config());
-    let conductor = Running(command.env("NOTIFY_SOCKET", path).spawn().unwrap());
+    command.args(["-c", run, BATON]).env("NOTIFY_SOCKET", path);
+    rack.at_mut(1).start_command(&mut command);
     let receive = || {
         let mut message = [0; "WATCHDOG=1".len()];
         systemd.recv(&mut message).ok().map(|_| message)
     };
     let ping = || receive().filter(|message| message == b"WATCHDOG=1");
     eventually("a notification", ping);
-    let mut stopper = stop_http_threads(conductor.0.id());
+    let mut stopper = stop_http_threads(rack.at(1).pid());
     eventually("no more notifications", || {
         receive().is_none().then_some(())
     });

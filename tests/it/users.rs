@@ -8,8 +8,7 @@ mod export;
 mod revocation;
 
 use crate::image_copies::Site;
-use crate::setup::{outcome, succeeds};
-use crate::support::{BATON, client, eventually, exchange, get};
+use crate::support::{BATON, client, eventually, exchange, get, outcome, succeeds};
 use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -188,7 +187,7 @@ fn users_have_the_rights_of_their_roles_at_all_conductors_until_they_are_revoked
 
     site.conductors.clear();
     for host in 1..=3 {
-        let conductor = site.spawn(&format!("run --config c{host}/baton.toml"));
+        let conductor = site.lab.start(&format!("c{host}"), &[]);
         site.conductors.push(conductor);
     }
     eventually("the restart", || {

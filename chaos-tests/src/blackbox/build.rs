@@ -71,7 +71,14 @@ pub(super) fn programs(arguments: &Arguments, out: &Path) -> anyhow::Result<()> 
 
 fn cargo() -> Command {
     let mut command = Command::new("cargo");
-    command.current_dir(env!("CARGO_MANIFEST_DIR"));
+    command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
+    // These describe this program. Build scripts of libraries would run again because of them.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
     command
 }
 
@@ -83,8 +90,11 @@ fn build(features: &[Option<&str>]) -> anyhow::Result<PathBuf> {
     command.args(["build", "--quiet", "-p", "baton", "--bin", "baton"]);
     command.args(["--features", &features.join(",")]);
     let target = target()?;
-    let is_release = target.ends_with("release");
-    command.args(["--profile", if is_release { "release" } else { "test" }]);
+    if target.ends_with("release") {
+        command.arg("--release");
+    } else {
+        command.args(["-p", "baton-features", "--config", ".cargo/optimized.toml"]);
+    }
     let status = command.status().context("could not run cargo")?;
     if !status.success() {
         bail!("baton could not be built with the features {features:?}");

@@ -86,23 +86,35 @@ fn power_sync_without_its_brake_is_caught() {
 #[test]
 #[ignore = "slow"]
 fn fleet_operations_undo_no_stop_and_erase_no_new_instance() {
-    for seed in 1..=3 {
-        assert_clean(Plan::with_operations(seed));
-    }
+    assert_clean(Plan::with_operations(1));
 }
 
-#[test]
-#[ignore = "slow"]
-fn fleet_operations_without_their_precondition_are_caught() {
-    let mut missing = vec!["stays_stopped", "instance_kept"];
-    // Not every seed has a new instance that a deployment reaches.
-    let are_found = (1..=10).any(|seed| {
-        let report = run(Plan {
-            plant: Plant::NoPrecondition,
-            ..Plan::with_operations(seed)
+mod nightly {
+    use super::*;
+
+    /// Quicker: `fleet_operations_undo_no_stop`.
+    #[test]
+    #[ignore = "slow"]
+    fn fleet_operations_with_further_seeds() {
+        for seed in 2..=3 {
+            assert_clean(Plan::with_operations(seed));
+        }
+    }
+
+    /// Quicker: `fleet_operations_undo_no_stop`.
+    #[test]
+    #[ignore = "slow"]
+    fn fleet_operations_without_their_precondition_are_caught() {
+        let mut missing = vec!["stays_stopped", "instance_kept"];
+        // Not every seed has a new instance that a deployment reaches.
+        let are_found = (1..=10).any(|seed| {
+            let report = run(Plan {
+                plant: Plant::NoPrecondition,
+                ..Plan::with_operations(seed)
+            });
+            missing.retain(|name| report.violations.iter().all(|one| one.invariant != *name));
+            missing.is_empty()
         });
-        missing.retain(|name| report.violations.iter().all(|one| one.invariant != *name));
-        missing.is_empty()
-    });
-    assert!(are_found, "{missing:?}");
+        assert!(are_found, "{missing:?}");
+    }
 }

@@ -1,8 +1,8 @@
 //! Black-box tests: the `baton-chaos` program injects faults into a cluster of real `baton`
 //! processes. Each test plays one such run, called a round.
 //!
-//! The normal test suite has rounds that only power machines on and off, and one short round with
-//! provisioning flows, all with fixed seeds. The nightly suite adds longer rounds and a random
+//! Every run has one round that only powers machines on and off, and one short round with
+//! provisioning flows, both with fixed seeds. The nightly tests add longer rounds and a random
 //! seed. Rounds with grey failures inject each one once; some run a release that does not survive
 //! them, to show that the checks fire.
 //!
@@ -25,25 +25,22 @@ const LONG: &[&str] = &["--trouble-s", "120"];
 /// which has three members.
 const ONCE: &[&str] = &["--flow-machines", "0", "--once", "--only"];
 /// The last release with the bugs that the grey failures are meant to find.
-const RELEASE_0_3: &str = "../released/fcc05a3/baton";
+const RELEASE_0_3: &str = "fcc05a3";
 /// The same for the storage faults.
-const RELEASE_0_4: &str = "../released/ba382df/baton";
+const RELEASE_0_4: &str = "ba382df";
 
-/// Runs a round with `program`, a path from the directory of the harness. Returns its summary.
-fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Value {
+const HARNESS: &str = env!("CARGO_BIN_EXE_baton-chaos");
+
+/// Runs a round with the program `baton`. Returns its summary.
+fn run(baton: &Path, name: &str, seed: u64, options: &[&[&str]]) -> Value {
     // A retry must not replace the logs of the round that has failed.
     #[expect(clippy::disallowed_methods, reason = "nextest sets it")]
     let attempt = std::env::var("NEXTEST_ATTEMPT").unwrap_or_else(|_| "1".to_owned());
     let out = format!("{}/blackbox-{name}/{attempt}", env!("CARGO_TARGET_TMPDIR"));
-    let harness = Path::new(env!("CARGO_BIN_EXE_baton-chaos"));
-    let baton = harness.with_file_name(program);
-    assert!(
-        baton.exists(),
-        "run `cargo build` and `scripts/released nightly` first"
-    );
+    assert!(baton.exists(), "run `cargo build` first");
     let summary = format!("{out}/summary.json");
     drop(std::fs::remove_file(&summary));
-    let output = Command::new(harness)
+    let output = Command::new(HARNESS)
         .args(["blackbox", "--minutes", "0"])
         .args(options.concat())
         .args(["--seed", &seed.to_string(), "--out", &out])
@@ -62,7 +59,12 @@ fn run(program: &str, name: &str, seed: u64, options: &[&[&str]]) -> Value {
 
 /// Runs a round, which must have no violations.
 fn play(name: &str, seed: u64, options: &[&[&str]]) -> Value {
-    let round = run("baton", name, seed, options);
+    let round = run(
+        &Path::new(HARNESS).with_file_name("baton"),
+        name,
+        seed,
+        options,
+    );
     assert_eq!(round["violations"], json!([]), "seed {seed}");
     round
 }
@@ -77,7 +79,11 @@ fn play_once(name: &str, faults: &str, options: &[&str]) {
 fn detects(release: &str, name: &str, faults: &str, checks: &[&str]) {
     // With a delay, that release may not even form a cluster on a loaded host.
     let options = [faults, "--round-trip-ms", "0"];
-    let round = run(release, name, 1, &[ONCE, &options]);
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/released");
+    let built = Command::new(script).arg(release).output().expect("it runs");
+    assert!(built.status.success(), "{built:?}");
+    let program = String::from_utf8_lossy(&built.stdout);
+    let round = run(Path::new(program.trim_end()), name, 1, &[ONCE, &options]);
     let violations = round["violations"].as_array().expect("a list");
     for fault in faults.split(',') {
         for check in checks {
@@ -95,12 +101,6 @@ fn detects(release: &str, name: &str, faults: &str, checks: &[&str]) {
 #[ignore = "needs root"]
 fn real_processes_three() {
     play("three", 1, &[POWER]);
-}
-
-#[test]
-#[ignore = "needs root"]
-fn real_processes_five() {
-    play("five", 4, &[POWER, &["--members", "5"]]);
 }
 
 #[test]
@@ -125,122 +125,162 @@ fn real_processes_short_flows() {
     );
 }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_long_flows() {
-    play("long-flows", 2, &[LONG, &["--fast-track", "false"]]);
-}
+mod nightly {
+    use super::*;
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_long_flows_with_fast_track() {
-    play("fast-track", 3, &[LONG, &["--fast-track", "true"]]);
-}
+    /// Quicker: `real_processes_three`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_five() {
+        play("five", 4, &[POWER, &["--members", "5"]]);
+    }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_long_flows_with_late_network_requests() {
-    let options = ["--only", "late network request", "--members", "3"];
-    let round = play("late-requests", 5, &[LONG, &options]);
-    assert!(
-        round["repair_ms"][0].is_u64(),
-        "no request did harm: {round}"
-    );
-}
+    /// Quicker: `real_processes_three`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_fresh_seed() {
+        let seed = RandomState::new().hash_one(0) % 1_000_000;
+        play("fresh-seed", seed, &[&["--trouble-s", "60"]]);
+    }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_fresh_seed() {
-    let seed = RandomState::new().hash_one(0) % 1_000_000;
-    play("fresh-seed", seed, &[&["--trouble-s", "60"]]);
-}
+    /// Quicker: `real_processes_three`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_long_round_trips() {
+        play("long-round-trips", 1, &[POWER, &["--round-trip-ms", "50"]]);
+    }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_grey_failures() {
-    let faults = "delay,hung follower disk,closed leader port,follower mtu,clock ahead";
-    play_once("grey", faults, &[]);
-}
+    /// Quicker: `real_processes_short_flows`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_long_flows() {
+        play("long-flows", 2, &[LONG, &["--fast-track", "false"]]);
+    }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_more_grey_failures_of_one_member() {
-    let faults = "hung leader disk,closed follower port,leader mtu,clock behind";
-    play_once("grey-one", faults, &[]);
-}
+    /// Quicker: `real_processes_short_flows`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_long_flows_with_fast_track() {
+        play("fast-track", 3, &[LONG, &["--fast-track", "true"]]);
+    }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_more_grey_failures_of_all_members() {
-    play_once("grey-all", "hung disks,closed ports,large values", &[]);
-}
+    /// Quicker: `real_processes_short_flows`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_long_flows_with_late_network_requests() {
+        let options = ["--only", "late network request", "--members", "3"];
+        let round = play("late-requests", 5, &[LONG, &options]);
+        assert!(
+            round["repair_ms"][0].is_u64(),
+            "no request did harm: {round}"
+        );
+    }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_long_round_trips() {
-    play("long-round-trips", 1, &[POWER, &["--round-trip-ms", "50"]]);
-}
+    /// Quicker: `a_leader_whose_disk_hangs`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_more_grey_failures_of_one_member() {
+        let faults = "hung leader disk,closed follower port,leader mtu,clock behind";
+        play_once("grey-one", faults, &[]);
+    }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_more_grey_failures_with_a_memory_limit() {
-    play_once(
-        "memory",
-        "memory limit,kill all",
-        &["--default-snapshots", "--members", "1"],
-    );
-}
+    /// Quicker: `a_leader_whose_disk_hangs`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_more_grey_failures_of_all_members() {
+        play_once("grey-all", "hung disks,closed ports,large values", &[]);
+    }
 
-#[test]
-#[ignore = "needs root, history"]
-fn real_processes_checks_fire_for_a_closed_port() {
-    detects(
-        RELEASE_0_3,
-        "fire-port",
-        "closed follower port",
-        &["obeyed", "reported"],
-    );
-}
+    /// Quicker: `a_leader_whose_disk_hangs`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_more_grey_failures_with_a_memory_limit() {
+        play_once(
+            "memory",
+            "memory limit,kill all",
+            &["--default-snapshots", "--members", "1"],
+        );
+    }
 
-#[test]
-#[ignore = "needs root, history"]
-fn real_processes_checks_fire_for_wrong_clocks() {
-    detects(
-        RELEASE_0_3,
-        "fire-clocks",
-        "clock ahead,clock behind",
-        &["held"],
-    );
-}
+    /// Quicker: `a_leader_whose_disk_hangs`.
+    #[test]
+    #[ignore = "needs root, history"]
+    fn real_processes_checks_fire_for_a_closed_port() {
+        detects(
+            RELEASE_0_3,
+            "fire-port",
+            "closed follower port",
+            &["obeyed", "reported"],
+        );
+    }
 
-#[test]
-#[ignore = "needs root"]
-fn real_processes_storage_faults() {
-    play_once(
-        "storage",
-        "damaged values,hung directories,faulty join",
-        &[],
-    );
-}
+    /// Quicker: `a_leader_whose_disk_hangs`.
+    #[test]
+    #[ignore = "needs root, history"]
+    fn real_processes_checks_fire_for_wrong_clocks() {
+        detects(
+            RELEASE_0_3,
+            "fire-clocks",
+            "clock ahead,clock behind",
+            &["held"],
+        );
+    }
 
-#[test]
-#[ignore = "needs root, history"]
-fn real_processes_checks_fire_for_damaged_values() {
-    detects(
-        RELEASE_0_4,
-        "fire-values",
-        "damaged values",
-        &["repaired", "survived"],
-    );
-}
+    /// Quicker: `a_damaged_config_drive_is_repaired`.
+    #[test]
+    #[ignore = "needs root, history"]
+    fn real_processes_checks_fire_for_damaged_values() {
+        detects(
+            RELEASE_0_4,
+            "fire-values",
+            "damaged values",
+            &["repaired", "survived"],
+        );
+    }
 
-#[test]
-#[ignore = "needs root, history"]
-fn real_processes_checks_fire_for_hung_directories() {
-    detects(
-        RELEASE_0_4,
-        "fire-directories",
-        "hung directories",
-        &["obeyed"],
-    );
+    /// Quicker: `a_damaged_config_drive_is_repaired`.
+    #[test]
+    #[ignore = "needs root, history"]
+    fn real_processes_checks_fire_for_hung_directories() {
+        detects(
+            RELEASE_0_4,
+            "fire-directories",
+            "hung directories",
+            &["obeyed"],
+        );
+    }
+
+    /// The harness builds both versions.
+    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_upgrade_to_the_next_version_under_faults() {
+        let arguments = "blackbox --minutes 0 --only upgrade --seed 7".split(' ');
+        assert!(
+            Command::new(HARNESS)
+                .args(arguments)
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+
+    /// Quicker: `a_leader_whose_disk_hangs`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_grey_failures() {
+        let faults = "delay,hung follower disk,closed leader port,follower mtu,clock ahead";
+        play_once("grey", faults, &[]);
+    }
+
+    /// Quicker: `a_damaged_config_drive_is_repaired`.
+    #[test]
+    #[ignore = "needs root"]
+    fn real_processes_storage_faults() {
+        play_once(
+            "storage",
+            "damaged values,hung directories,faulty join",
+            &[],
+        );
+    }
 }

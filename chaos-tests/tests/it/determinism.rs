@@ -25,12 +25,6 @@ fn an_election_and_some_proposals_are_the_same_twice() {
 
 #[test]
 #[ignore = "slow"]
-fn a_run_full_of_trouble_is_the_same_twice() {
-    assert_repeats(Plan::of(5));
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_run_with_flows_is_the_same_twice() {
     assert_repeats(Plan {
         faults_ms: 20_000,
@@ -40,15 +34,27 @@ fn a_run_with_flows_is_the_same_twice() {
 
 #[test]
 #[ignore = "slow"]
-fn a_run_with_fleet_operations_is_the_same_twice() {
-    assert_repeats(Plan {
-        faults_ms: 10_000,
-        ..Plan::with_operations(2)
-    });
-}
-
-#[test]
-#[ignore = "slow"]
 fn other_seeds_give_other_traces() {
     assert_ne!(run(Plan::of(1)).digest, run(Plan::of(2)).digest);
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_run_with_flows_is_the_same_twice`.
+    #[test]
+    #[ignore = "slow"]
+    fn a_run_full_of_trouble_is_the_same_twice() {
+        assert_repeats(Plan::of(5));
+    }
+
+    /// Quicker: `a_run_with_flows_is_the_same_twice`.
+    #[test]
+    #[ignore = "slow"]
+    fn a_run_with_fleet_operations_is_the_same_twice() {
+        assert_repeats(Plan {
+            faults_ms: 10_000,
+            ..Plan::with_operations(2)
+        });
+    }
 }

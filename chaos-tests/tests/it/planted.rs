@@ -19,41 +19,6 @@ fn first_catch(plan: impl Fn(u64) -> Plan, by: &[&str]) -> Option<Plan> {
     })
 }
 
-#[test]
-#[ignore = "slow"]
-fn conductors_that_act_without_a_lease_are_caught() {
-    // A conductor has to be cut off while a command waits for the previous one of its machine.
-    // With few machines and a long run, about every fourth seed has that.
-    let plan = |seed| Plan {
-        machines: 3,
-        faults_ms: 100_000,
-        fault_mix: FaultMix::Isolating,
-        plant: Plant::SkipLeaseCheck,
-        ..Plan::of(seed)
-    };
-    let caught = first_catch(plan, &["one_commander"]).expect("no seed caught it");
-    let honest = run(Plan {
-        plant: Plant::None,
-        ..caught
-    });
-    assert_eq!(honest.violations, [], "seed {}", caught.seed);
-}
-
-#[test]
-#[ignore = "slow"]
-fn disks_that_acknowledge_before_they_sync_are_caught() {
-    let plan = |seed| Plan {
-        plant: Plant::AckBeforeSync,
-        ..Plan::of(seed)
-    };
-    let caught = first_catch(plan, &["acknowledged", "agreement"]).expect("no seed caught it");
-    let honest = run(Plan {
-        plant: Plant::None,
-        ..caught
-    });
-    assert_eq!(honest.violations, [], "seed {}", caught.seed);
-}
-
 /// Asserts that one of the invariants named in `by` catches the planted bug, and that the same run
 /// without the bug has no violations.
 fn assert_caught(plant: Plant, by: &[&str]) {
@@ -77,12 +42,6 @@ fn commands_that_nobody_asked_for_are_caught() {
 
 #[test]
 #[ignore = "slow"]
-fn reads_that_are_older_than_what_a_client_was_told_are_caught() {
-    assert_caught(Plant::StaleReads, &["acknowledged"]);
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_member_that_goes_its_own_way_is_caught() {
     assert_caught(Plant::Diverge, &["agreement"]);
 }
@@ -97,12 +56,6 @@ fn conductors_that_do_not_hear_of_a_takeover_are_caught() {
 #[ignore = "slow"]
 fn machines_that_nobody_reads_are_caught() {
     assert_caught(Plant::NoSync, &["fresh"]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn events_that_are_lost_are_caught() {
-    assert_caught(Plant::LoseEvents, &["notified"]);
 }
 
 #[test]
@@ -132,14 +85,71 @@ fn assert_caught_in_flows(plant: Plant, invariant: &str) {
     assert_eq!(run(plan(seed, Plant::None)).violations, [], "seed {seed}");
 }
 
-#[test]
-#[ignore = "slow"]
-fn flows_that_erase_no_disks_are_caught() {
-    assert_caught_in_flows(Plant::SkipErase, "Cleaned");
-}
+mod nightly {
+    use super::*;
 
-#[test]
-#[ignore = "slow"]
-fn flows_that_leave_ports_behind_are_caught() {
-    assert_caught_in_flows(Plant::SkipCleanUp, "NothingLeft");
+    /// Quicker: `each_invariant_finds_its_planted_bug`.
+    #[test]
+    #[ignore = "slow"]
+    fn flows_that_erase_no_disks_are_caught() {
+        assert_caught_in_flows(Plant::SkipErase, "Cleaned");
+    }
+
+    /// Quicker: `each_invariant_finds_its_planted_bug`.
+    #[test]
+    #[ignore = "slow"]
+    fn flows_that_leave_ports_behind_are_caught() {
+        assert_caught_in_flows(Plant::SkipCleanUp, "NothingLeft");
+    }
+
+    /// Quicker: `events_that_two_send_are_caught`.
+    #[test]
+    #[ignore = "slow"]
+    fn events_that_are_lost_are_caught() {
+        assert_caught(Plant::LoseEvents, &["notified"]);
+    }
+
+    /// Quicker: `a_member_that_goes_its_own_way`.
+    #[test]
+    #[ignore = "slow"]
+    fn disks_that_acknowledge_before_they_sync_are_caught() {
+        let plan = |seed| Plan {
+            plant: Plant::AckBeforeSync,
+            ..Plan::of(seed)
+        };
+        let caught = first_catch(plan, &["acknowledged", "agreement"]).expect("no seed caught it");
+        let honest = run(Plan {
+            plant: Plant::None,
+            ..caught
+        });
+        assert_eq!(honest.violations, [], "seed {}", caught.seed);
+    }
+
+    /// Quicker: `a_member_that_goes_its_own_way`.
+    #[test]
+    #[ignore = "slow"]
+    fn reads_that_are_older_than_what_a_client_was_told_are_caught() {
+        assert_caught(Plant::StaleReads, &["acknowledged"]);
+    }
+
+    /// Quicker: `commands_that_nobody_asked_for`.
+    #[test]
+    #[ignore = "slow"]
+    fn conductors_that_act_without_a_lease_are_caught() {
+        // A conductor has to be cut off while a command waits for the previous one of its machine.
+        // With few machines and a long run, about every fourth seed has that.
+        let plan = |seed| Plan {
+            machines: 3,
+            faults_ms: 100_000,
+            fault_mix: FaultMix::Isolating,
+            plant: Plant::SkipLeaseCheck,
+            ..Plan::of(seed)
+        };
+        let caught = first_catch(plan, &["one_commander"]).expect("no seed caught it");
+        let honest = run(Plan {
+            plant: Plant::None,
+            ..caught
+        });
+        assert_eq!(honest.violations, [], "seed {}", caught.seed);
+    }
 }

@@ -17,6 +17,7 @@ pub(crate) fn assert_clean(plan: Plan) -> Report {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_handful_of_seeds_breaks_nothing() {
     let mut done = 0;
     let mut commands = 0;
@@ -41,32 +42,43 @@ fn one_conductor_alone_loses_nothing_either() {
 
 #[test]
 #[ignore = "slow"]
-fn flows_of_every_kind_complete_and_no_interruption_breaks_an_invariant() {
-    // Any change of timing gives a seed another course. So a case that the first five seeds miss
-    // is looked for in further ones.
-    let mut further = (6..=12).map(Plan::with_flows).map(assert_clean);
-    let mut reports: Vec<Report> = (1..=5).map(Plan::with_flows).map(assert_clean).collect();
-    let mut find = |what: &str, has_it: &dyn Fn(&Report) -> bool| {
-        while !reports.iter().any(has_it) {
-            reports.push(
-                further
-                    .next()
-                    .unwrap_or_else(|| panic!("no seed had this: {what}")),
+fn flows_complete_in_a_cluster_with_faults() {
+    assert!(!assert_clean(Plan::with_flows(1)).completed.is_empty());
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `flows_complete_in_a_cluster_with_faults`.
+    #[test]
+    #[ignore = "slow"]
+    fn flows_of_every_kind_complete_and_no_interruption_breaks_an_invariant() {
+        // Any change of timing gives a seed another course. So a case that the first five seeds
+        // miss is looked for in further ones.
+        let mut further = (6..=12).map(Plan::with_flows).map(assert_clean);
+        let mut reports: Vec<Report> = (1..=5).map(Plan::with_flows).map(assert_clean).collect();
+        let mut find = |what: &str, has_it: &dyn Fn(&Report) -> bool| {
+            while !reports.iter().any(has_it) {
+                reports.push(
+                    further
+                        .next()
+                        .unwrap_or_else(|| panic!("no seed had this: {what}")),
+                );
+            }
+        };
+        for name in Kind::ALL.map(Kind::name) {
+            find(name, &|report| report.completed.contains_key(name));
+        }
+        for name in ["abort", "broken lock", "maintenance", "power"] {
+            find(name, &|report| report.user_requests.contains_key(name));
+        }
+        find("a late request", &|report| report.late_requests > 0);
+        for report in &reports {
+            let seed = report.plan.seed;
+            assert!(
+                !report.completed.is_empty(),
+                "seed {seed} completed no flow"
             );
         }
-    };
-    for name in Kind::ALL.map(Kind::name) {
-        find(name, &|report| report.completed.contains_key(name));
-    }
-    for name in ["abort", "broken lock", "maintenance", "power"] {
-        find(name, &|report| report.user_requests.contains_key(name));
-    }
-    find("a late request", &|report| report.late_requests > 0);
-    for report in &reports {
-        let seed = report.plan.seed;
-        assert!(
-            !report.completed.is_empty(),
-            "seed {seed} completed no flow"
-        );
     }
 }

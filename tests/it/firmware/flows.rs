@@ -79,49 +79,6 @@ fn foreign_disks_are_used_only_after_the_step_that_clears_them() {
 
 #[test]
 #[ignore = "needs programs"]
-fn raid_is_made_in_deployment_and_in_service_with_firmware() {
-    let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(
-        1,
-        data.path(),
-        &[
-            "--conductors=1",
-            "--redfish",
-            "1",
-            "--personality",
-            "idrac",
-            "--step-delay",
-            "100",
-        ],
-    );
-    let mut machine = Machine::new(&dev);
-    let name = deploy::machine(&dev, "redfish");
-    machine.client.run(&["node", "provide", &name]);
-    machine.reaches(&dev, "available");
-    // With priority 90, the RAID step runs after the agent has booted and before the agent writes
-    // the image. On a Dell, this step restarts the machine.
-    let mut early = raid("1");
-    early["priority"] = 90.into();
-    let later = json!([update(&dev, &["bios"], "takes_ms=1"), raid("5")]);
-    for (verb, steps, level) in [("deploy", json!([early]), "1"), ("service", later, "5")] {
-        machine.client.run(&[
-            "node",
-            verb,
-            &name,
-            &format!("--{verb}-steps"),
-            &steps.to_string(),
-        ]);
-        let node = machine.reaches(&dev, "active");
-        assert_eq!(node["raid_config"]["logical_disks"][0]["raid_level"], level);
-        assert_eq!(node["power_state"], "power on");
-        assert_eq!(dev.machine(&name)["power"], "on");
-    }
-    assert_eq!(machine.updated(), 1);
-    dev.stop();
-}
-
-#[test]
-#[ignore = "needs programs"]
 fn a_baseline_brings_its_firmware() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--conductors=1", "--redfish", "1"]);
@@ -163,4 +120,52 @@ fn a_baseline_brings_its_firmware() {
         reaches(&dev, 1, "sim-00000", "available");
     }
     dev.stop();
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `foreign_disks_are_used_only`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn raid_is_made_in_deployment_and_in_service_with_firmware() {
+        let data = tempfile::tempdir().expect("a directory");
+        let dev = Dev::start_with(
+            1,
+            data.path(),
+            &[
+                "--conductors=1",
+                "--redfish",
+                "1",
+                "--personality",
+                "idrac",
+                "--step-delay",
+                "100",
+            ],
+        );
+        let mut machine = Machine::new(&dev);
+        let name = deploy::machine(&dev, "redfish");
+        machine.client.run(&["node", "provide", &name]);
+        machine.reaches(&dev, "available");
+        // With priority 90, the RAID step runs after the agent has booted and before the agent
+        // writes the image. On a Dell, this step restarts the machine.
+        let mut early = raid("1");
+        early["priority"] = 90.into();
+        let later = json!([update(&dev, &["bios"], "takes_ms=1"), raid("5")]);
+        for (verb, steps, level) in [("deploy", json!([early]), "1"), ("service", later, "5")] {
+            machine.client.run(&[
+                "node",
+                verb,
+                &name,
+                &format!("--{verb}-steps"),
+                &steps.to_string(),
+            ]);
+            let node = machine.reaches(&dev, "active");
+            assert_eq!(node["raid_config"]["logical_disks"][0]["raid_level"], level);
+            assert_eq!(node["power_state"], "power on");
+            assert_eq!(dev.machine(&name)["power"], "on");
+        }
+        assert_eq!(machine.updated(), 1);
+        dev.stop();
+    }
 }

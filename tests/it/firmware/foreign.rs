@@ -3,7 +3,7 @@
 use super::curl;
 use crate::deploy::reaches;
 use crate::metal3::web::Web;
-use crate::support::{Dev, eventually, exchange, get};
+use crate::support::{Dev, Timers, eventually, exchange, get};
 use serde_json::json;
 
 #[test]
@@ -11,7 +11,7 @@ use serde_json::json;
 fn only_an_emergency_or_an_override_switches_a_machine_during_an_update() {
     let (data, web, name) = (tempfile::tempdir().unwrap(), Web::start(), "sim-00000");
     let arguments = ["--redfish=1", "--personality=idrac", "--sync-interval=1"];
-    let dev = Dev::start_with(1, data.path(), &arguments);
+    let dev = Dev::start_timed(Timers::Takeover, 1, data.path(), &arguments, &[]);
     let baton = |line: &str| {
         let output = dev.baton(1, &line.split(' ').collect::<Vec<_>>());
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()

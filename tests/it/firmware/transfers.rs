@@ -1,14 +1,20 @@
 //! Conductors that die while the firmware file is being transferred to the BMC.
 
 use super::{Machine, jobs_received, update};
-use crate::support::Dev;
+use crate::support::{Dev, Timers};
 
 /// Starts a firmware update, and kills the node's conductor when the node's timeline (its recent
 /// events in the admin API) contains `trigger`. Asserts that the update succeeds, and that the
 /// BMC has received this many `jobs`.
 fn survives(vendor: &str, trigger: &str, jobs: usize) {
     let data = tempfile::tempdir().expect("a directory");
-    let dev = Dev::start_with(1, data.path(), &["--redfish", "1", "--personality", vendor]);
+    let dev = Dev::start_timed(
+        Timers::Takeover,
+        1,
+        data.path(),
+        &["--redfish", "1", "--personality", vendor],
+        &[],
+    );
     let mut machine = Machine::new(&dev);
     // The file is larger than the TCP buffers, so the transfer is still incomplete while the
     // simulated BMC pauses.

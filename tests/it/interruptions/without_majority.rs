@@ -4,7 +4,7 @@
 
 use super::{ENDLESS, Node};
 use crate::faults::{SMALL_MIB, SmallDisk};
-use crate::support::{BATON, Dev, Running, eventually, exchange, get};
+use crate::support::{BATON, Dev, Running, Timers, eventually, exchange, get};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -18,18 +18,16 @@ const NAMES: [&str; 6] = [
     "sim-00004",
     "sim-00005",
 ];
-const NO_PAUSE: (&str, &str) = ("BATON__IPMI__MIN_COMMAND_INTERVAL", "0");
 
 /// Three conductors, and the first two machines on. A queued start waits until its conductor is
 /// restarted.
 fn start(data: &Path) -> Dev {
     let arguments = ["--sync-interval", "1", "--step-delay", ENDLESS];
     let options = [
-        NO_PAUSE,
         ("BATON__CONDUCTOR__POWER_ON_INTERVAL_MS", "60000"),
         ("BATON__CONDUCTOR__POWER_STATE_CHANGE_TIMEOUT", "3600"),
     ];
-    let dev = Dev::start_configured(6, data, &arguments, &options);
+    let dev = Dev::start_timed(Timers::Takeover, 6, data, &arguments, &options);
     eventually("the feature level", || {
         let cluster = get(dev.admin(1), "/admin/v1/members")?;
         (cluster["feature_level"].as_u64()? >= 4).then_some(())
@@ -67,8 +65,7 @@ fn start_with_runtime_directory(dev: &mut Dev, conductor: u8, directory: &Path) 
     let config = dev.config(conductor);
     let audit = config.with_file_name("audit.log");
     let options = [
-        (NO_PAUSE.0, Path::new(NO_PAUSE.1)),
-        ("BATON__LOG__AUDIT_FILE", &audit),
+        ("BATON__LOG__AUDIT_FILE", &*audit),
         ("RUNTIME_DIRECTORY", directory),
     ];
     dev.restart_with(
@@ -265,7 +262,7 @@ fn machines_stay_off_after_a_restart_or_a_reboot_although_the_disk_took_nothing(
         }
         restart(&mut dev, 1);
         let draft = file(&dev).with_extension("json.new");
-        crate::setup::succeeds(Command::new("mkfifo").arg(&draft));
+        crate::support::succeeds(Command::new("mkfifo").arg(&draft));
         assert!(output(off(&dev, "sim-0000[0-2]"), 0).contains("could not store"));
         let before = edges(&dev, 3);
         dev.signal_restarted(Signal::KILL);
@@ -341,7 +338,7 @@ fn a_conductor_that_cannot_write_switches_machines_off_and_keeps_them_off_when_i
     let data = tempfile::tempdir().expect("a directory");
     let disk = SmallDisk::mount(data.path().join("conductor-1/data"), SMALL_MIB);
     let arguments = ["--sync-interval=1", "--conductors=1"];
-    let mut dev = Dev::start_configured(6, data.path(), &arguments, &[NO_PAUSE]);
+    let mut dev = Dev::start_timed(Timers::Takeover, 6, data.path(), &arguments, &[]);
     for node in nodes(&dev) {
         node.reaches("available");
     }
@@ -420,10 +417,10 @@ fn a_read_only_conductor_acts_alone_only_if_the_others_have_no_majority() {
 #[ignore = "slow"]
 fn a_call_that_a_hung_audit_log_does_not_take_is_in_the_log_after_a_crash() {
     let data = tempfile::tempdir().expect("a directory");
-    let mut dev = Dev::start_configured(1, data.path(), &["--conductors=1"], &[]);
+    let mut dev = Dev::start_timed(Timers::Takeover, 1, data.path(), &["--conductors=1"], &[]);
     dev.kill(1);
     let audit = dev.config(1).with_file_name("audit.log");
-    crate::setup::succeeds(Command::new("mkfifo").arg(audit));
+    crate::support::succeeds(Command::new("mkfifo").arg(audit));
     restart(&mut dev, 1);
     let texts = ["first-chassis", "second-chassis"];
     for text in texts {

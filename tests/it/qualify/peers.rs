@@ -23,38 +23,6 @@ fn qualify_and_replay(site: &Site, address: &str, passed: &str, failed: &str) {
     site.replay(&[(&site.path("peer"), OPTIONS, &[])]);
 }
 
-/// It has no console and no firmware that would use an override, and only pretends to end sessions.
-#[test]
-#[ignore = "needs programs"]
-fn pyghmi_is_qualified() {
-    let server = format!(
-        "from pyghmi.cmd.fakebmc import FakeBmc\n\
-         from pyghmi.ipmi.bmc import Bmc\n\
-         bmc = FakeBmc.__new__(FakeBmc)\n\
-         Bmc.__init__(bmc, {{'{USER}': '{PASSWORD}'}}, port=0, address='127.0.0.1')\n\
-         bmc.powerstate, bmc.bootdevice = 'off', 'default'\n\
-         bmc.port = bmc.serversocket.getsockname()[1]\n\
-         print(bmc.port)\n\
-         bmc.listen()"
-    );
-    let mut command = python_program("python3");
-    command.args(["-u", "-c", &server]).stdout(Stdio::piped());
-    let mut bmc = Running(command.spawn().unwrap());
-    let mut lines = BufReader::new(bmc.0.stdout.take().unwrap())
-        .lines()
-        .map(Result::unwrap);
-    qualify_and_replay(
-        &Site::start("1"),
-        &lines.next().unwrap(),
-        "boot-device boot-settings identity login power-off power-on power-state reboot restore",
-        "console end-session one-time-boot",
-    );
-    drop(bmc);
-    let mut changes = Vec::from_iter(lines.filter(|line| line.contains("power")));
-    changes.dedup();
-    assert_eq!(changes, ["powered on", "abruptly remove power"].repeat(2));
-}
-
 /// It shows no boot flags as valid, and has no sensor records here.
 #[test]
 #[ignore = "needs programs"]
@@ -115,45 +83,85 @@ fn ipmi_sim_is_qualified() {
     assert_eq!(["power", "boot"].map(read), ["1\n", "none\n"]);
 }
 
-/// It makes each override permanent, and its fake driver fails at the storage, which has sensors.
-#[test]
-#[ignore = "needs programs"]
-fn sushy_tools_is_qualified() {
-    let site = Site::start("1");
-    let port = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
-    let config = format!("SUSHY_EMULATOR_STATE_DIR = {:?}\n", site.path("sushy"));
-    std::fs::write(site.path("sushy.conf"), config).unwrap();
-    let mut command = python_program("sushy-emulator");
-    command.args([
-        "--fake",
-        "-i",
-        "127.0.0.1",
-        "-p",
-        &port.to_string(),
-        "--config",
-    ]);
-    let _bmc = Running(
-        command
-            .arg(site.path("sushy.conf"))
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap(),
-    );
-    let systems = eventually("the emulator", || get(port, "/redfish/v1/Systems"));
-    let settings = || {
-        let system = get(port, systems["Members"][0]["@odata.id"].as_str().unwrap()).unwrap();
-        ["PowerState", "Boot"].map(|key| system[key].clone())
-    };
-    let before = settings();
-    qualify_and_replay(
-        &site,
-        &format!("http://127.0.0.1:{port}"),
-        "boot-device boot-settings firmware identity inventory login power-off power-on power-state reboot restore virtual-drives",
-        "one-time-boot sensors",
-    );
-    assert_eq!(settings(), before);
+mod nightly {
+    use super::*;
+
+    /// It has no console and no firmware that would use an override, and only pretends to end
+    /// sessions.
+    /// Quicker: `ipmi_sim_is_qualified`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn pyghmi_is_qualified() {
+        let server = format!(
+            "from pyghmi.cmd.fakebmc import FakeBmc\n\
+             from pyghmi.ipmi.bmc import Bmc\n\
+             bmc = FakeBmc.__new__(FakeBmc)\n\
+             Bmc.__init__(bmc, {{'{USER}': '{PASSWORD}'}}, port=0, address='127.0.0.1')\n\
+             bmc.powerstate, bmc.bootdevice = 'off', 'default'\n\
+             bmc.port = bmc.serversocket.getsockname()[1]\n\
+             print(bmc.port)\n\
+             bmc.listen()"
+        );
+        let mut command = python_program("python3");
+        command.args(["-u", "-c", &server]).stdout(Stdio::piped());
+        let mut bmc = Running(command.spawn().unwrap());
+        let mut lines = BufReader::new(bmc.0.stdout.take().unwrap())
+            .lines()
+            .map(Result::unwrap);
+        qualify_and_replay(
+            &Site::start("1"),
+            &lines.next().unwrap(),
+            "boot-device boot-settings identity login power-off power-on power-state reboot restore",
+            "console end-session one-time-boot",
+        );
+        drop(bmc);
+        let mut changes = Vec::from_iter(lines.filter(|line| line.contains("power")));
+        changes.dedup();
+        assert_eq!(changes, ["powered on", "abruptly remove power"].repeat(2));
+    }
+
+    /// It makes each override permanent, and its fake driver fails at the storage, which has
+    /// sensors.
+    /// Quicker: `ipmi_sim_is_qualified`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn sushy_tools_is_qualified() {
+        let site = Site::start("1");
+        let port = TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
+        let config = format!("SUSHY_EMULATOR_STATE_DIR = {:?}\n", site.path("sushy"));
+        std::fs::write(site.path("sushy.conf"), config).unwrap();
+        let mut command = python_program("sushy-emulator");
+        command.args([
+            "--fake",
+            "-i",
+            "127.0.0.1",
+            "-p",
+            &port.to_string(),
+            "--config",
+        ]);
+        let _bmc = Running(
+            command
+                .arg(site.path("sushy.conf"))
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap(),
+        );
+        let systems = eventually("the emulator", || get(port, "/redfish/v1/Systems"));
+        let settings = || {
+            let system = get(port, systems["Members"][0]["@odata.id"].as_str().unwrap()).unwrap();
+            ["PowerState", "Boot"].map(|key| system[key].clone())
+        };
+        let before = settings();
+        qualify_and_replay(
+            &site,
+            &format!("http://127.0.0.1:{port}"),
+            "boot-device boot-settings firmware identity inventory login power-off power-on power-state reboot restore virtual-drives",
+            "one-time-boot sensors",
+        );
+        assert_eq!(settings(), before);
+    }
 }

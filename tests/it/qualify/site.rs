@@ -44,8 +44,6 @@ impl Site {
     pub(super) fn start(conductors: &str) -> Self {
         let data = tempfile::tempdir().unwrap();
         let options = [
-            ("BATON__IPMI__MIN_COMMAND_INTERVAL", "0"),
-            ("BATON__CONDUCTOR__POWER_ON_INTERVAL_MS", "10"),
             ("BATON__CONDUCTOR__POWER_STATE_CHANGE_TIMEOUT", "20"),
             ("BATON__CONDUCTOR__FORCE_POWER_STATE_DURING_SYNC", "false"),
         ];

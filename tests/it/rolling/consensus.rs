@@ -17,14 +17,6 @@ fn a_member_of_the_last_release_works_with_an_upgraded_majority() {
     mixed_cluster(BATON, &released(LAST_RELEASE).display().to_string());
 }
 
-#[test]
-#[ignore = "needs history"]
-fn raft_works_with_the_older_openraft_of_the_fourth_release() {
-    let old = released(FOURTH_RELEASE).display().to_string();
-    mixed_cluster(&old, BATON);
-    mixed_cluster(BATON, &old);
-}
-
 /// Makes a snapshot, an election and leadership transfers cross the versions. c1 and c2 run the
 /// program `majority`, and c3 runs `minority`.
 fn mixed_cluster(majority: &str, minority: &str) {
@@ -65,4 +57,17 @@ fn mixed_cluster(majority: &str, minority: &str) {
     rack.at_mut(1).start_program(majority);
     rack.settle();
     rack.stop_all();
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_member_of_the_last_release_works`.
+    #[test]
+    #[ignore = "needs history"]
+    fn raft_works_with_the_older_openraft_of_the_fourth_release() {
+        let old = released(FOURTH_RELEASE).display().to_string();
+        mixed_cluster(&old, BATON);
+        mixed_cluster(BATON, &old);
+    }
 }

@@ -44,18 +44,6 @@ fn large_records_stay_whole_in_a_rolling_upgrade() {
     upgrade_large_records(LAST_RELEASE);
 }
 
-#[test]
-#[ignore = "needs history"]
-fn large_records_of_the_third_release_move_to_the_value_file() {
-    upgrade_large_records(THIRD_RELEASE);
-}
-
-#[test]
-#[ignore = "needs history"]
-fn large_records_of_the_fourth_release_stay_whole() {
-    upgrade_large_records(FOURTH_RELEASE);
-}
-
 fn upgrade_large_records(version: &str) {
     let dir = tempfile::tempdir().unwrap();
     let old = released(version).display().to_string();
@@ -109,4 +97,22 @@ fn upgrade_large_records(version: &str) {
     provision(rack.at(1), &json!({"target": "deleted"}));
     assert_eq!(history(rack.at(3))[..rows.len()], rows);
     rack.stop_all();
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `large_records_stay_whole`.
+    #[test]
+    #[ignore = "needs history"]
+    fn large_records_of_the_third_release_move_to_the_value_file() {
+        upgrade_large_records(THIRD_RELEASE);
+    }
+
+    /// Quicker: `large_records_stay_whole`.
+    #[test]
+    #[ignore = "needs history"]
+    fn large_records_of_the_fourth_release_stay_whole() {
+        upgrade_large_records(FOURTH_RELEASE);
+    }
 }

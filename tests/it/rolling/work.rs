@@ -5,7 +5,7 @@ use super::{FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
 use crate::deploy::reaches;
 use crate::firmware::update;
 use crate::reload::rewrite;
-use crate::support::{BATON, Dev, eventually, exchange, get};
+use crate::support::{BATON, Dev, Timers, eventually, exchange, get};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -124,24 +124,6 @@ fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
     upgrade_during_work(LAST_RELEASE);
 }
 
-#[test]
-#[ignore = "needs history"]
-fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_second_release() {
-    upgrade_during_work("011b929");
-}
-
-#[test]
-#[ignore = "needs history"]
-fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_third_release() {
-    upgrade_during_work(THIRD_RELEASE);
-}
-
-#[test]
-#[ignore = "needs history"]
-fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_fourth_release() {
-    upgrade_during_work(FOURTH_RELEASE);
-}
-
 fn upgrade_during_work(version: &str) {
     let (old, new) = (released(version), Path::new(BATON));
     // In the second restart, the old version takes over operations that the new version began. In
@@ -151,7 +133,8 @@ fn upgrade_during_work(version: &str) {
     let steps = [(1, new), (1, &*old), (1, new), (2, new), (3, new)];
     let machines = 2 * u32::try_from(steps.len()).expect("few");
     let data = tempfile::tempdir().expect("a directory");
-    let mut dev = Dev::start_with(
+    let mut dev = Dev::start_timed(
+        Timers::Default,
         machines,
         data.path(),
         &[
@@ -162,6 +145,7 @@ fn upgrade_during_work(version: &str) {
             "--step-delay",
             &WORK_MS.to_string(),
         ],
+        &[],
     );
     // With the default timeout, a stopping conductor would wait for the end of this short firmware
     // update instead of handing it over.
@@ -197,4 +181,29 @@ fn upgrade_during_work(version: &str) {
         work.expect_success(&dev);
     }
     dev.stop();
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
+    #[test]
+    #[ignore = "needs history"]
+    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_second_release() {
+        upgrade_during_work("011b929");
+    }
+
+    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
+    #[test]
+    #[ignore = "needs history"]
+    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_third_release() {
+        upgrade_during_work(THIRD_RELEASE);
+    }
+
+    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
+    #[test]
+    #[ignore = "needs history"]
+    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_fourth_release() {
+        upgrade_during_work(FOURTH_RELEASE);
+    }
 }

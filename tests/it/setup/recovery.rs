@@ -258,9 +258,14 @@ fn backups_and_restores_destroy_nothing_newer_or_foreign() {
     fails(&mut lab.setup("c2"), "Copy it from another conductor");
 }
 
-#[test]
-#[ignore = "needs root"]
-fn under_systemd_a_site_survives_the_loss_of_one_host_and_of_all() {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systemd/run");
-    succeeds(Command::new(script).arg(BATON));
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_backup_and_its_key_restore_the_site`.
+    #[test]
+    #[ignore = "needs root"]
+    fn under_systemd_a_site_survives_the_loss_of_one_host_and_of_all() {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systemd/run");
+        succeeds(Command::new(script).arg(BATON));
+    }
 }

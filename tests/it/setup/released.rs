@@ -3,7 +3,7 @@
 
 use super::{Lab, RAMDISK, fails, succeeds};
 use crate::rolling::{FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
-use crate::support::{BATON, Running, eventually};
+use crate::support::{BATON, eventually};
 use std::fs;
 use std::process::Command;
 
@@ -47,12 +47,6 @@ fn tokens_and_login_files_of_the_last_release_keep_their_rights() {
     keep_logins(LAST_RELEASE);
 }
 
-#[test]
-#[ignore = "needs history"]
-fn tokens_and_login_files_of_the_fourth_release_keep_their_rights() {
-    keep_logins(FOURTH_RELEASE);
-}
-
 fn keep_logins(version: &str) {
     let mut lab = Lab::of_release(version);
     succeeds(&mut lab.first("c1"));
@@ -90,12 +84,6 @@ fn a_site_backup_of_the_last_release_restores_the_site() {
     restore_site(LAST_RELEASE);
 }
 
-#[test]
-#[ignore = "needs history"]
-fn a_site_backup_of_the_fourth_release_restores_the_site() {
-    restore_site(FOURTH_RELEASE);
-}
-
 fn restore_site(version: &str) {
     let mut lab = Lab::of_release(version);
     succeeds(&mut lab.first("c1"));
@@ -122,18 +110,6 @@ fn restore_site(version: &str) {
 #[ignore = "needs history"]
 fn a_site_and_the_invitations_of_the_last_release_keep_working() {
     upgrade_site(LAST_RELEASE);
-}
-
-#[test]
-#[ignore = "needs history"]
-fn a_site_and_the_invitations_of_the_third_release_keep_working() {
-    upgrade_site(THIRD_RELEASE);
-}
-
-#[test]
-#[ignore = "needs history"]
-fn a_site_and_the_invitations_of_the_fourth_release_keep_working() {
-    upgrade_site(FOURTH_RELEASE);
 }
 
 fn upgrade_site(version: &str) {
@@ -193,10 +169,42 @@ fn upgrade_site(version: &str) {
     // After it has left, a conductor exits with the code at which the unit stops restarting it.
     succeeds(&mut lab.baton("cluster leave --config c2/baton.toml"));
     assert!(second.0.wait().unwrap().success());
-    let mut restarted = Running(lab.baton("run --config c2/baton.toml").spawn().unwrap());
+    let mut restarted = lab.start("c2", &[]);
     let status = eventually("its end", || restarted.0.try_wait().unwrap());
     assert_eq!(status.code(), Some(78));
     succeeds(&mut lab.baton("setup --dir c2 --join c2.invitation"));
     let _second = lab.run("c2", 2);
     lab.wait_for_three_voters();
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `tokens_and_login_files_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn tokens_and_login_files_of_the_fourth_release_keep_their_rights() {
+        keep_logins(FOURTH_RELEASE);
+    }
+
+    /// Quicker: `a_site_backup_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_site_backup_of_the_fourth_release_restores_the_site() {
+        restore_site(FOURTH_RELEASE);
+    }
+
+    /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_site_and_the_invitations_of_the_third_release_keep_working() {
+        upgrade_site(THIRD_RELEASE);
+    }
+
+    /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_site_and_the_invitations_of_the_fourth_release_keep_working() {
+        upgrade_site(FOURTH_RELEASE);
+    }
 }

@@ -1,8 +1,7 @@
 //! Finds and mends faults from a laptop whose first conductor is down.
 
 use crate::image_copies::Site;
-use crate::setup::{outcome, succeeds};
-use crate::support::{BATON, Running, eventually, exchange};
+use crate::support::{BATON, eventually, exchange, outcome, succeeds};
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -153,85 +152,86 @@ fn a_bundle_explains_a_failed_deployment_without_secrets() {
     assert_eq!(site.machines("journal")[1]["entries"], json!([]));
 }
 
-#[test]
-#[ignore = "slow"]
-fn each_fault_takes_one_command_to_its_cause_and_one_to_the_way_out() {
-    let (mut site, [no_boot, rescued, cut_off, locked, silent, changed]) =
-        site_without_first_conductor();
-    // An agent that boots from a virtual CD calls an address where nothing listens.
-    site.conductors.clear();
-    for host in [2, 3] {
-        let mut run = site.baton(&format!("run --config c{host}/baton.toml"));
-        run.env(
-            "BATON__DEPLOY__EXTERNAL_CALLBACK_URL",
-            format!("http://127.0.0.9:{}", site.port),
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_bundle_explains_a_failed_deployment`.
+    #[test]
+    #[ignore = "slow"]
+    fn each_fault_takes_one_command_to_its_cause_and_one_to_the_way_out() {
+        let (mut site, [no_boot, rescued, cut_off, locked, silent, changed]) =
+            site_without_first_conductor();
+        // An agent that boots from a virtual CD calls an address where nothing listens.
+        site.conductors.clear();
+        let url = format!("http://127.0.0.9:{}", site.port);
+        let variables = [("BATON__DEPLOY__EXTERNAL_CALLBACK_URL", url.as_str())];
+        site.conductors
+            .extend(["c2", "c3"].map(|name| site.lab.start(name, &variables)));
+        eventually("the restart", || {
+            outcome(&mut site.laptop("ann", "power off * --yes"))
+                .0
+                .then_some(())
+        });
+        let prints = |line: String, wanted| site.prints("ann", &line, wanted);
+
+        let wrong = site.deployment(&format!("{rescued} --checksum {}", "0".repeat(64)));
+        site.refuses("ann", &wrong, "checksum");
+        site.refuses(
+            "ann",
+            &format!("edit {rescued} --set conductor_group=none"),
+            "conductor",
         );
-        site.conductors.push(Running(run.spawn().unwrap()));
+
+        // The installed system configures a card that the machine lacks.
+        let network = json!({
+            "links": [{"id": "a", "type": "phy", "ethernet_mac_address": "00:00:5e:00:53:01"}],
+            "networks": [{"id": "n", "network_id": "n", "type": "ipv4_dhcp", "link": "a"}], "services": [],
+        });
+        prints(format!("edit {rescued} --set network_data:={network}"), "");
+        prints(site.deployment(&rescued), "");
+        prints(format!("node {rescued}"), "has not reported a start");
+        prints(format!("edit {rescued} --unset network_data"), "");
+        prints(
+            site.deployment(&format!("{rescued} --overwrite --wait")),
+            "1 of 1",
+        );
+
+        site.set_fault("0,1,3", "no-boot");
+        prints(
+            format!("edit {cut_off} --set boot_interface=redfish-virtual-media"),
+            "",
+        );
+        site.provision(&rescued, "rescue -f rescue_password=s3cret");
+        for node in [&no_boot, &cut_off, &locked] {
+            site.provision(node, "provide");
+        }
+        site.set_fault("4", "silent");
+        let login = r#"{"username": "admin", "password": "changed"}"#;
+        exchange(site.port + 4, "PUT", "/v1/machines/5/credentials", login).unwrap();
+        exchange(site.port + 4, "DELETE", "/v1/machines/5/sessions", "");
+
+        prints(format!("node {locked}"), "operation");
+        prints(
+            format!("lock break {locked} --reason drill"),
+            "no longer locked",
+        );
+        site.finds("unresponsive", &[&silent]);
+        exchange(site.port + 4, "DELETE", "/v1/machines/4/faults", "");
+        site.finds("login", &[&changed]);
+        fs::write(
+            site.path("new.csv"),
+            format!("Name,Password\n{changed},changed\n"),
+        )
+        .unwrap();
+        prints("password set new.csv".into(), "1 of 1");
+        for (node, cause, end) in [
+            (&no_boot, "clean wait", "clean failed"),
+            (&rescued, "rescue wait", "rescue failed"),
+            (&cut_off, "has not called", "clean failed"),
+        ] {
+            site.finds(cause, &[node]);
+            prints(format!("abort {node}"), end);
+        }
+        prints(format!("power on {silent} {changed} --yes"), "2 of 2");
     }
-    eventually("the restart", || {
-        outcome(&mut site.laptop("ann", "power off * --yes"))
-            .0
-            .then_some(())
-    });
-    let prints = |line: String, wanted| site.prints("ann", &line, wanted);
-
-    let wrong = site.deployment(&format!("{rescued} --checksum {}", "0".repeat(64)));
-    site.refuses("ann", &wrong, "checksum");
-    site.refuses(
-        "ann",
-        &format!("edit {rescued} --set conductor_group=none"),
-        "conductor",
-    );
-
-    // The installed system configures a card that the machine lacks.
-    let network = json!({
-        "links": [{"id": "a", "type": "phy", "ethernet_mac_address": "00:00:5e:00:53:01"}],
-        "networks": [{"id": "n", "network_id": "n", "type": "ipv4_dhcp", "link": "a"}], "services": [],
-    });
-    prints(format!("edit {rescued} --set network_data:={network}"), "");
-    prints(site.deployment(&rescued), "");
-    prints(format!("node {rescued}"), "has not reported a start");
-    prints(format!("edit {rescued} --unset network_data"), "");
-    prints(
-        site.deployment(&format!("{rescued} --overwrite --wait")),
-        "1 of 1",
-    );
-
-    site.set_fault("0,1,3", "no-boot");
-    prints(
-        format!("edit {cut_off} --set boot_interface=redfish-virtual-media"),
-        "",
-    );
-    site.provision(&rescued, "rescue -f rescue_password=s3cret");
-    for node in [&no_boot, &cut_off, &locked] {
-        site.provision(node, "provide");
-    }
-    site.set_fault("4", "silent");
-    let login = r#"{"username": "admin", "password": "changed"}"#;
-    exchange(site.port + 4, "PUT", "/v1/machines/5/credentials", login).unwrap();
-    exchange(site.port + 4, "DELETE", "/v1/machines/5/sessions", "");
-
-    prints(format!("node {locked}"), "operation");
-    prints(
-        format!("lock break {locked} --reason drill"),
-        "no longer locked",
-    );
-    site.finds("unresponsive", &[&silent]);
-    exchange(site.port + 4, "DELETE", "/v1/machines/4/faults", "");
-    site.finds("login", &[&changed]);
-    fs::write(
-        site.path("new.csv"),
-        format!("Name,Password\n{changed},changed\n"),
-    )
-    .unwrap();
-    prints("password set new.csv".into(), "1 of 1");
-    for (node, cause, end) in [
-        (&no_boot, "clean wait", "clean failed"),
-        (&rescued, "rescue wait", "rescue failed"),
-        (&cut_off, "has not called", "clean failed"),
-    ] {
-        site.finds(cause, &[node]);
-        prints(format!("abort {node}"), end);
-    }
-    prints(format!("power on {silent} {changed} --yes"), "2 of 2");
 }

@@ -1,8 +1,7 @@
 //! Takes back commands and logins while they are in use.
 
 use crate::image_copies::Site;
-use crate::setup::outcome;
-use crate::support::{Running, eventually};
+use crate::support::{Running, eventually, outcome};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, read_to_string};
 use std::process::Stdio;

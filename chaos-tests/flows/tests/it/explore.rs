@@ -189,20 +189,26 @@ macro_rules! survive_every_interruption {
 
             #[test]
             #[ignore = "slow"]
-            fn with_fast_track() {
-                all_hold($scenarios.iter().map(Scenario::with_fast_track));
-            }
-
-            #[test]
-            #[ignore = "slow"]
-            fn with_disable_power_off() {
-                all_hold(always_on());
-            }
-
-            #[test]
-            #[ignore = "slow"]
             fn with_both() {
                 all_hold(always_on().map(|one| one.with_fast_track()));
+            }
+
+            mod nightly {
+                use super::*;
+
+                /// Quicker: `with_both`.
+                #[test]
+                #[ignore = "slow"]
+                fn with_fast_track() {
+                    all_hold($scenarios.iter().map(Scenario::with_fast_track));
+                }
+
+                /// Quicker: `with_both`.
+                #[test]
+                #[ignore = "slow"]
+                fn with_disable_power_off() {
+                    all_hold(always_on());
+                }
             }
         }
     )*};

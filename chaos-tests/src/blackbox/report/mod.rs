@@ -273,7 +273,7 @@ pub(super) fn text_summary(round: &Round) -> String {
 fn repeat_command(round: &Round) -> String {
     let plan = &round.plan;
     let mut text = format!(
-        "cargo run --profile test -p baton-chaos-tests -- blackbox --minutes 0 --seed {} --members {} --trouble-s {}",
+        "cargo chaos blackbox --minutes 0 --seed {} --members {} --trouble-s {}",
         plan.seed,
         plan.members,
         plan.faults_ms / 1000

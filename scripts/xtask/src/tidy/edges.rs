@@ -168,6 +168,9 @@ const NEVER_IN_MODEL: &[&str] = &[
     "rand",
 ];
 
+/// This crate has no code, and so is in no layer. It only selects the features of libraries.
+const FEATURES: &str = "baton-features";
+
 /// The crates in this folder may use only each other, whatever `EDGES` says.
 const CORE: &str = "crates/core/";
 
@@ -193,7 +196,8 @@ fn check_manifest(tree: &Tree, path: &str, text: &str) -> Vec<Finding> {
     let package = manifest
         .get("package")
         .and_then(|package| package.get("name"));
-    let Some(package) = package.and_then(toml::Value::as_str) else {
+    let package = package.and_then(toml::Value::as_str);
+    let Some(package) = package.filter(|name| *name != FEATURES) else {
         return Vec::new();
     };
     let Some((_, allowed)) = EDGES.iter().find(|(name, _)| *name == package) else {
@@ -206,6 +210,9 @@ fn check_manifest(tree: &Tree, path: &str, text: &str) -> Vec<Finding> {
     for kind in ["dependencies", "dev-dependencies", "build-dependencies"] {
         let table = manifest.get(kind).and_then(toml::Value::as_table);
         for (name, requirement) in table.into_iter().flatten() {
+            if name == FEATURES {
+                continue;
+            }
             let line = 1 + text
                 .lines()
                 .take_while(|line| !line.starts_with(name.as_str()))

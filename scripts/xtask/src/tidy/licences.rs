@@ -1,6 +1,6 @@
 //! Checks that every dependency has a licence that `deny.toml` allows. `cargo deny` checks more: it
 //! also reads the licence texts and looks for banned crates. But it takes minutes to install, so it
-//! runs only in the nightly CI job.
+//! is a nightly test.
 
 use super::Finding;
 use anyhow::{Context as _, ensure};
@@ -18,7 +18,13 @@ pub(super) fn check(root: &Path) -> anyhow::Result<Vec<Finding>> {
         .collect();
     ensure!(!allowed.is_empty(), "deny.toml allows no licence");
     let output = Command::new("cargo")
-        .args(["metadata", "--format-version", "1", "--locked"])
+        .args([
+            "metadata",
+            "--format-version",
+            "1",
+            "--locked",
+            "--all-features",
+        ])
         .current_dir(root)
         .output()
         .context("could not run cargo")?;
@@ -72,5 +78,21 @@ mod tests {
         for bad in ["GPL-3.0", "MIT AND GPL-3.0", "none", "MPL-2.0"] {
             assert!(!is_allowed(bad, &allowed), "{bad}");
         }
+    }
+}
+
+#[cfg(test)]
+mod nightly {
+    /// Quicker: `this_repository_is_tidy`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn cargo_deny_accepts_the_dependencies() {
+        let script = "command -v cargo-deny || cargo install --debug --locked cargo-deny@0.22.3
+            cargo deny --log-level error check bans licenses sources";
+        let mut shell = std::process::Command::new("sh");
+        shell
+            .args(["-ec", script])
+            .current_dir(crate::root().unwrap());
+        assert!(shell.status().unwrap().success());
     }
 }

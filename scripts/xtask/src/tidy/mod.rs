@@ -19,6 +19,7 @@ mod names;
 mod pages;
 mod paths;
 mod releases;
+mod tiers;
 pub(crate) mod tree;
 mod width;
 mod words;
@@ -73,6 +74,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
         words::check,
         width::check,
         names::check,
+        tiers::check,
         menu::check,
         messages::check,
         pages::check,

@@ -38,18 +38,6 @@ fn a_few_long_sequences() {
     hold(Defaults::Setup, 1);
 }
 
-#[test]
-#[ignore = "slow"]
-fn many_long_sequences_with_plain_defaults() {
-    hold(Defaults::Plain, 100);
-}
-
-#[test]
-#[ignore = "slow"]
-fn many_long_sequences_with_the_defaults_of_setup() {
-    hold(Defaults::Setup, 100);
-}
-
 /// Whether the events keep all guarantees if they arrive while the undeployment of an erasure waits
 /// for the lock of a deployment.
 fn is_safe_during_erasure(actions: &[Action]) -> bool {
@@ -82,4 +70,22 @@ fn an_interrupted_erasure_lets_no_older_deployment_finish() {
         Action::SetMaintenance,
         Action::EndMaintenance
     ]));
+}
+
+mod nightly {
+    use super::*;
+
+    /// Quicker: `a_few_long_sequences`.
+    #[test]
+    #[ignore = "slow"]
+    fn many_long_sequences_with_plain_defaults() {
+        hold(Defaults::Plain, 100);
+    }
+
+    /// Quicker: `a_few_long_sequences`.
+    #[test]
+    #[ignore = "slow"]
+    fn many_long_sequences_with_the_defaults_of_setup() {
+        hold(Defaults::Setup, 100);
+    }
 }

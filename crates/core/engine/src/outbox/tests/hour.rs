@@ -727,14 +727,6 @@ fn the_ledger_catches_successors_that_do_not_wait() {
     assert_caught(InjectedBug::NoWait, &["out of order", "told again"]);
 }
 
-/// This test takes two minutes, because few seeds have a handover at the moment that exposes the
-/// bug.
-#[test]
-#[ignore = "slow"]
-fn the_ledger_catches_events_handed_over_while_they_are_under_way() {
-    assert_caught(InjectedBug::HandOverInFlight, &["out of order", "told"]);
-}
-
 #[test]
 fn the_ledger_catches_lost_events() {
     assert_caught(InjectedBug::Lose, &["not its machine's", "never told"]);
@@ -743,4 +735,17 @@ fn the_ledger_catches_lost_events() {
 #[test]
 fn the_ledger_catches_notifiers_that_forget_what_is_under_way() {
     assert_caught(InjectedBug::Forget, &["out of order", "told"]);
+}
+
+mod nightly {
+    use super::*;
+
+    /// This test takes two minutes, because few seeds have a handover at the moment that exposes
+    /// the bug.
+    /// Quicker: `the_ledger_catches_notifiers_that_forget`.
+    #[test]
+    #[ignore = "slow"]
+    fn the_ledger_catches_events_handed_over_while_they_are_under_way() {
+        assert_caught(InjectedBug::HandOverInFlight, &["out of order", "told"]);
+    }
 }

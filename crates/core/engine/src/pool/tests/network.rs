@@ -378,6 +378,7 @@ fn the_knee_of_a_quick_switch_with_short_queues() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_knee_of_a_slow_fleet() {
     finds_the_knee(Switch {
         per_second: 800,
@@ -387,6 +388,7 @@ fn the_knee_of_a_slow_fleet() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dead_bmcs_do_not_hide_the_knee() {
     finds_the_knee(Switch {
         rtt_us: 50_000,

@@ -289,29 +289,6 @@ fn the_default_rules_are_those_of_ironic() {
     compare(&Policy::default(), &people, reference, "");
 }
 
-/// The referee generates the files, and reads them with Ironic's own enforcer.
-#[test]
-#[ignore = "needs programs"]
-fn policy_files_decide_as_in_ironic() {
-    let mut people = people();
-    people.push(Arc::new(Person {
-        domain_id: Some("default".into()),
-        roles: ["admin", "member", "reader"].map(Into::into).into(),
-        ..Person::default()
-    }));
-    let cases = referee::ask(&["files"], &request(&people));
-    let cases = cases.as_array().expect("a list");
-    assert!(cases.len() >= 10);
-    for case in cases {
-        let text = case["text"].as_str().expect("a file");
-        let mut config = Config::default();
-        config.oslo_policy.enforce_scope = true;
-        config.default.rbac_service_role_elevated_access = case["elevated"].as_bool();
-        let policy = Policy::new(text, &config).expect(text);
-        compare(&policy, &people, case["verdicts"].clone(), text);
-    }
-}
-
 #[test]
 fn options_limit_services_and_projects() {
     let mut config = Config::default();
@@ -324,5 +301,33 @@ fn options_limit_services_and_projects() {
         let service = person(&["service"], Some(project));
         let access = Access::new(&policy, &service, "baremetal:conductor:get");
         assert_eq!(access.is_ok(), may, "{project}");
+    }
+}
+
+mod nightly {
+    use super::*;
+
+    /// The referee generates the files, and reads them with Ironic's own enforcer.
+    /// Quicker: `the_default_rules_are_those_of_ironic`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn policy_files_decide_as_in_ironic() {
+        let mut people = people();
+        people.push(Arc::new(Person {
+            domain_id: Some("default".into()),
+            roles: ["admin", "member", "reader"].map(Into::into).into(),
+            ..Person::default()
+        }));
+        let cases = referee::ask(&["files"], &request(&people));
+        let cases = cases.as_array().expect("a list");
+        assert!(cases.len() >= 10);
+        for case in cases {
+            let text = case["text"].as_str().expect("a file");
+            let mut config = Config::default();
+            config.oslo_policy.enforce_scope = true;
+            config.default.rbac_service_role_elevated_access = case["elevated"].as_bool();
+            let policy = Policy::new(text, &config).expect(text);
+            compare(&policy, &people, case["verdicts"].clone(), text);
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! Runs the scripts in `tests/guides`, which follow pages of the manual on a throwaway host.
+//!
+//! Quicker: `every_field_of_every_record_is_imported`.
 
-use crate::setup::succeeds;
-use crate::support::BATON;
+use crate::support::{BATON, succeeds};
 use std::path::Path;
 use std::process::Command;
 

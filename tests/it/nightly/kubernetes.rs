@@ -1,4 +1,6 @@
 //! Tests the manifests in `scripts/kubernetes` with a real control plane and real conductors.
+//!
+//! Quicker: `a_conductor_is_alive_from_its_start`.
 
 use crate::support::BATON;
 use std::path::Path;

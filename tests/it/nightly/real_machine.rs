@@ -6,18 +6,21 @@
 //!
 //! `tests/machine/build` builds the kernel, ramdisk and disk image from packages. A simulated
 //! Redfish BMC controls the virtual machine.
+//!
+//! Quicker: `a_real_agent_writes_what_is_served`.
 
 #![expect(
     clippy::expect_used,
     clippy::unwrap_used,
-    clippy::disallowed_methods,
     reason = "a test of real processes"
 )]
 
 use crate::namespace::Namespace;
 use crate::rack::Endpoint;
-use crate::setup::{outcome, succeeds};
-use crate::support::{BATON, eventually, exchange, get, send_signal};
+use crate::support::{
+    BATON, Running, Timers, eventually, eventually_within, exchange, get, outcome, send_signal,
+    start_conductors, succeeds,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
@@ -25,20 +28,25 @@ use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Without hardware virtualisation, the ramdisk takes half a minute to boot. On a busy host it
 /// takes several minutes.
 const TIMEOUT: Duration = Duration::from_secs(400);
 
-struct Running(Child);
+#[track_caller]
+fn until<T>(what: &str, probe: impl FnMut() -> Option<T>) -> T {
+    eventually_within(TIMEOUT, what, probe)
+}
 
-impl Drop for Running {
+/// A process that gets SIGTERM instead of SIGKILL.
+struct Service(Running);
+
+impl Drop for Service {
     fn drop(&mut self) {
         // SIGTERM, so that the simulator can stop its virtual machine.
-        send_signal(self.0.id(), Signal::TERM).ok();
-        drop(self.0.wait());
+        send_signal(self.0.0.id(), Signal::TERM).ok();
+        drop(self.0.0.wait());
     }
 }
 
@@ -60,7 +68,7 @@ struct Lab {
     tools: PathBuf,
     dir: tempfile::TempDir,
     port: u16,
-    _running: Vec<Running>,
+    _running: Vec<Service>,
 }
 
 fn shell(line: &str) -> bool {
@@ -126,7 +134,9 @@ impl Lab {
         std::fs::write(&file, config).unwrap();
         let start = |command: &mut Command, log: &str| {
             let log = std::fs::File::create(dir.path().join(log)).unwrap();
-            Running(command.stdout(Stdio::null()).stderr(log).spawn().unwrap())
+            Service(Running(
+                command.stdout(Stdio::null()).stderr(log).spawn().unwrap(),
+            ))
         };
         let mut running = Vec::new();
         if boots == BootMethod::Network {
@@ -168,7 +178,7 @@ impl Lab {
         running.push(start(&mut machines, "bmc.log"));
         let mut baton = Command::new(BATON);
         let baton = baton.args(["run", "--config"]).arg(&file);
-        running.insert(0, start(baton, "baton.log"));
+        running.insert(0, Service(start_conductors(baton, Timers::Default)));
         Self {
             boots,
             tools,
@@ -176,26 +186,6 @@ impl Lab {
             port,
             _running: running,
         }
-    }
-
-    fn until<T>(&self, what: &str, probe: impl Fn() -> Option<T>) -> T {
-        let start = Instant::now();
-        while start.elapsed() < TIMEOUT {
-            if let Some(found) = probe() {
-                return found;
-            }
-            sleep(Duration::from_millis(200));
-        }
-        let read =
-            |name: &str| std::fs::read_to_string(self.dir.path().join(name)).unwrap_or_default();
-        let live = get(self.port + 1, "/admin/v1/nodes/vm");
-        panic!(
-            "never saw {what}: {live:#?}\n{}\n{}\n{}\n{}",
-            read("baton.log"),
-            read("bmc.log"),
-            read("dnsmasq.log"),
-            read("console")
-        );
     }
 
     /// Requests a provision verb, and waits until the node reaches `state` or fails.
@@ -207,7 +197,7 @@ impl Lab {
             &body.to_string(),
         )
         .expect("accepted");
-        let node = self.until(state, || {
+        let node = until(state, || {
             let node = get(self.port, "/v1/nodes/vm")?;
             let now = node["provision_state"].as_str()?;
             (now == state || now.ends_with("failed")).then_some(node)
@@ -229,6 +219,18 @@ impl Lab {
         stream.read_to_string(&mut text).ok()?;
         let (_, body) = text.split_once("\r\n\r\n")?;
         Some(body.to_owned())
+    }
+}
+
+impl Drop for Lab {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{:#?}", get(self.port + 1, "/admin/v1/nodes/vm"));
+            for name in ["bmc.log", "dnsmasq.log", "console"] {
+                let log = std::fs::read(self.dir.path().join(name)).unwrap_or_default();
+                eprintln!("--- {name}\n{}", String::from_utf8_lossy(&log));
+            }
+        }
     }
 }
 
@@ -271,7 +273,7 @@ fn enroll(lab: &Lab) -> Value {
         "properties": {"capabilities": format!("boot_mode:{firmware}")},
         "instance_info": {"image_source": file("disk.raw")},
     });
-    let node = lab.until("the node to be created", || {
+    let node = until("the node to be created", || {
         exchange(lab.port, "POST", "/v1/nodes", &node.to_string())
     });
     let port = json!({"node_uuid": node["uuid"], "address": "02:5a:00:00:00:01"});
@@ -279,7 +281,7 @@ fn enroll(lab: &Lab) -> Value {
     let mode = json!({"target": firmware}).to_string();
     lab.provision(&json!({"target": "manage"}), "manageable");
     exchange(lab.port, "PUT", "/v1/nodes/vm/states/boot_mode", &mode).expect("the mode is set");
-    lab.until("the boot mode to be known", || {
+    until("the boot mode to be known", || {
         get(lab.port, "/v1/nodes/vm").filter(|node| node["boot_mode"] == firmware)
     });
     node["uuid"].clone()
@@ -291,7 +293,7 @@ fn clean_and_deploy(boots: BootMethod) {
     lab.provision(&json!({"target": "provide"}), "available");
     let drive = json!({"user_data": "hello from the config drive"});
     lab.provision(&json!({"target": "active", "configdrive": drive}), "active");
-    let page = lab.until("the instance to answer", || lab.page("/"));
+    let page = until("the instance to answer", || lab.page("/"));
     assert_eq!(page, "the instance is up\n");
     let drive = lab.page("/user_data").expect("it shows its config drive");
     assert!(drive.contains("hello from the config drive"), "{drive}");
@@ -369,7 +371,7 @@ fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
     );
     lab.provision(&json!({"target": "provide"}), "available");
     lab.provision(&json!({"target": "active"}), "active");
-    let page = lab.until("the instance to answer", || lab.page("/"));
+    let page = until("the instance to answer", || lab.page("/"));
     assert_eq!(page, "the instance is up\n");
     lab.provision(&json!({"target": "deleted"}), "available");
     assert_eq!(
@@ -380,7 +382,7 @@ fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
 
 /// A rack in a network namespace: a bridge with the address `.1`, and the machine's tap device.
 struct Rack {
-    running: Vec<Running>,
+    running: Vec<Service>,
     namespace: Namespace,
     tools: PathBuf,
     dir: tempfile::TempDir,
@@ -433,7 +435,7 @@ impl Rack {
             "/usr/sbin/dnsmasq",
             "-k --log-facility=- -C c1/dnsmasq.conf",
         ));
-        self.until("the BMC", || self.fetch("127.0.0.1:8444/v1/counters"));
+        until("the BMC", || self.fetch("127.0.0.1:8444/v1/counters"));
         self.write(
             "machines.csv",
             "name,bmc,username,password\nvm,127.0.0.1:8443,admin,password\n",
@@ -470,12 +472,17 @@ impl Rack {
             .append(true)
             .open(self.dir.path().join("log"));
         let child = command.stdout(Stdio::null()).stderr(log.unwrap()).spawn();
-        self.running.push(Running(child.unwrap()));
+        self.running.push(Service(Running(child.unwrap())));
     }
 
     fn start_conductor(&mut self) {
-        self.start(self.command(BATON, "run --config c1/baton.toml"));
-        self.until("the conductor", || self.fetch("127.0.0.1:6386/readyz"));
+        self.start_conductor_with(self.command(BATON, "run --config c1/baton.toml"));
+    }
+
+    fn start_conductor_with(&mut self, mut command: Command) {
+        self.running
+            .push(Service(start_conductors(&mut command, Timers::Default)));
+        until("the conductor", || self.fetch("127.0.0.1:6386/readyz"));
     }
 
     fn fetch(&self, url: &str) -> Option<String> {
@@ -487,17 +494,6 @@ impl Rack {
     fn read(&self, name: &str) -> String {
         let bytes = std::fs::read(self.dir.path().join(name)).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into()
-    }
-
-    fn until<T>(&self, what: &str, probe: impl Fn() -> Option<T>) -> T {
-        let start = Instant::now();
-        loop {
-            if let Some(found) = probe() {
-                return found;
-            }
-            assert!(start.elapsed() < TIMEOUT, "never saw {what}");
-            sleep(Duration::from_millis(500));
-        }
     }
 }
 
@@ -530,7 +526,7 @@ fn three_commands_put_an_ssh_key_on_the_disk_of_a_virtual_machine() {
     let leases = rack.read("c1/leases");
     assert_eq!(leases.lines().count(), 1, "{leases}");
     let url = format!("{}/meta_data.json", leases.split(' ').nth(2).unwrap());
-    let found: Value = rack.until("the instance", || rack.fetch(&url)?.parse().ok());
+    let found: Value = until("the instance", || rack.fetch(&url)?.parse().ok());
     let keys = found["public_keys"].to_string();
     assert!(keys.contains(rack.read("key.pub").trim()), "{found}");
     assert_eq!(found["hostname"], "vm");
@@ -563,8 +559,7 @@ fn three_commands_lead_to_an_ssh_login_with_secure_boot_and_a_dark_first_port() 
     );
     let mut conductor = rack.command("unshare", "--mount sh -c");
     conductor.arg(run);
-    rack.start(conductor);
-    rack.until("the conductor", || rack.fetch("127.0.0.1:6386/readyz"));
+    rack.start_conductor_with(conductor);
     rack.enroll(&[("SECURE_BOOT", "1"), ("DARK_MAC", "02:5a:00:00:00:02")]);
 
     let image = rack.dir.path().join("c1/images/cloud.raw");
@@ -619,7 +614,7 @@ fn a_machine_reaches_another_conductor_through_the_dnsmasq_of_a_dead_one() {
 
     rack.start(rack.command(BOOT, "1 02:5a:00:00:00:01 network"));
     // The machine is not enrolled, so its firmware must go on to its next boot device.
-    let console = rack.until("the next boot device", || {
+    let console = until("the next boot device", || {
         let console = rack.read("console");
         let (before, after) = console.split_once("Nothing to boot")?;
         after.contains("failed to start").then(|| before.to_owned())

@@ -1,4 +1,6 @@
 //! baton with the real, unmodified Nova, Glance, Neutron, Cinder, Placement and Keystone.
+//!
+//! Quicker: `the_compute_service_hears_of_every_change`.
 
 use crate::support::Dev;
 use std::io::{BufRead as _, BufReader, Write as _};
