@@ -157,7 +157,7 @@ impl Process {
                 .context(Misconfigured)?
         };
         if let Some(deployments) = &deployments {
-            deployments.start(cluster.conductor(), member.clone());
+            deployments.start(cluster.conductor(), member.clone(), lease.clone());
             conductor.set_provisioner(Arc::new(deployments.clone()));
             let deployments = deployments.clone();
             redfish.set_firmware(move |address| deployments.clone().firmware(address));

@@ -41,6 +41,7 @@ use baton_model::node::live::Source;
 use baton_model::node::ramdisk::{BootMethod, HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
+use baton_model::port::lease::LeaseCheck;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
 use baton_model::port::provision::{FilePeers, FileRequest, FileResponse, Provisioner};
@@ -57,7 +58,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -106,6 +107,8 @@ struct Inner {
     requested: Flights<FileRequest, FileResponse>,
     /// `[deploy]dhcp_hosts_directory`.
     dhcp_hosts: Option<PathBuf>,
+    /// Set by [`Deployments::start`].
+    lease: OnceLock<Arc<dyn LeaseCheck>>,
 }
 
 impl Deployments {
@@ -249,12 +252,14 @@ impl Deployments {
             work_rules,
             runtime,
             requested: Flights::default(),
+            lease: OnceLock::new(),
             dhcp_hosts: config.deploy.dhcp_hosts_directory.clone(),
         }))))
     }
 
     /// Begins to exchange images with the other conductors, and to tell dnsmasq about machines.
-    pub fn start(&self, me: ConductorId, port: Arc<dyn FilePeers>) {
+    pub fn start(&self, me: ConductorId, port: Arc<dyn FilePeers>, lease: Arc<dyn LeaseCheck>) {
+        self.0.lease.get_or_init(|| lease);
         let (inner, state) = (Arc::downgrade(&self.0), self.0.records.state.clone());
         port.set_file_handler(inner.clone());
         self.0
