@@ -128,6 +128,7 @@ nav:
       - chaos-tests/README.md
       - tests/released/README.md
       - docs/develop/bench.md
+      - docs/develop/test-times.md
       - Decisions:
           - docs/adr/README.md
           - docs/adr/0001-decisions-in-a-crate-without-io.md
@@ -189,3 +190,4 @@ nav:
           - docs/adr/0064-start-read-only-on-a-full-disk.md
           - docs/adr/0065-replace-the-authority-over-ssh.md
           - docs/adr/0066-store-the-paths-of-a-redfish-bmc.md
+          - docs/adr/0067-share-one-debug-build-and-cache-only-libraries.md

@@ -43,20 +43,16 @@ jobs:
           path: |
             /usr/local/cargo/bin/cargo-nextest
             /usr/local/cargo/registry
-            target/debug/.fingerprint
-            target/debug/build
-            target/debug/deps/*
-            !target/debug/deps/it-*
-            !target/debug/deps/*baton*
-            target/released
-          key: test-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', 'scripts/released') }}
+            ~/.cache/baton
+          # A nightly run saves its records, so that the next one continues.
+          key: test-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', 'scripts/released', 'scripts/python/*.txt') }}-${{ github.event_name == 'schedule' && github.run_id }}
           restore-keys: test-
       - if: github.event_name != 'schedule'
         run: .ci/run
       - if: github.event_name == 'schedule'
         uses: mamba-org/setup-micromamba@v2
       - if: github.event_name == 'schedule'
-        run: scripts/test nightly
+        run: scripts/test nightly 150
 
   # Not for each change, because a new advisory is not the fault of that change.
   advisories:
