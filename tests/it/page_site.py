@@ -1,6 +1,6 @@
 """A site is set up in a real browser, on a conductor that needs a login: from a file to deployed machines.
 
-Usage: page_site.py <admin URL with a login> <admin URL without one> <URL of an image>
+Usage: page_site.py <admin URL with a login> <admin URL without one> <URL of an image> <control URL>
 
 The cluster has four simulated machines, two with IPMI and two with Redfish. The script deletes their nodes first.
 """
@@ -16,17 +16,17 @@ from typing import Any
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Route, expect, sync_playwright
 
-base, open_base, image = sys.argv[1:4]
+base, open_base, image, control = sys.argv[1:5]
 MARKUP = "<img src=x onerror=alert(1)>"
 KEY = "ssh-ed25519 " + base64.b64encode(b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + bytes(range(32))).decode()
 USER_DATA = "#cloud-config\npackages: [chrony]\n"
 expect.set_options(timeout=60000)
 
 
-def ask(path: str, method: str = "GET", body: object = None) -> Any:
+def ask(path: str, method: str = "GET", body: object = None, server: str = open_base) -> Any:
     headers = {"Content-Type": "application/json", "X-OpenStack-Ironic-API-Version": "latest"}
     data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(open_base + path, method=method, data=data, headers=headers)
+    request = urllib.request.Request(server + path, method=method, data=data, headers=headers)
     with urllib.request.urlopen(request, timeout=20) as response:
         return json.loads(response.read() or "null")
 
@@ -194,10 +194,13 @@ with sync_playwright() as playwright:
         page.get_by_role("button", name="Erase and deploy").click()
 
     ask("/v1/nodes/n1/maintenance", "DELETE")
+    # The first must not finish before the click on "Pause".
+    ask("/v1/machines/0/faults", "PUT", {"kind": "busy"}, control)
     start_rollout("n0,n1")
     expect(page.locator(".rollout h2")).to_contain_text("1 not started")
     page.get_by_role("button", name="Pause").click()
     expect(page.locator(".rollout h2")).to_contain_text(re.compile("paused.*1 not started"))
+    ask("/v1/faults", "DELETE", None, control)
     page.get_by_role("button", name="Cancel rollout").click()
     page.locator("#ask-yes").click()
     expect(page.locator(".rollout h2")).to_contain_text("Rollout 1 cancelled")
