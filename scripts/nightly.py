@@ -22,12 +22,16 @@ class Test:
     name: str
     records: Path
 
+    def file(self, event: Event) -> Path:
+        # The tests of a program have names such as `baton-xtask::bin/baton-xtask`.
+        return self.records / f"{self.name}.{event}".replace("/", "-")
+
     def record(self, event: Event) -> None:
-        (self.records / f"{self.name}.{event}").touch()
+        self.file(event).touch()
 
     def last(self, event: Event) -> float:
         """Returns the time of the event, or 0 if it has never happened."""
-        file = self.records / f"{self.name}.{event}"
+        file = self.file(event)
         return file.stat().st_mtime if file.exists() else 0
 
     def run(self, command: list[str]) -> bool:

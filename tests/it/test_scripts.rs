@@ -51,14 +51,14 @@ fn the_test_that_has_waited_longest_runs_first_and_failures_are_remembered() {
         let script = r#"python3 "$SCRIPTS/nightly.py""#;
         shell(
             dir.path(),
-            &format!("printf 'it %s\\n' {tests} | {script} . {minutes} {command}"),
+            &format!("printf 'bin/it %s\\n' {tests} | {script} . {minutes} {command}"),
         )
     };
     assert!(run("good", 1).0);
     assert!(!run("bad", 1).0);
     let (_, report) = run("bad good new", 0);
-    let lists = "never passed on this computer: 2\n    it new\n    it bad\n\
-        failed or were interrupted in their last run: 1\n    it bad\n";
+    let lists = "never passed on this computer: 2\n    bin/it new\n    bin/it bad\n\
+        failed or were interrupted in their last run: 1\n    bin/it bad\n";
     assert_eq!(
         report,
         format!("{lists}nightly: 0 passed, 0 failed, 3 skipped\n")
