@@ -26,6 +26,7 @@ pub mod plant;
 pub mod rng;
 pub mod scenario;
 pub mod settings;
+mod slowness;
 pub mod timeline;
 pub mod trace;
 pub mod workload;

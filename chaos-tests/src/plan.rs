@@ -37,6 +37,8 @@ pub enum BadDay {
     Rotation,
     /// Fleet operations run under faults, while other users stop and claim their machines.
     Operations,
+    /// Disks, links or CPUs are slow, while clients request work and an operator stops machines.
+    Slowness,
 }
 
 /// The parameters of one simulation run.
@@ -103,6 +105,16 @@ impl Plan {
             machines: 1,
             faults_ms: 40_000,
             ..Self::on(BadDay::Operations, seed)
+        }
+    }
+
+    /// Returns a plan with slowness, which adds its own machines.
+    #[must_use]
+    pub const fn with_slowness(seed: u64, conductors: u64) -> Self {
+        Self {
+            conductors,
+            machines: 1,
+            ..Self::on(BadDay::Slowness, seed)
         }
     }
 

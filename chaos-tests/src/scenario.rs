@@ -77,15 +77,13 @@ pub fn run(plan: Plan) -> Report {
     } else {
         match plan.bad_day {
             Some(day) => {
-                let failed = bad_days::run(&mut world, plan, day).err();
+                let result = bad_days::run(&mut world, plan, day);
                 for host in world.hosts() {
                     world.start(host);
                 }
                 let invariant = "bad_day";
-                violations.extend(failed.map(|what| Violation {
-                    invariant,
-                    message: what,
-                }));
+                violations =
+                    result.unwrap_or_else(|message| vec![Violation { invariant, message }]);
             }
             None => run_with_faults(&mut world, plan),
         }

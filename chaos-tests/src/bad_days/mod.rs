@@ -11,15 +11,18 @@ mod rotation;
 mod route;
 mod script;
 
+use crate::invariants::Violation;
 use crate::plan::{BadDay, Plan};
+use crate::slowness;
 use crate::world::World;
 use script::Script;
 
 /// Runs the script of a bad day. The machines of the simulation (`world`) must already be enrolled.
+/// Returns the violations of the invariants that only this script checks.
 ///
 /// # Errors
 /// A description of the first assertion that failed.
-pub(crate) fn run(world: &mut World, plan: Plan, day: BadDay) -> Result<(), String> {
+pub(crate) fn run(world: &mut World, plan: Plan, day: BadDay) -> Result<Vec<Violation>, String> {
     let script = &mut Script::new(world, plan);
     match day {
         BadDay::SwitchedOff => power::switched_off(script),
@@ -31,5 +34,7 @@ pub(crate) fn run(world: &mut World, plan: Plan, day: BadDay) -> Result<(), Stri
         BadDay::DeadRack => route::dead_rack(script),
         BadDay::Rotation => rotation::run(script),
         BadDay::Operations => operations::run(script),
-    }
+        BadDay::Slowness => return slowness::run(script.world, plan),
+    }?;
+    Ok(Vec::new())
 }

@@ -28,6 +28,9 @@ const AGENT_TIMEOUT: Duration = Duration::from_secs(4);
 /// time, that last request arrives late.
 const CONNECT_TAKES: Duration = Duration::from_millis(500);
 
+/// How long it takes to find out how a BMC wants a job: four reads of 400 ms.
+const JOB_READS_TAKE: Duration = Duration::from_millis(1600);
+
 /// The BMC and agent client of one conductor process. Calls for machines that run no flows are
 /// passed on to `farm`.
 pub struct FleetPort {
@@ -64,6 +67,15 @@ impl Machines for FleetPort {
             return self.farm.call(target, call, budget);
         };
         Box::pin(async move {
+            if matches!(
+                call,
+                Call::Send {
+                    command: BmcCommand::Job(_),
+                    ..
+                }
+            ) {
+                sleep(JOB_READS_TAKE).await;
+            }
             let (reply, receiver) = oneshot::channel();
             let request = Request::Bmc(call.clone(), password(target).into(), reply);
             self.fleet.send(self.me, node, request);

@@ -39,7 +39,7 @@ fn wait(world: &mut World, what: &str, done: impl Fn(&World) -> bool) -> Result<
 }
 
 /// Sends a request that must succeed to the leader, and returns the body of the response.
-fn call(world: &mut World, line: &str, body: &Value) -> Result<Value, String> {
+pub(crate) fn call(world: &mut World, line: &str, body: &Value) -> Result<Value, String> {
     let response = world.http(world.leader().ok_or("nobody leads")?, line, body);
     wait(world, line, |_| response.has_ended())?;
     let body = response.is_accepted().then(|| response.last_line());
@@ -63,7 +63,11 @@ pub fn prepare(world: &mut World) -> Result<(), String> {
 }
 
 /// Adds a Redfish machine and its node, which has no `instance_uuid`.
-fn add(world: &mut World, action: Action, state: ProvisionState) -> Result<NodeRecord, String> {
+pub(crate) fn add(
+    world: &mut World,
+    action: Action,
+    state: ProvisionState,
+) -> Result<NodeRecord, String> {
     let number = world.fleet().each(|_| ()).len() as u64 + 1;
     let id = NodeId(Uuid::from_u64_pair(number << 32, number));
     let mut node = nodes::redfish(id, &format!("198.51.100.{number}"), state);

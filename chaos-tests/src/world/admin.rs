@@ -114,11 +114,14 @@ pub struct Response {
 }
 
 impl Response {
+    pub(crate) fn status(&self) -> Option<StatusCode> {
+        self.received.borrow().status
+    }
+
     /// Whether a status of success has arrived.
     #[must_use]
     pub fn is_accepted(&self) -> bool {
-        let status = self.received.borrow().status;
-        status.is_some_and(|status| status.is_success())
+        self.status().is_some_and(|status| status.is_success())
     }
 
     /// Whether the response is complete, or its connection is lost.

@@ -118,7 +118,7 @@ impl World {
             farm,
             fleet: Fleet::new(chance.child("fleet"), &trace, plan.flow_machines),
             fast_track,
-            admin_files: (plan.bad_day == Some(BadDay::Operations))
+            admin_files: matches!(plan.bad_day, Some(BadDay::Operations | BadDay::Slowness))
                 .then(|| Arc::new(tempfile::tempdir().expect("a temporary directory"))),
             nova: Nova::new(chance.child("compute"), trace.clone()),
             oracle: Oracle::new(trace.clone()),

@@ -113,16 +113,7 @@ mod nightly {
     #[test]
     #[ignore = "slow"]
     fn disks_that_acknowledge_before_they_sync_are_caught() {
-        let plan = |seed| Plan {
-            plant: Plant::AckBeforeSync,
-            ..Plan::of(seed)
-        };
-        let caught = first_catch(plan, &["acknowledged", "agreement"]).expect("no seed caught it");
-        let honest = run(Plan {
-            plant: Plant::None,
-            ..caught
-        });
-        assert_eq!(honest.violations, [], "seed {}", caught.seed);
+        assert_caught(Plant::AckBeforeSync, &["acknowledged", "agreement"]);
     }
 
     /// Quicker: `a_member_that_goes_its_own_way`.
