@@ -4,6 +4,7 @@
 
 use crate::shared::Shared;
 use crate::sync_pool::GetStats;
+use baton_model::deadlines;
 use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::level::Feature;
 use baton_model::machine::{SensorCounts, SensorDigest, SensorSnapshot};
@@ -18,10 +19,6 @@ use futures_util::future::join_all;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-
-/// Timeout for fetching the report of another conductor. It is short because the other conductor
-/// builds the report from memory.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Interval for checking whether power states have become stale, in order to log that. It is a
 /// twelfth of the default power sync interval.
@@ -113,7 +110,7 @@ impl PowerReporter {
         let rows = u32::try_from(worst).unwrap_or(u32::MAX);
         let result = self
             .peers
-            .power_report(conductor, rows, REPORT_TIMEOUT)
+            .power_report(conductor, rows, deadlines::POWER_REPORT)
             .await;
         result.map_err(|error| error.to_string())?
     }

@@ -3,11 +3,15 @@
 //!
 //! The owner is looked up in the replicated state. A conductor that no longer owns the node
 //! responds with `NotOwner`, and the request is sent to the new owner. While the node is moving to
-//! another conductor, the router keeps retrying, up to `OWNER_SEARCH_TIMEOUT`.
+//! another conductor, the router keeps retrying, up to `deadlines::OWNER_SEARCH`.
+//!
+//! A request for work that a conductor may have accepted is retried until its outcome is known. A
+//! client would repeat it under a new id, and the machine would get it twice.
 
 use crate::conductor::{CHANGE_WAIT_MAX, Registry};
 use crate::node::effects::{READ_TIMEOUT, WALK_TIMEOUT};
 use baton_model::compat::forwarding;
+use baton_model::deadlines;
 use baton_model::duration::millis;
 use baton_model::ids::{ConductorId, NodeId, RequestId, Revision};
 use baton_model::node::edit::Refused;
@@ -18,16 +22,7 @@ use baton_model::state::StateView;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::time::Instant;
-
-/// How long a request is retried to find the node's owner: two seconds for another conductor to
-/// take the node over, and one second for the node's new actor to respond. Retries are safe,
-/// because the request keeps its id and the owner uses the id to detect duplicates.
-const OWNER_SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The time that a conductor gets to respond, in addition to the wait for the node's lock. The
-/// margin includes a second for committing a Raft log entry.
-const RESPONSE_MARGIN: Duration = Duration::from_secs(5);
+use tokio::time::{Instant, timeout_at};
 
 /// How long a busy BMC can take to accept a command whose result the caller waits for
 /// (`power_state_change_timeout`).
@@ -121,7 +116,7 @@ impl Router {
         owner: ConductorId,
         request: &Forwarded,
     ) -> Result<NodeResponse, NodeError> {
-        let limit = self.lock_wait() + RESPONSE_MARGIN + time_of_bmc(&request.request);
+        let limit = self.time_of_owner(&request.request) + time_of_bmc(&request.request);
         let mut sent = request.clone();
         sent.request = forwarding::outgoing_request(sent.request, self.state.read().level());
         let result = tokio::select! {
@@ -129,7 +124,9 @@ impl Router {
             answered = self.peers.forward(owner, sent, limit) => answered,
             // The owner may be suspended or partitioned and never respond. As soon as the node has
             // moved, stop waiting and retry at the new owner.
-            () = self.moved_from(owner, request) => return Err(NodeError::NotOwner(None)),
+            () = self.moved_from(owner, request) => {
+                return Err(NodeError::Unknown(format!("conductor {owner} has lost the node").into()));
+            }
         };
         match result {
             Ok(response) => response.map_err(forwarding::incoming_error),
@@ -139,9 +136,7 @@ impl Router {
                 tracing::debug!(conductor = %owner, reason, "could not reach the owner of the node");
                 Err(NodeError::NotOwner(None))
             }
-            Err(PeerCallError::Unknown { reason }) => Err(NodeError::unavailable(format!(
-                "conductor {owner} did not confirm that it accepted the request: {reason}"
-            ))),
+            Err(PeerCallError::Unknown { reason }) => Err(NodeError::Unknown(reason.into())),
         }
     }
 
@@ -157,8 +152,75 @@ impl Router {
         }
     }
 
-    fn lock_wait(&self) -> Duration {
-        Duration::from_millis(self.lock_wait_ms.load(Ordering::Relaxed))
+    /// Returns how long the owner can take to accept or refuse a request.
+    fn time_of_owner(&self, request: &NodeRequest) -> Duration {
+        let lock_wait = Duration::from_millis(self.lock_wait_ms.load(Ordering::Relaxed));
+        lock_wait
+            + if request.is_work() {
+                deadlines::OUTCOME
+            } else {
+                deadlines::OWNER_RESPONSE
+            }
+    }
+
+    /// Whether this conductor has applied the log entry that accepts the request.
+    fn is_accepted(&self, request: &Forwarded) -> bool {
+        let state = self.state.read();
+        state
+            .node(request.node)
+            .is_some_and(|node| node.requests.contains(&request.id))
+    }
+
+    async fn follow(&self, mut request: Forwarded) -> Result<NodeResponse, NodeError> {
+        let last = Instant::now() + self.time_of_owner(&request.request);
+        let (mut search_ends, mut previous_owner) = (last, None);
+        // Why the outcome of an earlier attempt is not known.
+        let mut doubt = None;
+        loop {
+            let started = Instant::now();
+            let end = last + time_of_bmc(&request.request);
+            let attempt = self.try_once(&mut request);
+            let result = match doubt.clone() {
+                Some(reason) => timeout_at(end, attempt)
+                    .await
+                    .unwrap_or(Err(NodeError::Unknown(reason))),
+                None => attempt.await,
+            };
+            let error = match result {
+                Ok(response) => return Ok(response),
+                Err(NodeError::Refused(refused)) if !refused.is_locked() => {
+                    return Err(refused.into());
+                }
+                // The retry can have met the lock of an earlier attempt.
+                Err(_) if request.request.is_work() && self.is_accepted(&request) => {
+                    return Ok(NodeResponse::Accepted);
+                }
+                Err(locked @ NodeError::Refused(_)) => return Err(locked),
+                Err(NodeError::Unknown(reason)) => {
+                    doubt = request.request.is_work().then(|| reason.clone());
+                    NodeError::unavailable(reason)
+                }
+                Err(NodeError::NotOwner(_)) => NodeError::unavailable(format!(
+                    "no conductor manages node {} at the moment",
+                    request.node
+                )),
+                Err(error @ NodeError::Unavailable { .. }) => error,
+            };
+            let owner = self.route(&request).ok().and_then(|(to, _)| to);
+            // The request can have used up the search by waiting at a former owner.
+            if previous_owner.replace(owner) != Some(owner)
+                || started.elapsed() > deadlines::OWNER_SEARCH
+            {
+                search_ends = (Instant::now() + deadlines::OWNER_SEARCH).min(last);
+            }
+            // A conductor without a session can no longer accept the request.
+            let can_be_accepted = owner.is_some() || self.is_accepted(&request);
+            match doubt.clone().filter(|_| can_be_accepted) {
+                Some(reason) if Instant::now() >= last => return Err(NodeError::Unknown(reason)),
+                None if Instant::now() >= search_ends => return Err(error),
+                _ => self.local.reassigned(started + CHANGE_WAIT_MAX).await,
+            }
+        }
     }
 
     /// Sets `node_lock_wait` after a reload.
@@ -175,46 +237,13 @@ impl NodeGateway for Router {
         id: RequestId,
         request: NodeRequest,
     ) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
-        let mut forwarded = Forwarded {
+        let seen = Revision(0);
+        Box::pin(self.follow(Forwarded {
             node,
             id,
             request,
-            seen: Revision(0),
-        };
-        Box::pin(async move {
-            let last = Instant::now() + self.lock_wait() + RESPONSE_MARGIN;
-            let mut deadline = Instant::now() + OWNER_SEARCH_TIMEOUT;
-            let owner = |request: &Forwarded| self.route(request).ok().and_then(|(to, _)| to);
-            let mut previous_owner = None;
-            loop {
-                let started = Instant::now();
-                let response = self.try_once(&mut forwarded).await;
-                let is_first_failure_there = response.is_err() && {
-                    let now = owner(&forwarded);
-                    previous_owner
-                        .replace(now)
-                        .is_none_or(|former| former != now)
-                };
-                if is_first_failure_there || started.elapsed() > OWNER_SEARCH_TIMEOUT {
-                    // Restart the search timeout. The request might have used it up by waiting for
-                    // the node's lock, at a conductor that no longer owns the node.
-                    deadline = (Instant::now() + OWNER_SEARCH_TIMEOUT).min(last);
-                }
-                match response {
-                    Err(NodeError::NotOwner(_) | NodeError::Unavailable { .. })
-                        if Instant::now() < deadline =>
-                    {
-                        self.local.reassigned(started + CHANGE_WAIT_MAX).await;
-                    }
-                    Err(NodeError::NotOwner(_)) => {
-                        return Err(NodeError::unavailable(format!(
-                            "no conductor manages node {node} at the moment"
-                        )));
-                    }
-                    answer => return answer,
-                }
-            }
-        })
+            seen,
+        }))
     }
 }
 
@@ -255,7 +284,7 @@ mod tests {
             Box::pin(async move {
                 if matches!(answer, Ok(Err(NodeError::NotOwner(_)))) {
                     // Simulates the wait for the node's lock.
-                    tokio::time::sleep(OWNER_SEARCH_TIMEOUT * 2 / 3).await;
+                    tokio::time::sleep(deadlines::OWNER_SEARCH * 2 / 3).await;
                 }
                 answer
             })
@@ -336,6 +365,36 @@ mod tests {
         let asked = peers.requests.lock().unwrap();
         let asked: Vec<_> = asked.iter().map(|(conductor, _)| *conductor).collect();
         assert_eq!(asked, [holder, owner, owner]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_work_that_was_certainly_not_sent_fails_quickly() {
+        let (cluster, node) = (TestCluster::new(), NodeId(Uuid::from_u128(7)));
+        cluster.commit(up(2));
+        cluster.commit(Command::NodeCreate(Box::new(NodeRecord::new(
+            node,
+            "ipmi".into(),
+            WallMs(0),
+        ))));
+        let reason = || "a planned fault".to_owned();
+        for is_sent in [false, true] {
+            let mut responses = vec![Err(PeerCallError::NotSent { reason: reason() }); 2000];
+            responses.extend(is_sent.then(|| Err(PeerCallError::Unknown { reason: reason() })));
+            let peers = Arc::new(ScriptedPeers {
+                responses: responses.into(),
+                requests: Mutex::default(),
+            });
+            let (state, started) = (cluster.state.clone(), Instant::now());
+            let registry = Arc::new(Registry::new(state.clone(), Arc::default()));
+            let router = Router::new(ConductorId(1), state, peers, registry, Duration::ZERO);
+            let reboot = NodeRequest::PacedPower((PowerRequest::Reboot, None));
+            let error = router
+                .request(node, RequestId("req-1".into()), reboot)
+                .await
+                .unwrap_err();
+            assert_eq!(matches!(error, NodeError::Unknown(_)), is_sent, "{error}");
+            assert_eq!(started.elapsed().as_secs(), if is_sent { 55 } else { 3 });
+        }
     }
 
     #[tokio::test(start_paused = true)]

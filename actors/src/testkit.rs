@@ -217,12 +217,12 @@ impl Proposer for TestMember {
 }
 
 impl Sessions for TestMember {
-    fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>> {
+    fn renew(&self, session: Session) -> BoxFuture<'_, Result<Duration, RenewError>> {
         Box::pin(async move {
             if self.cluster.down.load(Ordering::Relaxed) {
                 Err(RenewError::Unavailable("switched off by the test".into()))
             } else if self.cluster.state.read().is_live(session) {
-                Ok(())
+                Ok(Duration::ZERO)
             } else {
                 Err(RenewError::Over)
             }

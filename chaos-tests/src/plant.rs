@@ -43,6 +43,14 @@ pub enum Plant {
     /// Fleet operations check their precondition before a request, but the cluster does not check
     /// it again when it accepts the request.
     DropGuard,
+    /// With slowness: a request for work gets 503 after 5 s, whatever becomes of it.
+    GiveUpEarly,
+    /// With slowness: a renewal that takes half of the session's time is discarded.
+    DropLateRenewals,
+    /// With slowness: a conductor gives up its session after such a renewal.
+    GiveUpSessions,
+    /// With slowness: an emergency stop always waits for the cluster.
+    NeverAlone,
 }
 
 impl fmt::Display for Plant {

@@ -30,7 +30,10 @@ pub const COMPUTE_LIMIT: Duration = Duration::from_secs(2);
 
 /// The timeout of each waiting provision state, such as `clean wait`. It is enough for several
 /// boots of the machine, even if another conductor takes over the node during each boot.
-const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);
+pub const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The same for runs with slowness: as in production, it is far longer than a stall.
+pub(crate) const LONG_CALLBACK_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// With `fast_track`, a running deploy agent is reused if it has contacted the conductor within
 /// this time.
@@ -42,9 +45,15 @@ const LOGIN_WINDOW: Duration = Duration::from_secs(180);
 
 /// The settings of the conductor of `host`.
 #[must_use]
-pub fn conductor(name: &str, host: Host, plant: Plant, fast_track: bool) -> Settings {
+pub fn conductor(
+    name: &str,
+    host: Host,
+    plant: Plant,
+    fast_track: bool,
+    callback_timeout: Duration,
+) -> Settings {
     Settings {
-        nodes: baton_flows::nodes::settings(nodes(plant, fast_track), CALLBACK_TIMEOUT),
+        nodes: baton_flows::nodes::settings(nodes(plant, fast_track), callback_timeout),
         pool: pool(),
         outbox: outbox(),
         profile: Profile {

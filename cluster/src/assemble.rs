@@ -20,12 +20,13 @@ use crate::raft::core::Raft;
 use crate::raft::log_limit::{LimitedHandler, LogLimit};
 use crate::raft::log_store::LogStore;
 use crate::raft::maintenance;
-use crate::raft::network::{INSTALL_LIMIT, Peers};
+use crate::raft::network::Peers;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Member, RaftId, Runtime};
 use crate::sessions::{SessionBook, starts_of};
 use crate::storage::{Opened, Retirement};
 use crate::{repair, watch};
+use baton_model::deadlines;
 use baton_model::duration::millis;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, StartCount};
@@ -67,7 +68,7 @@ fn raft_config(
         snapshot_policy: SnapshotPolicy::LogsSinceLast(compaction.snapshot_every),
         // `LogLimit` purges the log.
         max_in_snapshot_log_to_keep: u64::MAX,
-        install_snapshot_timeout: millis(INSTALL_LIMIT),
+        install_snapshot_timeout: millis(deadlines::SNAPSHOT_INSTALL),
         // Reconnect to a restarted peer within half a second.
         backoff: Some("50ms 100ms 200ms ...500ms".to_owned()),
         ..Config::default()
@@ -127,7 +128,8 @@ pub(crate) async fn assemble(
         compaction,
         quota_bytes,
         sessions,
-        request_timeout: patience,
+        request_timeout,
+        outcome_timeout,
         voter_lost_after: _,
         keys: _,
     } = options;
@@ -179,7 +181,9 @@ pub(crate) async fn assemble(
     // conductor was started, so the ids differ from those that its earlier processes used.
     let first_transfer = identity.starts.0 << 32;
     let lease = Arc::new(LeaderLease::new(timing.election_max, env.clock.clone()));
-    let peers = Peers::new(dialer.clone(), first_transfer, lease.clone());
+    let log_store = LogStore::new(log, store.clone());
+    let election = log_store.election.clone();
+    let peers = Peers::new(dialer.clone(), first_transfer, lease.clone(), election);
     let book = SessionBook::new(sessions, lease, env.clone(), view.clone(), applied.clone());
     let usage = state_machine.usage();
     let health = Health::new(
@@ -202,7 +206,6 @@ pub(crate) async fn assemble(
             retirement: retirement.clone(),
         },
     ));
-    let log_store = LogStore::new(log, store.clone());
     let log_limit = LogLimit::new(log_store.clone(), quota_bytes);
     let server = Server {
         transport: transport.clone(),
@@ -275,7 +278,8 @@ pub(crate) async fn assemble(
             tasks,
             stop,
             env,
-            request_timeout: patience,
+            request_timeout,
+            outcome_timeout,
             window: Default::default(),
             readers,
             proposals,

@@ -4,6 +4,7 @@ use crate::codec::peer::{PeerCall, Purpose, Request, Response, decode_message, e
 use crate::handle::Cluster;
 use crate::peer::link::LinkError;
 use crate::raft::core::address_of;
+use baton_model::deadlines;
 use baton_model::ids::ConductorId;
 use baton_model::port::BoxFuture;
 use baton_model::port::admin::{AdminCall, AdminHandler, AdminPeers, AdminResult};
@@ -92,9 +93,7 @@ impl AdminPeers for Cluster {
         to: ConductorId,
         call: AdminCall,
     ) -> BoxFuture<'_, Result<AdminResult, PeerCallError>> {
-        /// Half of what the command line waits for its own request.
-        const TIMEOUT: Duration = Duration::from_secs(10);
-        Box::pin(self.call(to, PeerCall::Admin(call), TIMEOUT))
+        Box::pin(self.call(to, PeerCall::Admin(call), deadlines::ADMIN_CALL))
     }
 
     fn set_admin_handler(&self, handler: Weak<dyn AdminHandler>) {

@@ -8,22 +8,13 @@ use crate::peer::incarnations::AddressProbe;
 use crate::peer::link::{Dialer, Link, LinkError};
 use crate::peer::transport::Transport;
 use crate::raft::types::{Member, RaftId};
+use baton_model::deadlines;
 use baton_model::ids::ConductorId;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
-
-/// Timeout of a discovery request (`Request::Look`).
-const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Timeout for opening a TCP connection: enough for a round trip and one lost packet.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
-
-/// Timeout of one admission request to one member. It must be enough for the leader to write one or
-/// two Raft log entries for the new member.
-const ADMIT_LIMIT: Duration = Duration::from_secs(15);
 
 /// The pause after all addresses have been tried, before trying them again. The cluster might be
 /// electing a leader, which takes about a second.
@@ -66,7 +57,7 @@ impl JoinClient {
     ) -> Result<Discovered, String> {
         let request = Request::Look(card.cloned());
         match self
-            .send_request(address, &request, DISCOVERY_TIMEOUT)
+            .send_request(address, &request, deadlines::DISCOVERY)
             .await
         {
             Ok(Response::Card(card)) => Ok(Discovered::Founder(card)),
@@ -80,7 +71,7 @@ impl JoinClient {
     pub(crate) async fn departure(&self, address: &str) -> Option<u64> {
         let request = Request::Departure(self.dialer.host.clone());
         match self
-            .send_request(address, &request, DISCOVERY_TIMEOUT)
+            .send_request(address, &request, deadlines::DISCOVERY)
             .await
         {
             Ok(Response::Departure(index)) => index,
@@ -91,7 +82,7 @@ impl JoinClient {
     /// Probes which process of conductor `id` of `cluster`, if any, runs at `address`.
     pub(crate) async fn find(&self, address: &str, cluster: Uuid, id: RaftId) -> AddressProbe {
         let knock = self.dialer.transport.check_reachable(address);
-        match tokio::time::timeout(CONNECT_TIMEOUT, knock).await {
+        match tokio::time::timeout(deadlines::DISCOVERY_CONNECT, knock).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 return AddressProbe::NotRunning;
@@ -147,7 +138,10 @@ impl JoinClient {
         let mut last_logged = None;
         loop {
             for address in via {
-                match self.send_request(address, request, ADMIT_LIMIT).await {
+                match self
+                    .send_request(address, request, deadlines::ADMISSION)
+                    .await
+                {
                     Ok(Response::Joined { cluster, id }) => return Ok((cluster, ConductorId(id))),
                     Ok(Response::NotDone(LeaderError::Refused(detail))) => {
                         return Err(ClusterError::Refused { detail });

@@ -29,6 +29,7 @@ mod peer_service;
 pub mod raft;
 mod read_only;
 mod repair;
+mod session_extension;
 mod session_tracker;
 mod sessions;
 mod snapshot_receiver;

@@ -6,25 +6,14 @@ use crate::handle::{Cluster, Leaving};
 use crate::identity::LEFT;
 use crate::membership::{find_leader, no_majority};
 use crate::raft::types::RaftId;
+use baton_model::deadlines;
 use baton_model::ids::ConductorId;
 use baton_model::level::Feature;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{BackupParts, ChangeError, Departure, Members};
 use baton_model::state::ConductorStatus;
 use openraft::async_runtime::watch::WatchReceiver;
-use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
-
-/// Timeout of a leadership transfer. A transfer takes about 16 ms; a failed transfer also needs an
-/// election.
-const TRANSFER_LIMIT: Duration = Duration::from_secs(5);
-
-/// How long to wait for the leader's quorum check. One attempt gets half of this time, and the
-/// check takes 3 s if it fails.
-const CHECK_LIMIT: Duration = Duration::from_secs(7);
-
-/// Timeout of a removal. With `CHECK_LIMIT`, it is below the 20 s for which the command waits.
-const REMOVE_LIMIT: Duration = Duration::from_secs(12);
 
 impl From<ClusterError> for ChangeError {
     fn from(error: ClusterError) -> Self {
@@ -50,7 +39,8 @@ impl Cluster {
         let is_older = |id| processes.level(id).is_some_and(lacks_check);
         let check = async {
             // This waits for the end of an election, so that the leader's version is known.
-            self.call_leader(CHECK_LIMIT, &Request::ReadIndex).await?;
+            self.call_leader(deadlines::QUORUM_CHECK, &Request::ReadIndex)
+                .await?;
             // An older leader has no check, so this conductor takes over. A learner cannot.
             if self.leader().is_some_and(|leader| is_older(leader.0)) {
                 if !self.raft().voter_ids().any(|voter| voter == me.0) {
@@ -59,10 +49,10 @@ impl Cluster {
                 self.transfer_leader(me).await?;
             }
             let request = Request::Membership(MembershipChange::CheckRemove(id.0));
-            self.call_leader(CHECK_LIMIT, &request).await?;
+            self.call_leader(deadlines::QUORUM_CHECK, &request).await?;
             Ok::<_, ClusterError>(())
         };
-        match timeout(CHECK_LIMIT, check).await {
+        match timeout(deadlines::QUORUM_CHECK, check).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(refused @ ClusterError::Refused { .. })) => Err(refused.into()),
             Ok(Err(_)) | Err(_) => Err(ChangeError::Unavailable(no_majority(self.raft()).into())),
@@ -71,7 +61,7 @@ impl Cluster {
 
     async fn request_removal(&self, id: ConductorId) -> Result<(), ClusterError> {
         let request = Request::Membership(MembershipChange::Remove(id.0));
-        self.call_leader(REMOVE_LIMIT, &request).await?;
+        self.call_leader(deadlines::REMOVAL, &request).await?;
         Ok(())
     }
 
@@ -106,9 +96,9 @@ impl Cluster {
             self.transfer_leader(to).await?;
             return Ok(to);
         }
-        let deadline = Instant::now() + TRANSFER_LIMIT;
+        let deadline = Instant::now() + deadlines::TRANSFER;
         let before = self.leader();
-        self.call_leader(TRANSFER_LIMIT, &Request::HandOver(0))
+        self.call_leader(deadlines::TRANSFER, &Request::HandOver(0))
             .await
             .map_err(ClusterError::from)?;
         let mut metrics = self.raft().metrics();

@@ -11,6 +11,7 @@ use crate::raft::types::Member;
 use baton_config::Config;
 use baton_config::sections::ClusterSection;
 use baton_config::tls::CertificateError;
+use baton_model::deadlines;
 use baton_model::ids::ConductorId;
 use baton_model::session::SessionPeriods;
 use std::collections::BTreeMap;
@@ -22,14 +23,6 @@ use std::time::Duration;
 /// The highest id that a founding member (one of the initial members) can have. The id of a later
 /// member is this value plus a Raft log index, so that no id is reused.
 pub const FOUNDING_ID_MAX: u64 = 16;
-
-/// Timeout of a proposal (a write through Raft) or of a read barrier (the wait before a
-/// linearizable read). It is enough for an election and a commit.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long a new member retries joining. A dead member with the same host name blocks the join
-/// until the leader has marked that member as down, which takes only seconds.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Where the Raft log, the replicated state and the identity (cluster id and conductor id) are
 /// kept.
@@ -171,9 +164,10 @@ pub struct Options {
     /// How long a conductor's session (its right to manage nodes) lasts after a renewal. The value
     /// must be the same on every member.
     pub sessions: SessionPeriods,
-    /// How long a proposal (a write through Raft) or the wait before a linearizable read is retried
-    /// before it fails.
+    /// See [`deadlines::SEND`].
     pub request_timeout: Duration,
+    /// See [`deadlines::OUTCOME`].
+    pub outcome_timeout: Duration,
     /// A voter that is unreachable for this long is replaced by a learner. `None`, for tests,
     /// disables all automatic maintenance of the membership, including the removal of the records
     /// of conductors that are no longer members.
@@ -243,7 +237,7 @@ impl Options {
             entry: Entry {
                 first,
                 via,
-                join_timeout: JOIN_TIMEOUT,
+                join_timeout: deadlines::JOIN,
             },
             timing: Timing {
                 heartbeat: *heartbeat_interval_ms,
@@ -260,7 +254,8 @@ impl Options {
                 mib => mib << 20,
             },
             sessions: config.session_periods(),
-            request_timeout: REQUEST_TIMEOUT,
+            request_timeout: deadlines::SEND,
+            outcome_timeout: deadlines::OUTCOME,
             voter_lost_after: Some(*voter_lost_after_ms),
         })
     }

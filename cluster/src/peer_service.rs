@@ -15,12 +15,13 @@ use crate::peer::Local;
 use crate::peer::incarnations::PeerProcesses;
 use crate::peer::server::Caller;
 use crate::raft::core::{Raft, address_of, is_member, read_index, transfer_leadership};
+use crate::raft::election::Election;
 use crate::raft::network::Peers;
 use crate::raft::types::{LogId, RaftId, TypeConfig};
 use crate::sessions::SessionBook;
 use crate::snapshot_receiver::SnapshotReceiver;
 use crate::storage::Retirement;
-use baton_model::level::Feature;
+use baton_model::deadlines;
 use baton_model::object::revocation::Revoked;
 use baton_model::port::admin::AdminHandler;
 use baton_model::port::peer::PeerHandler;
@@ -30,12 +31,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::AppendEntriesRequest;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
-use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
-
-/// Timeout for a join or reserve request that is forwarded to the leader.
-const ADMIT_LIMIT: Duration = Duration::from_secs(10);
 
 /// The server side of a member: handles Raft RPCs and other peer requests.
 pub(crate) struct PeerService {
@@ -197,12 +194,12 @@ impl PeerService {
                 Err(error) => failed(error),
             },
             Request::Vote(vote_request) => self.vote(raft, vote_request).await,
-            Request::PreVote(vote_request) => raft
-                .pre_vote(vote_request.into_pre_vote())
-                .await
-                .map_or_else(failed, |voted| {
-                    Response::Vote(VoteResult::new(voted, self.lease.kept()))
-                }),
+            Request::PreVote(request) => match raft.pre_vote(request.into_pre_vote()).await {
+                // Checked last, because the request may have waited for a vote to be stored.
+                Ok(_) if self.peers.election.is_running() => failed(Election::RUNNING),
+                Ok(voted) => Response::Vote(VoteResult::new(voted, self.lease.kept())),
+                Err(error) => failed(error),
+            },
             // Do not tell openraft about a leadership transfer to another member. openraft would
             // only drop the leader lease (the time after a leader's message in which a voter
             // refuses other candidates), so that this voter can vote at once. That is unnecessary:
@@ -268,10 +265,8 @@ impl PeerService {
                 Response::Departure(since.map(|index| index.0))
             }
             Request::Health => {
-                let mut report = self.health.report();
-                let is_readable = self.sessions.view().read().has(Feature::StorageHealth);
-                report.storage = report.storage.filter(|_| is_readable);
-                Response::Health(report)
+                let level = self.sessions.view().read().level();
+                Response::Health(self.health.report().for_level(level))
             }
             Request::Value(digest) => {
                 let text = self
@@ -376,7 +371,7 @@ impl PeerService {
                 };
                 self.peers
                     .link(leader, &address, Purpose::Call)
-                    .request(&request, ADMIT_LIMIT)
+                    .request(&request, deadlines::FORWARDED_ADMISSION)
                     .await
                     .unwrap_or_else(failed)
             }
@@ -412,7 +407,18 @@ async fn propose(raft: &Raft, bytes: Blob) -> Response {
     if let Err(error) = decode_proposals(&bytes.0) {
         return Response::NotDone(LeaderError::Refused(error.to_string()));
     }
-    match raft.client_write(bytes).await {
+    let write = || async {
+        raft.client_write(bytes.clone())
+            .await
+            .map_err(membership::leader_error)
+    };
+    let mut result = write().await;
+    // With long round trips, the leader lease runs out before each response to a heartbeat, and
+    // openraft takes no entry until that response.
+    if matches!(result, Err(LeaderError::NotLeader(None))) && read_index(raft).await.is_ok() {
+        result = write().await;
+    }
+    match result {
         Ok(written) => match encode_replies_of(&written.data) {
             Ok(replies) => Response::Proposed {
                 index: written.log_id.index,
@@ -420,7 +426,7 @@ async fn propose(raft: &Raft, bytes: Blob) -> Response {
             },
             Err(error) => failed(error),
         },
-        Err(error) => Response::NotDone(membership::leader_error(error)),
+        Err(error) => Response::NotDone(error),
     }
 }
 

@@ -9,6 +9,7 @@ use crate::options::Options;
 use crate::peer::isolated::Isolated;
 use crate::storage::{LockedStorage, blocking};
 use baton_model::causes::with_causes;
+use baton_model::deadlines;
 use baton_model::env::Env;
 use baton_model::port::cluster::ChangeSink;
 use futures_util::future::join_all;
@@ -17,10 +18,6 @@ use std::time::Duration;
 
 /// How often the disk is tried. While it is full, an attempt only asks for the free space.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How long an emergency power-off waits for another member. One that runs responds within
-/// milliseconds.
-const PEER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Starts a read-only member if `error` of the normal start is a refused write. Otherwise, or if
 /// the store cannot be read either, returns `error`.
@@ -75,7 +72,7 @@ impl Cluster {
             let member = membership.get_node(id)?;
             let request = client.discover(&member.address, None);
             requests.push(async move {
-                match tokio::time::timeout(PEER_TIMEOUT, request).await {
+                match tokio::time::timeout(deadlines::MAJORITY_SEARCH, request).await {
                     Ok(Ok(Discovered::Member(peer))) if peer.cluster == inner.local.cluster => {
                         Some((member.host.clone(), peer.leads))
                     }

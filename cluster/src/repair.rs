@@ -9,6 +9,7 @@ use crate::kv::values::{Digest, Extent, ValueFile, blocking};
 use crate::peer::link::Link;
 use crate::peer_service::PeerService;
 use crate::raft::types::StoredMembership;
+use baton_model::deadlines;
 use baton_model::large::{self, Content, Large};
 use baton_model::level::Feature;
 use baton_model::port::cluster::DamagedField;
@@ -36,9 +37,6 @@ const SCAN_SECONDS_MAX: usize = 72_000;
 /// How often the members are asked again for a value that none has supplied. One may have been
 /// down.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Enough for the largest value at 30 Mbit/s.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The values that are repaired between two flushes, which bounds the memory for their texts.
 const VALUES_PER_FLUSH: usize = 16;
@@ -202,7 +200,7 @@ impl Repairer {
 async fn fetch(extent: &Extent, links: &mut Vec<Link>) -> bool {
     let request = &Request::Value(extent.location.digest);
     let ask =
-        |link: Link| async move { (link.peer(), link.request(request, REQUEST_TIMEOUT).await) };
+        |link: Link| async move { (link.peer(), link.request(request, deadlines::VALUE).await) };
     let mut responses = FuturesUnordered::from_iter(links.clone().into_iter().map(ask));
     while let Some((peer, response)) = responses.next().await {
         match response {

@@ -9,7 +9,8 @@ use std::time::Duration;
 /// The leader's record of all renewals. Created anew for each term of leadership.
 #[derive(Clone, Debug)]
 pub(crate) struct SessionTracker {
-    periods: SessionPeriods,
+    /// With the extension that the log has.
+    pub(crate) periods: SessionPeriods,
     renewed: BTreeMap<Session, Mono>,
     /// Sessions that have expired. They are never renewed again, because a renewal would not be
     /// safe: without a quorum, the `ConductorDown` log entry that ends such a session can be
@@ -50,7 +51,7 @@ impl SessionTracker {
         !self.expired.contains(&session)
     }
 
-    /// Extends all sessions by `span`, during which the leader was paused or starved of CPU time
+    /// Extends all sessions by `span`, during which the leader was paused or had no quorum,
     /// and could not receive renewals.
     pub(crate) fn extend_all(&mut self, span: Duration, now: Mono) {
         for renewed in self.renewed.values_mut() {

@@ -10,14 +10,17 @@
 use crate::codec::peer::{LeaderError, Response};
 use crate::lease::LeaderLease;
 use crate::raft::core::{Raft, read_index, term_of};
-use crate::raft::types::RaftId;
+use crate::raft::types::{RaftId, RaftMetrics};
+use crate::session_extension::Extension;
 use crate::session_tracker::SessionTracker;
 use crate::watch;
 use baton_model::command::Session;
 use baton_model::env::{Env, Mono};
 use baton_model::ids::{Incarnation, StartCount};
+use baton_model::level::Feature;
 use baton_model::session::SessionPeriods;
 use baton_model::state::{ConductorStatus, StateView};
+use openraft::Instant as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -39,13 +42,21 @@ pub(crate) struct SessionBook {
     leadership: Mutex<Option<Leadership>>,
     sessions_started: AtomicU64,
     pub(crate) sessions_lost: AtomicU64,
+    /// The incarnation of the last lost session.
+    last_lost: AtomicU64,
 }
 
 /// The session tracking state for one term in which this member is the leader.
 struct Leadership {
     term: u64,
     tracker: SessionTracker,
+    extension: Extension,
+    /// The session of the previous leader, if it expires early.
+    previous: Option<Session>,
+    started: Mono,
     last_check: Mono,
+    /// The end of the last period that has not counted against the sessions.
+    excused_until: Mono,
 }
 
 impl SessionBook {
@@ -65,6 +76,7 @@ impl SessionBook {
             leadership: Mutex::new(None),
             sessions_started: AtomicU64::new(0),
             sessions_lost: AtomicU64::new(0),
+            last_lost: AtomicU64::new(0),
         }
     }
 
@@ -75,6 +87,13 @@ impl SessionBook {
         // The start count is durable, so incarnation numbers also increase across restarts.
         let first = starts.0.saturating_mul(SESSIONS_PER_PROCESS);
         (number < SESSIONS_PER_PROCESS).then(|| Incarnation(first.saturating_add(number)))
+    }
+
+    /// Counts a session of this process as lost, once.
+    pub(crate) fn record_loss(&self, Incarnation(lost): Incarnation) {
+        if self.last_lost.fetch_max(lost, Ordering::Relaxed) < lost {
+            self.sessions_lost.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// How long sessions last.
@@ -115,7 +134,10 @@ impl SessionBook {
             // term's tracker did not exist yet.
             Some(leadership) if leadership.term == term => {
                 if leadership.tracker.grant(session, arrived) {
-                    Response::Renewed
+                    match leadership.extension.grant(arrived, self.env.clock.now()) {
+                        Duration::ZERO => Response::Renewed,
+                        extension => Response::Extended(extension),
+                    }
                 } else {
                     // The session has expired, but the log entry that ends it (`ConductorDown`) is
                     // not applied yet.
@@ -162,34 +184,85 @@ impl SessionBook {
         // session needs a quorum, and every quorum includes at least one of those voters. So the
         // previous leader's last renewal is at least one lease period old.
         let previous = previous.filter(|_| self.lease.kept());
-        for session in self.live() {
-            if Some(session.conductor.0) == previous {
-                tracker.record_renewal(session, now - self.lease.period());
-            }
+        let previous = self
+            .live()
+            .into_iter()
+            .find(|one| Some(one.conductor.0) == previous);
+        if let Some(session) = previous {
+            tracker.record_renewal(session, now - self.lease.period());
         }
         *self.leadership() = Some(Leadership {
             term,
             tracker,
+            extension: Extension::new(self.periods, now),
+            previous,
+            started: now,
             last_check: now,
+            excused_until: now,
         });
     }
 
+    /// On the leader, returns the extension that the log should have, if it has another.
+    pub(crate) fn next_extension(&self) -> Option<Duration> {
+        let stored = Some(self.view.read())
+            .filter(|state| state.has(Feature::SlowClusters))?
+            .session_extension();
+        self.leadership()
+            .as_mut()?
+            .extension
+            .next_change(stored, self.env.clock.now())
+    }
+
+    pub(crate) fn on_extension_committed(&self, extension: Duration) {
+        if let Some(leadership) = &mut *self.leadership() {
+            leadership.extension.on_committed(extension);
+        }
+    }
+
     /// On the leader, returns the expired sessions and the delay until the next check.
-    pub(crate) fn check_expiry(&self) -> (Vec<Session>, Duration) {
+    pub(crate) fn check_expiry(
+        &self,
+        metrics: &RaftMetrics,
+        heartbeat: Duration,
+    ) -> (Vec<Session>, Duration) {
         let now = self.env.clock.now();
         let tick = self.periods.margin() / 4;
+        let periods = self.periods.extended(self.view.read().session_extension());
         let live = self.live();
         let mut leadership = self.leadership();
         let Some(leadership) = &mut *leadership else {
             return (Vec::new(), tick);
         };
-        // If this check is late, this process was stalled and could not receive renewals either. So
-        // extend all sessions by the length of the stall.
+        // If this check is late, this process was stalled and could not receive renewals either.
         let stalled = now.since(leadership.last_check).saturating_sub(tick * 2);
-        if !stalled.is_zero() {
-            leadership.tracker.extend_all(stalled, now);
+        // Nor is it the fault of a conductor if the leader hears no quorum.
+        let silence = match metrics.last_quorum_acked {
+            _ if metrics.membership_config.voter_ids().eq([metrics.id]) => Duration::ZERO,
+            Some(acked) => acked.elapsed(),
+            None => now.since(leadership.started),
+        };
+        let outage = Some(silence).filter(|silence| *silence > heartbeat + periods.ttl / 2);
+        let excused = stalled
+            .max(outage.unwrap_or_default())
+            .min(now.since(leadership.excused_until));
+        if !excused.is_zero() {
+            leadership.tracker.extend_all(excused, now);
+            leadership.excused_until = now;
         }
         leadership.last_check = now;
+        // A previous leader that is back gets the time to find this one.
+        let acked = |one: &mut Session| *metrics.heartbeat.as_ref()?.get(&one.conductor.0)?;
+        if let Some(session) = leadership.previous.take_if(|one| acked(one).is_some()) {
+            leadership.tracker.record_renewal(session, now);
+        }
+        // Until then, the log can have an extension that the state has not.
+        if metrics
+            .last_applied
+            .is_none_or(|id| id.leader_id.term < leadership.term)
+        {
+            return (Vec::new(), tick);
+        }
+        leadership.tracker.periods = periods;
         let (over, next) = leadership.tracker.expired(live, now);
         let pause = next.map_or(tick, |at| {
             at.since(now).clamp(Duration::from_millis(1), tick)

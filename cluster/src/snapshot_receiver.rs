@@ -3,9 +3,9 @@
 use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
 use crate::kv::values::ValueFile;
-use crate::raft::network::PART_LIMIT;
 use crate::raft::snapshot::{IncomingSnapshot, Snapshot};
 use crate::raft::types::RaftId;
+use baton_model::deadlines;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 /// An incomplete snapshot is dropped if no part arrives for this long, because it can take as much
 /// memory as the whole replicated state. By then its sender has given up: the sender waits at most
-/// [`PART_LIMIT`] for a response, and then starts a new transfer.
-const STALLED_AFTER: Duration = PART_LIMIT.saturating_mul(3);
+/// [`deadlines::SNAPSHOT_PART`] for a response, and then starts a new transfer.
+const STALLED_AFTER: Duration = deadlines::SNAPSHOT_PART.saturating_mul(3);
 
 /// The error for a part of an unknown snapshot transfer.
 const UNKNOWN: &str = "that snapshot is not being sent; begin again";
@@ -130,7 +130,7 @@ mod tests {
     fn what_a_dead_leader_had_begun_to_send_is_dropped() {
         let snapshots = receiver();
         snapshots.begin(1, head(7));
-        snapshots.drop_stalled(Instant::now() + PART_LIMIT * 2);
+        snapshots.drop_stalled(Instant::now() + deadlines::SNAPSHOT_PART * 2);
         assert_eq!(snapshots.part(1, 7, 0, &[]), Ok(()), "slow, but alive");
         snapshots.drop_stalled(Instant::now() + STALLED_AFTER);
         assert!(snapshots.lock().is_empty());

@@ -14,6 +14,7 @@ use crate::shared::Shared;
 use actix::{Handler, Message, ResponseFuture};
 use baton_engine::work::can_be_handed_over;
 use baton_model::command::{Command, Session};
+use baton_model::deadlines;
 use baton_model::duration::millis;
 use baton_model::state::{Attribute, StateView};
 use std::sync::Arc;
@@ -23,10 +24,6 @@ use tokio::time::{Instant, timeout};
 /// How long the drain lets operations finish on this conductor even though they could be handed
 /// over. Most servers change their power state in less time.
 const HANDOVER_GRACE: Duration = Duration::from_secs(5);
-
-/// Timeout for committing a Raft log entry at shutdown (`ConductorDraining` or `ConductorDown`).
-/// Waiting longer would not help: without a quorum, no conductor can take the nodes over.
-pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval at which the drain checks whether all work has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -83,7 +80,12 @@ impl Handler<DrainUntilIdle> for ConductorActor {
 async fn begin(shared: &Shared) -> Option<Session> {
     let session = shared.lease.session();
     let command = Command::ConductorDraining(session);
-    match timeout(COMMIT_TIMEOUT, shared.proposer.propose(command)).await {
+    match timeout(
+        deadlines::COMMIT_AT_SHUTDOWN,
+        shared.proposer.propose(command),
+    )
+    .await
+    {
         Ok(Ok(_)) => return Some(session),
         Ok(Err(error)) => {
             tracing::warn!(%error, "could not start the drain; the nodes move when the session expires");

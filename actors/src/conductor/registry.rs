@@ -175,9 +175,9 @@ impl NodeGateway for Registry {
                 Ok(response) => response,
                 // The actor has just stopped or panicked; a retry reaches the actor that replaces
                 // it.
-                Err(_) => Err(NodeError::unavailable(format!(
-                    "node {node} is being handed over"
-                ))),
+                Err(_) => Err(NodeError::Unknown(
+                    format!("node {node} is being handed over").into(),
+                )),
             }
         })
     }

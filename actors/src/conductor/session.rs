@@ -5,19 +5,21 @@
 //! renewal extends the lease.
 
 use super::ConductorActor;
-use super::drain::COMMIT_TIMEOUT;
 use crate::shared::Shared;
 use actix::{
     ActorFutureExt, AsyncContext, Context, Handler, Message, ResponseActFuture, WrapFuture,
 };
 use baton_model::command::{Command, Refusal, Reply, Session};
+use baton_model::deadlines;
 use baton_model::port::cluster::{ProposeError, RenewError};
 use baton_model::session::SessionPeriods;
-use baton_model::state::ConductorStatus;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 /// Retry delay while the cluster cannot start a session. An election takes about a second.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -77,12 +79,11 @@ impl ConductorActor {
     /// Whether another conductor can manage all nodes that this one would get.
     fn has_substitute(&self) -> bool {
         let state = self.shared.state.read();
-        state.conductors().iter().any(|(id, other)| {
-            *id != self.shared.lease.me()
-                && other.status == ConductorStatus::Up
-                && other.group == self.profile.group
-                && (self.profile.drivers.iter()).all(|driver| other.drivers.contains(driver))
-        })
+        state.has_substitute(
+            self.shared.lease.me(),
+            &self.profile.group,
+            &self.profile.drivers,
+        )
     }
 
     /// Proposes `ConductorUp`, renews the session until it ends, and then starts a new session.
@@ -190,7 +191,19 @@ struct Renewal {
 impl Renewal {
     /// Proposes `up`, and returns its reply when the session has ended.
     async fn announce_and_run(self, up: Command) -> Result<Reply, ProposeError> {
-        let reply = self.shared.proposer.propose(up).await?;
+        // The session begins when the leader applies `up`. On a slow disk or link, this conductor
+        // learns that only after the session would have expired.
+        let keep_alive = async {
+            loop {
+                sleep(self.periods.renew_every()).await;
+                drop(self.shared.sessions.renew(self.session).await);
+            }
+        };
+        let reply = tokio::select! {
+            biased;
+            reply = self.shared.proposer.propose(up) => reply?,
+            never = keep_alive => never,
+        };
         if matches!(reply, Reply::Done { .. }) {
             let Session {
                 conductor,
@@ -203,7 +216,8 @@ impl Renewal {
     }
 
     /// Renews the session until it ends. Each successful renewal extends the lease, counted from
-    /// the time at which the request was sent, not from the response.
+    /// the time at which the request was sent, not from the response. A renewal does not wait for
+    /// the one before it, so that slow responses leave no gap in the lease.
     async fn run(self) {
         let Self {
             shared,
@@ -216,29 +230,38 @@ impl Renewal {
         // time passes but no renewals are counted, so the suspension is not mistaken for a stuck
         // actor.
         let watchdog_max = STUCK_AFTER.as_millis() / every.as_millis().max(1);
+        let mut ticks = interval(every);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut pending = FuturesUnordered::new();
+        let renew = || async { (shared.env.clock.now(), shared.sessions.renew(session).await) };
         loop {
-            let sent = shared.env.clock.now();
-            match shared.sessions.renew(session).await {
-                Ok(()) => shared.lease.extend(periods.holder_until(sent)),
-                Err(RenewError::Over) => {
+            let renewed = tokio::select! {
+                biased;
+                Some(renewed) = pending.next() => Some(renewed),
+                _ = ticks.tick() => None,
+            };
+            match renewed {
+                Some((sent, Ok(extension))) => shared
+                    .lease
+                    .extend(periods.extended(extension).holder_until(sent)),
+                Some((_, Err(RenewError::Over))) => {
                     tracing::warn!(incarnation = %session.incarnation, "the conductor session has expired; starting a \
                         new one");
                     break;
                 }
-                Err(RenewError::Unavailable(reason)) => {
+                Some((_, Err(RenewError::Unavailable(reason)))) => {
                     tracing::debug!(reason = &*reason, "could not renew the conductor session");
                 }
-            }
-            if u128::from(unseen.fetch_add(1, Ordering::Relaxed)) >= watchdog_max {
-                tracing::error!(
-                    "the conductor actor has not responded for {} s; ending its session, so that other conductors take \
+                None if u128::from(unseen.fetch_add(1, Ordering::Relaxed)) >= watchdog_max => {
+                    tracing::error!(
+                        "the conductor actor has not responded for {} s; ending its session, so that other conductors take \
                      over its nodes",
-                    STUCK_AFTER.as_secs()
-                );
-                break;
+                        STUCK_AFTER.as_secs()
+                    );
+                    break;
+                }
+                None => pending.push(renew()),
             }
-            let spent = shared.env.clock.now().since(sent);
-            tokio::time::sleep(every.saturating_sub(spent)).await;
         }
         shared.lease.end();
     }
@@ -261,7 +284,7 @@ impl Handler<Stop> for ConductorActor {
         let proposer = self.shared.proposer.clone();
         let proposed = async move {
             let proposal = proposer.propose(Command::ConductorDown(session));
-            tokio::time::timeout(COMMIT_TIMEOUT, proposal).await
+            tokio::time::timeout(deadlines::COMMIT_AT_SHUTDOWN, proposal).await
         };
         Box::pin(proposed.into_actor(self).map(|result, actor, ctx| {
             match result {

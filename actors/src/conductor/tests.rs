@@ -426,10 +426,7 @@ async fn a_node_whose_actor_keeps_panicking_goes_into_maintenance_and_the_others
             let left = world.cluster.panics_left();
             // If the actor panics, the caller gets `Unavailable`, which means retry.
             let answer = only.power(bad, PowerRequest::Off).await;
-            assert!(
-                matches!(answer, Err(NodeError::Unavailable { .. })),
-                "{answer:?}"
-            );
+            assert!(matches!(answer, Err(NodeError::Unknown(_))), "{answer:?}");
             eventually(|| world.cluster.panics_left() < left).await;
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

@@ -9,6 +9,7 @@
 use super::history::History;
 use baton_config::sections::ConsoleSection;
 use baton_model::console::is_enabled;
+use baton_model::deadlines;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, Revision};
 use baton_model::ownership::{ConductorStatus, next_owner_of};
@@ -29,11 +30,6 @@ pub(super) const LINGER: Duration = Duration::from_secs(60);
 /// the output of up to one interval is lost, and so is the output that the machine prints until the
 /// heir has taken over.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
-/// Timeout of one request: enough for 1 MiB at 4 Mbit/s.
-const CALL_MAX: Duration = Duration::from_secs(2);
-/// How long a console waits for other conductors to send its history: enough to fetch the full
-/// histories of 1,000 consoles at 200 Mbit/s.
-const FETCH_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent requests that send or fetch histories. Raft proposals use the same
 /// connection between conductors, and must wait behind these requests. With the default history
 /// size, eight requests carry at most 2 MiB.
@@ -187,7 +183,11 @@ impl Copies {
             request,
             seen: Revision(0),
         };
-        match self.peers.forward(to, request, CALL_MAX).await {
+        match self
+            .peers
+            .forward(to, request, deadlines::CONSOLE_CALL)
+            .await
+        {
             Ok(Ok(NodeResponse::Console(ConsoleResponse::Copy(excerpt)))) => Ok(excerpt),
             _ => Err(()),
         }
@@ -222,7 +222,9 @@ impl Copies {
                 }
             }
         };
-        timeout(FETCH_MAX, all).await.unwrap_or_default();
+        timeout(deadlines::CONSOLE_HISTORY, all)
+            .await
+            .unwrap_or_default();
     }
 
     /// Keeps the heir's copy up to date, until the future is dropped.

@@ -5,6 +5,7 @@ use super::file::PendingFile;
 use crate::shared::Shared;
 use baton_engine::emergency::{MemberResponse, PendingOff, may_resume};
 use baton_model::command::{Refusal, Reply};
+use baton_model::deadlines;
 use baton_model::ids::ConductorId;
 use baton_model::port::cluster::ProposeError;
 use futures_util::future::join_all;
@@ -18,10 +19,6 @@ pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Number of proposals in flight: enough to fill the entries of the Raft log.
 const PROPOSALS_MAX: usize = 512;
-
-/// Timeout for the response of a member: a new connection between sites needs a fifth of it. A host
-/// that is down delays the first command of a starting conductor by this time.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The longest suspension of the lease. Commits take seconds, and a conductor that cannot make them
 /// must not stop the others for good.
@@ -109,7 +106,10 @@ async fn ask(shared: &Shared, (id, is_voter): Member) -> MemberResponse {
         if id == shared.lease.me() {
             return Some(shared.lease.has_pending_offs());
         }
-        let report = shared.peers.get()?.power_report(id, 0, RESPONSE_TIMEOUT);
+        let report = shared
+            .peers
+            .get()?
+            .power_report(id, 0, deadlines::PENDING_OFFS);
         Some(report.await.ok()?.ok()?.has_pending_offs)
     };
     MemberResponse {

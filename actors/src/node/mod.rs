@@ -84,13 +84,23 @@ impl NodeActor {
         let settings = shared.settings();
         let context = context(&shared, &settings, &[], &record);
         let random = shared.env.entropy.next_u64();
+        let (id, mut core) = (record.id, NodeCore::new(record, context, first, random));
+        if shared
+            .state
+            .read()
+            .objects()
+            .get(Kind::Bios, id.0)
+            .is_none()
+        {
+            core.on_missing_bios(context.now);
+        }
         Self {
             published_freshness: None,
             console: None,
             stream: None,
             preload: None,
-            id: record.id,
-            core: NodeCore::new(record, context, first, random),
+            id,
+            core,
             timer: None,
             resolved_bmc: None,
             bmc: None,
@@ -260,8 +270,10 @@ impl Handler<Retire> for NodeActor {
 
     fn handle(&mut self, _: Retire, ctx: &mut Self::Context) {
         for (_, caller) in std::mem::take(&mut self.callers) {
+            // The proposal for its request can still be committed.
+            let error = NodeError::Unknown("the node is moving to another conductor".into());
             // The caller may have stopped waiting; the response is then discarded.
-            drop(caller.send(Err(NodeError::NotOwner(None))));
+            drop(caller.send(Err(error)));
         }
         self.stream = None;
         self.forget_bmc();
@@ -295,8 +307,9 @@ impl Handler<HandleRequest> for NodeActor {
             ctx,
         );
         Box::pin(async move {
-            let gone = NodeError::unavailable(
-                "the request was interrupted by an internal error; see the log of the conductor",
+            let gone = NodeError::Unknown(
+                "the request was interrupted by an internal error; see the log of the conductor"
+                    .into(),
             );
             receiver.await.unwrap_or(Err(gone))
         })

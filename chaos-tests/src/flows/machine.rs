@@ -92,6 +92,8 @@ pub struct FlowMachine {
     /// When an emergency power-off has reported the machine as off.
     pub(crate) stopped_at: Option<u64>,
     pub(super) is_silent: bool,
+    /// Whether the last call to its BMC has made the reads for a job.
+    pub(super) is_prepared: bool,
     /// The heartbeat that the machine's deploy agent is about to send.
     pub(super) heartbeat: Option<Heartbeat>,
     /// The requests for flows that have not begun.
@@ -161,6 +163,7 @@ impl FlowMachine {
             is_interfered: false,
             stopped_at: None,
             is_silent: false,
+            is_prepared: false,
             heartbeat: None,
             requested: BTreeMap::new(),
             held_until: 0,

@@ -14,6 +14,7 @@ use baton_model::node::steps::name_of;
 use baton_model::port::BoxFuture;
 use baton_model::port::machine::{Machines, Service};
 use baton_model::port::provision::Provisioner;
+use std::mem::replace;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -67,23 +68,24 @@ impl Machines for FleetPort {
             return self.farm.call(target, call, budget);
         };
         Box::pin(async move {
-            if matches!(
+            let is_job = matches!(
                 call,
                 Call::Send {
                     command: BmcCommand::Job(_),
                     ..
                 }
-            ) {
+            );
+            let prepares = matches!(call, Call::PrepareJob(_));
+            let is_prepared = self
+                .fleet
+                .with(node, |one| replace(&mut one.is_prepared, prepares));
+            if prepares || is_job && !is_prepared {
                 sleep(JOB_READS_TAKE).await;
             }
             let (reply, receiver) = oneshot::channel();
             let request = Request::Bmc(call.clone(), password(target).into(), reply);
             self.fleet.send(self.me, node, request);
-            if let Call::Send {
-                command: BmcCommand::Job(_),
-                ..
-            } = call
-            {
+            if is_job {
                 self.fleet.reach(Breakpoint::AfterJob, self.me.host, node);
             }
             let result = response(receiver, budget).await;

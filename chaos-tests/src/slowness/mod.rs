@@ -4,12 +4,14 @@
 mod checks;
 mod client;
 mod fault;
+pub(crate) mod planted;
 
 use self::client::{Client, Work};
 use self::fault::{Fault, Resource, Scope};
 use crate::invariants::Violation;
 use crate::operations::{self, Action, Attempt, Interference};
 use crate::plan::Plan;
+use crate::plant::Plant;
 use crate::rng::Rng;
 use crate::world::World;
 use baton_model::command::Session;
@@ -107,7 +109,9 @@ impl Run {
     fn poll(&mut self, world: &World) -> bool {
         if world.now() == self.stop_at {
             let stop = match (self.fault.resource, self.fault.scope) {
-                (Resource::Disk, Scope::All) => Interference::StopWithoutMajority,
+                (Resource::Disk, Scope::All) if world.plant() != Plant::NeverAlone => {
+                    Interference::StopWithoutMajority
+                }
                 _ => Interference::Stop,
             };
             let mut hosts = world.hosts().into_iter();

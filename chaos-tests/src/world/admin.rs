@@ -4,6 +4,7 @@
 use super::World;
 use super::net::Host;
 use crate::plant::Plant;
+use crate::slowness::planted::ImpatientGateway;
 use baton_api::{
     AdminApi, AdminToken, ApiOptions, ApiPorts, Deps, PublicApi, handle_admin_request,
 };
@@ -72,9 +73,11 @@ pub(super) struct Endpoint {
 impl Endpoint {
     /// Builds both APIs, and starts the driver of rollouts on the current runtime.
     pub(super) fn start(mut ports: ApiPorts, provided: Provided, plant: Plant) -> Self {
-        if plant == Plant::DropGuard {
-            ports.nodes = Arc::new(Unguarded(ports.nodes));
-        }
+        ports.nodes = match plant {
+            Plant::DropGuard => Arc::new(Unguarded(ports.nodes)),
+            Plant::GiveUpEarly => Arc::new(ImpatientGateway(ports.nodes)),
+            _ => ports.nodes,
+        };
         let deps = Deps {
             state: ports.state.clone(),
             proposer: ports.proposer.clone(),

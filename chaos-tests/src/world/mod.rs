@@ -26,6 +26,7 @@ use crate::oracle::Oracle;
 use crate::plan::{BadDay, Plan};
 use crate::plant::Plant;
 use crate::rng::Rng;
+use crate::settings;
 use crate::trace::Trace;
 use crate::workload::{ClientRequest, Workload};
 use baton_cluster::kv::mem::MemDisk;
@@ -118,6 +119,10 @@ impl World {
             farm,
             fleet: Fleet::new(chance.child("fleet"), &trace, plan.flow_machines),
             fast_track,
+            callback_timeout: match plan.bad_day {
+                Some(BadDay::Slowness) => settings::LONG_CALLBACK_TIMEOUT,
+                _ => settings::CALLBACK_TIMEOUT,
+            },
             admin_files: matches!(plan.bad_day, Some(BadDay::Operations | BadDay::Slowness))
                 .then(|| Arc::new(tempfile::tempdir().expect("a temporary directory"))),
             nova: Nova::new(chance.child("compute"), trace.clone()),

@@ -6,12 +6,10 @@ use crate::settings;
 use baton_cluster::keys::Keys;
 use baton_cluster::kv::mem::MemDisk;
 use baton_cluster::{Compaction, Entry, FirstMembers, Options, Storage, Timing};
+use baton_model::deadlines;
 use baton_model::ids::ConductorId;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The timeout of a proposal or a read barrier, as in production.
-const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a new member retries joining.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -48,7 +46,8 @@ pub(super) fn options(net: &Net, hosts: &[Host], host: Host, name: &str, disk: M
             keep: settings::LOGS_KEPT,
         },
         sessions: settings::SESSIONS,
-        request_timeout: PROPOSAL_TIMEOUT,
+        request_timeout: deadlines::SEND,
+        outcome_timeout: deadlines::OUTCOME,
         keys: Keys::default(),
         voter_lost_after: Some(VOTER_LOST_AFTER),
     }

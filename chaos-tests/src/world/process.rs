@@ -17,6 +17,7 @@ use crate::oracle::{LossyFeed, Observer, Oracle};
 use crate::plant::Plant;
 use crate::rng::Rng;
 use crate::settings;
+use crate::slowness::planted;
 use crate::trace::Trace;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
@@ -35,7 +36,7 @@ use baton_model::port::lease::{LeaseCheck, OwnLease as _};
 use baton_model::state::StateView;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::runtime::{Handle, Runtime};
@@ -54,6 +55,8 @@ pub struct SharedParts {
     pub fleet: Fleet,
     /// Whether the conductors' option `fast_track` is on.
     pub fast_track: bool,
+    /// The timeout of each waiting provision state.
+    pub callback_timeout: Duration,
     /// If set, conductors have an admin endpoint, and keep their pending emergency power-offs here.
     /// Other runs go without, because building the routes slows down every start.
     pub admin_files: Option<Arc<TempDir>>,
@@ -155,17 +158,18 @@ impl Process {
     /// The conductor, once it has started.
     #[must_use]
     pub fn conductor(&self) -> Option<Conductor> {
-        self.started
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.started().clone()
+    }
+
+    fn started(&self) -> MutexGuard<'_, Option<Conductor>> {
+        self.started.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the process has to exit: it could not start, or its store has failed.
     #[must_use]
     pub fn has_failed(&self) -> bool {
-        let fatal = |conductor: Conductor| conductor.cluster.fatal().borrow().is_some();
-        self.failed.load(Ordering::Relaxed) || self.conductor().is_some_and(fatal)
+        let fatal = |conductor: &Conductor| conductor.cluster.fatal().borrow().is_some();
+        self.failed.load(Ordering::Relaxed) || self.started().as_ref().is_some_and(fatal)
     }
 
     /// Whether the process has failed because the cluster no longer counts it as a member.
@@ -181,8 +185,8 @@ impl Process {
     /// longer, by its own clock, the conductor believes that it is allowed to manage nodes.
     #[must_use]
     pub fn lease(&self) -> Option<(Session, Duration)> {
-        let actors = self.conductor()?.actors;
-        let lease = actors.lease();
+        let started = self.started();
+        let lease = started.as_ref()?.actors.lease();
         let _entered = self.runtime.enter();
         Some((lease.session(), lease.remaining()))
     }
@@ -220,12 +224,7 @@ impl Drop for Process {
         // The runtime waits for its threads.
         self.blocking.run();
         let _entered = self.runtime.enter();
-        drop(
-            self.started
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take(),
-        );
+        drop(self.started().take());
         drop(self.local.take());
     }
 }
@@ -303,7 +302,7 @@ async fn assemble(
         state: state.clone(),
         feeds,
         proposer: Arc::new(cluster.clone()),
-        sessions: Arc::new(cluster.clone()),
+        sessions: planted::sessions(cluster.clone(), shared.plant),
         peers: Arc::new(cluster.clone()),
         vitals: cluster.vitals(),
         lease: lease.clone(),
@@ -321,7 +320,13 @@ async fn assemble(
         runtime: Handle::current(),
         bmc_runtime: Handle::current(),
     };
-    let settings = settings::conductor(&name, host, shared.plant, shared.fast_track);
+    let settings = settings::conductor(
+        &name,
+        host,
+        shared.plant,
+        shared.fast_track,
+        shared.callback_timeout,
+    );
     let provided = settings.nodes.provided;
     let actors = baton_actors::Conductor::start(parts, settings);
     actors.set_provisioner(machines.clone());

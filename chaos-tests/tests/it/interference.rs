@@ -273,7 +273,13 @@ fn cluster(plant: Plant) -> World {
     prologue(&mut world).expect("a cluster");
     // Periodic reads would shorten some locks by chance, and hide whether `sync` reads.
     for (host, conductor) in world.conductors() {
-        let mut settings = settings::conductor(&format!("conductor-{host}"), host, plant, false);
+        let mut settings = settings::conductor(
+            &format!("conductor-{host}"),
+            host,
+            plant,
+            false,
+            settings::CALLBACK_TIMEOUT,
+        );
         settings.nodes.sync_interval = Some(Duration::from_secs(86_400));
         world.processes()[&host].spawn(async move { conductor.actors.reload(settings) });
     }

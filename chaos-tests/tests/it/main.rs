@@ -8,3 +8,4 @@ mod determinism;
 mod interference;
 mod planted;
 mod seeds;
+mod slowness;

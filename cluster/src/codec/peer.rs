@@ -18,6 +18,7 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use uuid::Uuid;
 
 /// The version of this protocol; both ends must speak the same.
@@ -482,6 +483,9 @@ pub struct HealthReport {
     pub(crate) host: Option<Box<HostFacts>>,
     #[serde(with = "baton_model::level::Since::<5>")]
     pub(crate) storage: Option<Box<StorageHealth>>,
+    /// How long it takes to hear back from a majority of the voters.
+    #[serde(with = "baton_model::level::Since::<6>")]
+    pub(crate) quorum_round_trip: Option<Duration>,
 }
 
 /// A request from one conductor to another.
@@ -631,6 +635,9 @@ pub enum Response {
     /// To [`Request::Departure`]: the index of the log entry that has removed the host.
     #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
     Departure(Option<u64>),
+    /// To [`Request::Renew`]: the session lasts this much longer than usual.
+    #[serde(serialize_with = "baton_model::level::Since::<6>::variant")]
+    Extended(Duration),
 }
 
 /// The body of a [`Request::Call`]: a request that is unrelated to Raft. Add new variants only at

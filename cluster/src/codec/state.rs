@@ -177,6 +177,7 @@ pub fn record_key(change: Change) -> Vec<u8> {
         }
         Change::Drained => key.push(6),
         Change::Level => key.push(7),
+        Change::SessionExtension => key.push(12),
         Change::Corrections => key.push(8),
         Change::Rollout(id) => {
             key.push(10);

@@ -9,6 +9,7 @@
 //! and as `Unknown` otherwise.
 
 mod barrier;
+mod leader;
 mod local_records;
 mod project_share;
 mod proposals;
@@ -23,16 +24,15 @@ use self::barrier::Reader;
 use self::proposals::{ProposalBudget, ProposalCaller, QueuedProposal};
 use self::window::Window;
 use crate::codec::level_of;
-use crate::codec::peer::{LeaderError, MembershipChange, Purpose, Request, Response};
+use crate::codec::peer::{MembershipChange, Request, Response};
 use crate::codec::state::encode_proposal;
 use crate::error::ClusterError;
 use crate::kv::Store;
 use crate::kv::writer::{Fatal, FatalSender};
 use crate::peer::Local;
-use crate::peer::link::LinkError;
 use crate::peer::transport::Transport;
 use crate::peer_service::PeerService;
-use crate::raft::core::{Raft, address_of};
+use crate::raft::core::Raft;
 use crate::raft::log_limit::LogLimit;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::Peers;
@@ -42,6 +42,7 @@ use crate::sessions::SessionBook;
 use crate::storage::LockedStorage;
 use crate::watch;
 use baton_model::command::{Command, Proposal, ProposalId, Refusal, Reply};
+use baton_model::deadlines;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, StartCount};
 use baton_model::node::edit::Refused;
@@ -64,23 +65,9 @@ use uuid::Uuid;
 /// is a node record with its `driver_info` and a reference to a config drive.
 pub const PROPOSAL_BYTES_MAX: usize = 1 << 20;
 
-/// Timeout of one attempt to reach the leader. It is longer than an election takes, so that a
-/// leader with a slow disk is not mistaken for a dead one.
-const ATTEMPT_LIMIT: Duration = Duration::from_secs(2);
-
-/// Pause before the next attempt. A new leader needs some 5 to 13 ms until it accepts its first
-/// proposal.
-const RETRY_PAUSE: Duration = Duration::from_millis(10);
-
-/// How long a stopping leader waits for the leadership transfer, which takes about 16 ms.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// Delay between two leadership transfer requests. A lagging successor needs a few round trips to
 /// catch up.
 const TRANSFER_RETRY_DELAY: Duration = Duration::from_millis(200);
-
-/// Timeout of a membership change. A new member must catch up first, possibly from a snapshot.
-pub(crate) const MEMBERSHIP_LIMIT: Duration = Duration::from_secs(180);
 
 /// A running member. Clones refer to the same member.
 #[derive(Clone)]
@@ -102,6 +89,7 @@ pub(crate) struct Inner {
     pub(crate) stop: CancellationToken,
     pub(crate) env: Env,
     pub(crate) request_timeout: Duration,
+    pub(crate) outcome_timeout: Duration,
     pub(crate) window: Window,
     pub(crate) readers: mpsc::Sender<Reader>,
     pub(crate) proposals: mpsc::Sender<QueuedProposal>,
@@ -144,29 +132,6 @@ impl Drop for Inner {
     /// Marks the member as stopping, so that the end of its tasks is not reported as fatal.
     fn drop(&mut self) {
         self.vitals.stopping();
-    }
-}
-
-/// The outcome of one attempt to send a request to the leader.
-enum Attempt {
-    Done(Response),
-    /// The request was certainly not carried out. Retry, at the given leader if there is one.
-    Retry(Option<RaftId>, String),
-    /// The request may have been carried out. Retry.
-    Maybe(String),
-    /// The request was refused. Do not retry.
-    Refused(String),
-}
-
-fn attempt_from_error(error: LeaderError) -> Attempt {
-    match error {
-        LeaderError::NotLeader(Some(leader)) => {
-            Attempt::Retry(Some(leader), format!("conductor {leader} leads now"))
-        }
-        LeaderError::NotLeader(None) => Attempt::Retry(None, "there is no leader".to_owned()),
-        LeaderError::Unknown(reason) => Attempt::Maybe(reason),
-        LeaderError::Refused(reason) => Attempt::Refused(reason),
-        LeaderError::Wait(reason) => Attempt::Retry(None, reason),
     }
 }
 
@@ -303,107 +268,6 @@ impl Cluster {
         leader.filter(|_| self.0.write_error.is_none())
     }
 
-    // --- Requests to the leader ------------------------------------------------------------------
-
-    /// Sends `request` to the leader, which can be this member itself. Retries until the leader
-    /// responds or refuses, or `timeout` has passed.
-    pub(crate) async fn call_leader(
-        &self,
-        timeout: Duration,
-        request: &Request,
-    ) -> Result<Response, Failure> {
-        let sent = Instant::now();
-        let result = self.retry_leader(timeout, request).await;
-        let error = result.as_ref().err().map(|failure| &*failure.reason);
-        self.0.service.health.record_request(request, sent, error);
-        result
-    }
-
-    async fn retry_leader(
-        &self,
-        timeout: Duration,
-        request: &Request,
-    ) -> Result<Response, Failure> {
-        let deadline = Instant::now() + timeout;
-        let mut maybe_applied = false;
-        let mut last = match self.0.write_error {
-            Some(_) => "this conductor is read-only, because its disk takes no writes".to_owned(),
-            None => "there is no leader".to_owned(),
-        };
-        let mut hint = None;
-        loop {
-            if let Some(leader) = hint.take().or_else(|| self.leader_id()) {
-                let limit = ATTEMPT_LIMIT.max(timeout / 2);
-                let until = deadline.min(Instant::now() + limit);
-                match self.call_leader_once(leader, until, request).await {
-                    Attempt::Done(response) => return Ok(response),
-                    Attempt::Retry(leader, reason) => {
-                        hint = leader;
-                        last = reason;
-                    }
-                    Attempt::Maybe(reason) => {
-                        maybe_applied = true;
-                        last = reason;
-                    }
-                    Attempt::Refused(reason) => {
-                        return Err(Failure {
-                            maybe_applied,
-                            refused: true,
-                            reason,
-                        });
-                    }
-                }
-            }
-            let now = Instant::now();
-            if now >= deadline || self.0.stop.is_cancelled() {
-                return Err(Failure {
-                    maybe_applied,
-                    refused: false,
-                    reason: last,
-                });
-            }
-            tokio::time::sleep_until(deadline.min(now + RETRY_PAUSE)).await;
-        }
-    }
-
-    async fn call_leader_once(
-        &self,
-        leader: RaftId,
-        deadline: Instant,
-        request: &Request,
-    ) -> Attempt {
-        let inner = &*self.0;
-        let response = if leader == inner.local.id {
-            if let Some(Response::NotDone(full)) = inner.log_limit.refusal(Purpose::Call, request) {
-                return attempt_from_error(full);
-            }
-            let handled = inner.service.handle_local(request.clone());
-            timeout_at(deadline, handled)
-                .await
-                .map_err(|_| Attempt::Maybe("the quorum did not confirm it in time".to_owned()))
-        } else if let Some(address) = address_of(&inner.raft, leader) {
-            let link = inner.peers.link(leader, &address, Purpose::Call);
-            link.request(request, deadline - Instant::now())
-                .await
-                .map_err(|error| {
-                    let reason = error.to_string();
-                    match error {
-                        LinkError::Unreachable { .. } => Attempt::Retry(None, reason),
-                        LinkError::Unanswered { .. } => Attempt::Maybe(reason),
-                    }
-                })
-        } else {
-            let reason = format!("conductor {leader} is not known here");
-            Err(Attempt::Retry(None, reason))
-        };
-        match response {
-            Ok(Response::NotDone(not_done)) => attempt_from_error(not_done),
-            Ok(Response::Failed(reason)) => Attempt::Maybe(reason),
-            Ok(response) => Attempt::Done(response),
-            Err(attempt) => attempt,
-        }
-    }
-
     // --- Proposals -------------------------------------------------------------------------------
 
     /// Proposes `command` and waits until it is applied on this member.
@@ -413,7 +277,8 @@ impl Cluster {
     /// [`ProposeError::Unknown`] otherwise.
     pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
         let inner = &*self.0;
-        let deadline = Instant::now() + inner.request_timeout;
+        let started = Instant::now();
+        let deadline = started + inner.request_timeout;
         let slot = timeout_at(deadline, inner.window.enter())
             .await
             .map_err(|_| unavailable("too many changes in progress"))?;
@@ -466,7 +331,7 @@ impl Cluster {
         let mut applied = inner.applied.clone();
         // The leader has applied the entry; wait until this member has applied it too.
         timeout_at(
-            deadline.max(Instant::now() + ATTEMPT_LIMIT),
+            (started + inner.outcome_timeout).max(Instant::now() + inner.request_timeout),
             applied.wait_for(|applied| *applied >= index),
         )
         .await
@@ -526,7 +391,7 @@ impl Cluster {
         change: MembershipChange,
     ) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
-            self.call_leader(MEMBERSHIP_LIMIT, &Request::Membership(change))
+            self.call_leader(deadlines::MEMBERSHIP, &Request::Membership(change))
                 .await?;
             Ok(())
         })
@@ -576,7 +441,9 @@ impl Cluster {
             inner.vitals.stopping();
             if self.leader_id() == Some(inner.local.id)
                 && let Some(successor) = self.successor()
-                && let Err(error) = self.transfer_and_wait(successor, TRANSFER_TIMEOUT).await
+                && let Err(error) = self
+                    .transfer_and_wait(successor, deadlines::TRANSFER_AT_SHUTDOWN)
+                    .await
             {
                 tracing::info!(%error, "stopping as the leader without a successor; the other conductors will elect one");
             }

@@ -17,17 +17,22 @@ use baton_model::command::Reply;
 use baton_model::ids::Position;
 use baton_model::port::cluster::ProposeError;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// Maximum of proposals that wait for the next entry. This equals the number of proposals that one
 /// conductor can have in flight; see the module `window`.
 pub(crate) const WAITING_MAX: usize = 4096;
 
-/// Maximum number of uncommitted log entries that one member has proposed at a time. With two, one
-/// entry is written to disk while the next is being sent.
+/// The usual maximum of uncommitted log entries that one member has proposed at a time. With two,
+/// one entry is written to disk while the next is being sent.
 const ENTRIES_IN_FLIGHT: usize = 2;
+
+/// While those wait for a slow disk, one more is sent after each such period. It can then share the
+/// next sync, and does not miss its deadline in the queue.
+const ENTRY_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Maximum of proposal bytes in one entry, unless a single proposal is larger. That is a few
 /// hundred typical proposals. A follower stores an entry of this size in about a millisecond, so a
@@ -193,19 +198,17 @@ pub(crate) async fn serve(
         let Some(first) = next else {
             return;
         };
-        // Each log entry in flight needs a permit. Proposals that arrive during the wait for the
-        // permit join this batch.
+        let Some(first) = in_time(first) else {
+            continue;
+        };
+        // Proposals that arrive during the wait for the permit join this batch.
         let permit = tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            seat = permits.clone().acquire_owned() => seat,
+            permit = timeout(ENTRY_WAIT_MAX, permits.clone().acquire_owned()) => permit,
         };
-        let (Ok(permit), Some(cluster)) = (permit, cluster.upgrade().map(Cluster::from_inner))
-        else {
+        let Some(cluster) = cluster.upgrade().map(Cluster::from_inner) else {
             return;
-        };
-        let Some(first) = in_time(first) else {
-            continue;
         };
         let mut batch = Batch::new(first);
         while let Ok(next) = waiting.try_recv() {

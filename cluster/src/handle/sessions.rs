@@ -7,7 +7,7 @@ use super::{Cluster, Inner};
 use crate::codec::blob::Blob;
 use crate::codec::peer::{Request, Response};
 use crate::codec::state::encode_proposal;
-use crate::raft::core::{leader_before, term_of};
+use crate::raft::core::{leader_before, other_leader, term_of};
 use baton_model::command::{Command, Proposal, ProposalId, Session};
 use baton_model::ids::{ConductorId, Incarnation};
 use baton_model::planted::planted;
@@ -15,7 +15,7 @@ use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ProposeError, RenewError, Sessions};
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Weak;
-use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// Checks for expired sessions for as long as the member runs. Acts only while this member is the
 /// leader.
@@ -41,7 +41,10 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
                 let previous_leader = leader_before(&strong.raft, term).await;
                 book.start_leading(term, previous_leader.filter(|former| *former != me));
             }
-            let (over, pause) = book.check_expiry();
+            update_extension(&strong, term).await;
+            let metrics = strong.raft.metrics().borrow_watched().clone();
+            let heartbeat = Duration::from_millis(strong.raft.config().heartbeat_interval);
+            let (over, pause) = book.check_expiry(&metrics, heartbeat);
             let already_logged = std::mem::take(&mut failed);
             for session in over.into_iter().filter(|_| !planted("no-takeover")) {
                 let should_log = !already_logged.contains(&session);
@@ -51,7 +54,9 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
                         "a conductor did not renew its session; marking it as down"
                     );
                 }
-                if let Err(reason) = declare_down(&strong, term, session).await {
+                if let Err(reason) =
+                    commit_as_leader(&strong, term, Command::ConductorDown(session)).await
+                {
                     failed.push(session);
                     if should_log {
                         tracing::warn!(conductor = %session.conductor, reason, "could not mark the conductor as down; retrying");
@@ -72,14 +77,32 @@ pub(crate) async fn watch(inner: Weak<Inner>) {
     }
 }
 
-/// Proposes `ConductorDown` to the local Raft instance, and only while this member is the leader of
+async fn update_extension(inner: &Inner, term: u64) {
+    let book = &inner.service.sessions;
+    if let Some(extension) = book.next_extension()
+        && commit_as_leader(inner, term, Command::SessionExtension(extension))
+            .await
+            .is_ok()
+    {
+        book.on_extension_committed(extension);
+        if extension.is_zero() {
+            tracing::info!("the quorum responds quickly again; sessions have their usual length");
+        } else {
+            tracing::warn!(
+                ?extension,
+                "the quorum responds slowly; extending the sessions"
+            );
+        }
+    }
+}
+
+/// Proposes `command` to the local Raft instance, and only while this member is the leader of
 /// `term`.
 ///
 /// The proposal must not be forwarded to the next leader. This member might have missed the
 /// session's renewals only because it was itself cut off from the network, and the conductor might
 /// meanwhile have renewed the session at the next leader.
-async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), String> {
-    let limit = inner.service.sessions.periods().ttl;
+async fn commit_as_leader(inner: &Inner, term: u64, command: Command) -> Result<(), String> {
     let written = async {
         let slot = inner.window.enter().await;
         let proposal = Proposal {
@@ -89,30 +112,28 @@ async fn declare_down(inner: &Inner, term: u64, session: Session) -> Result<(), 
                 seq: slot.seq,
             },
             at: inner.env.clock.wall(),
-            command: Command::ConductorDown(session),
+            command,
         };
         let frame = encode_proposal(&proposal).map_err(|error| error.to_string())?;
         if term_of(&inner.raft) != term {
             return Err("the term is over".to_owned());
         }
-        match inner
-            .service
-            .handle_local(Request::Propose(Blob::from(frame)))
-            .await
-        {
-            Response::Proposed { .. } => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
+        let written = inner.raft.client_write(Blob::from(frame)).await;
+        written.map(drop).map_err(|error| error.to_string())
     };
-    tokio::time::timeout(limit, written)
-        .await
-        .unwrap_or_else(|_| Err("there is no quorum".to_owned()))
+    tokio::select! {
+        biased;
+        result = written => result,
+        () = other_leader(&inner.raft, inner.local.id) => Err("the term is over".to_owned()),
+    }
 }
 
 impl Sessions for Cluster {
-    fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>> {
+    fn renew(&self, session: Session) -> BoxFuture<'_, Result<Duration, RenewError>> {
         Box::pin(async move {
             let book = self.session_book();
+            let has_begun = (self.state().read().conductor(session.conductor))
+                .is_some_and(|record| record.incarnation == session.incarnation);
             let response = match self.inner().service.health.impairment() {
                 Some(_) => Ok(Response::SessionOver),
                 None => {
@@ -121,9 +142,12 @@ impl Sessions for Cluster {
                 }
             };
             match response {
-                Ok(Response::Renewed) => Ok(()),
+                Ok(Response::Renewed) => Ok(Duration::ZERO),
+                Ok(Response::Extended(extension)) => Ok(extension),
                 Ok(Response::SessionOver) => {
-                    book.sessions_lost.fetch_add(1, Ordering::Relaxed);
+                    if has_begun {
+                        book.record_loss(session.incarnation);
+                    }
                     Err(RenewError::Over)
                 }
                 Ok(other) => Err(RenewError::Unavailable(

@@ -6,7 +6,9 @@ use crate::codec::blob::Blob;
 use crate::codec::peer::{HealthReport, Purpose, Request, Response};
 use crate::handle::{Cluster, Inner};
 use crate::raft::types::RaftId;
+use baton_model::deadlines;
 use baton_model::env::Clock as _;
+use baton_model::ids::ConductorId;
 use baton_model::level::Feature;
 use baton_model::port::cluster::{CLOCK_TOLERANCE_MS, HostFacts, Impairment};
 use openraft::ServerState;
@@ -14,10 +16,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// The timeout of a health request. A clock reading is wrong by at most half of it, which is within
-/// `CLOCK_TOLERANCE_MS`.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The payload of an echo request. It is larger than a jumbo frame of 9,000 bytes, so that a packet
 /// of the full size crosses the network in each direction.
@@ -62,7 +60,7 @@ fn request_reports(inner: &Inner) {
         let health = Arc::clone(health);
         let request = async move {
             let sent = Instant::now();
-            let report = match link.request(&Request::Health, REQUEST_TIMEOUT).await {
+            let report = match link.request(&Request::Health, deadlines::HEALTH).await {
                 Ok(Response::Health(report)) => Ok(report),
                 Ok(Response::Failed(reason)) => Err(reason),
                 Ok(other) => Err(format!("unexpected response: {other:?}")),
@@ -78,7 +76,7 @@ fn request_reports(inner: &Inner) {
             if let Some(report) = peer
                 .report
                 .as_ref()
-                .filter(|_| round_trip < REQUEST_TIMEOUT)
+                .filter(|_| round_trip < deadlines::HEALTH)
             {
                 let at = health.clock.now() - round_trip / 2;
                 health.clock.record(id, report.clock, at);
@@ -99,7 +97,7 @@ fn request_echo(inner: &Inner, id: RaftId, address: &str) {
     let health = Arc::clone(&inner.service.health);
     let request = async move {
         let request = Request::Echo(Blob::from(vec![0; ECHO_BYTES]));
-        if let Ok(Response::Echo(_)) = link.request(&request, REQUEST_TIMEOUT).await {
+        if let Ok(Response::Echo(_)) = link.request(&request, deadlines::HEALTH).await {
             health.state().echoes.insert(id);
         }
     };
@@ -120,6 +118,7 @@ impl Checker {
         let seen = observe(inner);
         let impairment = self.diagnosis.update(&seen, INTERVAL, health.timeout);
         health.state().is_leader = seen.own.is_leader;
+        health.state().quorum_round_trip = seen.quorum_round_trip();
         let before = std::mem::replace(&mut health.state().impairment, impairment);
         match impairment {
             _ if impairment == before => {}
@@ -142,10 +141,9 @@ impl Checker {
     /// send.
     fn step_down(&mut self, inner: &Inner, seen: &Observation, impairment: Option<Impairment>) {
         let last = self.stepped_down;
-        let vote_timeout = Duration::from_millis(inner.raft.config().election_timeout_min);
         if let Some(cause) = impairment
             && seen.own.is_leader
-            && seen.others_can_elect(vote_timeout)
+            && seen.others_can_elect(inner.service.health.timeout)
             && last.is_none_or(|last| last.elapsed() >= STEP_DOWN_INTERVAL)
         {
             tracing::warn!(%cause, "stepping down as the leader");
@@ -175,7 +173,7 @@ fn observe(inner: &Inner) -> Observation {
     let health = &inner.service.health;
     let echoes = std::mem::take(&mut health.state().echoes);
     health.state().gets_echoes = !echoes.is_empty();
-    let member = |id: RaftId, report: &HealthReport| {
+    let member = |id: RaftId, report: &HealthReport, round_trip| {
         let silence = inner.service.processes.silence(id);
         MemberState {
             is_leader: report.is_leader,
@@ -184,22 +182,43 @@ fn observe(inner: &Inner) -> Observation {
             has_called: silence.is_some_and(|silence| silence < INTERVAL * 3 / 2),
             has_echoed: echoes.contains(&id),
             gets_echoes: report.gets_echoes,
+            round_trip,
+            quorum_round_trip: report.quorum_round_trip,
         }
     };
     let own = MemberState {
         is_leader: metrics.state == ServerState::Leader
             && !inner.peers.is_paused(metrics.current_term),
-        ..member(metrics.id, &health.report())
+        ..member(metrics.id, &health.report(), None)
     };
+    // A slow conductor is better than none. A renewal takes a round trip, and the next must be
+    // confirmed before the lease runs out.
+    let round_trip_max = has_substitute(inner).then(|| inner.service.sessions.periods().ttl / 2);
     let state = health.state();
-    let peer = |id| Some(member(id, state.peers.get(&id)?.report.as_ref()?));
+    let peer = |id| {
+        let peer = state.peers.get(&id)?;
+        Some(member(
+            id,
+            peer.report.as_ref()?,
+            peer.round_trips.front().copied(),
+        ))
+    };
     let voters = || metrics.membership_config.voter_ids();
     Observation {
         own,
+        round_trip_max,
         last_log: metrics.last_log_index.unwrap_or(0),
         voters: voters().count(),
         peers: voters().filter_map(peer).collect(),
     }
+}
+
+/// Whether another conductor can manage the nodes of this one.
+fn has_substitute(inner: &Inner) -> bool {
+    let (state, me) = (inner.view.read(), ConductorId(inner.local.id));
+    state
+        .conductor(me)
+        .is_some_and(|own| state.has_substitute(me, &own.group, &own.drivers))
 }
 
 impl Cluster {
@@ -220,8 +239,8 @@ impl Cluster {
         inner.start("the health checks", run(Arc::downgrade(inner)));
     }
 
-    /// Waits until this member is not impaired, and has compared its clock with those of a majority
-    /// of the voters.
+    /// Waits until this member is not impaired, gets the leader's responses in time, and has
+    /// compared its clock with those of a majority of the voters.
     pub(crate) async fn healthy(&self) {
         let (inner, health) = (self.inner(), &self.inner().service.health);
         let knows_time = || {
@@ -229,7 +248,11 @@ impl Cluster {
             let voters = metrics.borrow().membership_config.voter_ids().count() as u64;
             !inner.view.read().has(Feature::MemberHealth) || health.clock.read().clocks * 2 > voters
         };
-        while health.impairment().is_some() || !knows_time() {
+        let is_leader_slow = || {
+            self.leader()
+                .is_some_and(|id| health.connection_error(id.0).is_some())
+        };
+        while health.impairment().is_some() || is_leader_slow() || !knows_time() {
             tokio::time::sleep(READY_POLL_INTERVAL).await;
         }
     }

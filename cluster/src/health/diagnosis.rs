@@ -11,6 +11,8 @@ use std::time::Duration;
 pub(super) struct Observation {
     pub(super) own: MemberState,
     pub(super) last_log: u64,
+    /// The round trip from which this member should give up its nodes, if it should at all.
+    pub(super) round_trip_max: Option<Duration>,
     /// The number of voters in the membership.
     pub(super) voters: usize,
     /// The other voters that respond.
@@ -28,6 +30,10 @@ pub(super) struct MemberState {
     pub(super) has_echoed: bool,
     /// Whether any voter sends its large messages back.
     pub(super) gets_echoes: bool,
+    /// The last round trip from this member to it.
+    pub(super) round_trip: Option<Duration>,
+    /// Its own [`Observation::quorum_round_trip`].
+    pub(super) quorum_round_trip: Option<Duration>,
 }
 
 impl Observation {
@@ -59,6 +65,28 @@ impl Observation {
         all.get(all.len() / 2).copied()
     }
 
+    /// The time in which this member, as a voter, hears back from a majority.
+    pub(super) fn quorum_round_trip(&self) -> Option<Duration> {
+        let others = self.peers.iter().filter_map(|peer| peer.round_trip);
+        let mut all = Vec::from_iter(others.chain([Duration::ZERO]));
+        all.sort_unstable();
+        all.get(self.majority() - 1).copied()
+    }
+
+    /// Whether the renewals of this member are too slow, and twice as fast without it.
+    fn is_slow(&self) -> bool {
+        let leader = self.peers.iter().find(|peer| peer.is_leader);
+        let own = leader.map_or_else(|| self.quorum_round_trip(), |leader| leader.round_trip);
+        let Some((own, max)) = own.zip(self.round_trip_max) else {
+            return false;
+        };
+        let is_fast =
+            |peer: &&MemberState| peer.quorum_round_trip.is_some_and(|time| time * 2 < own);
+        own >= max
+            && leader.is_none_or(|leader| is_fast(&leader))
+            && self.peers.iter().filter(is_fast).count() >= self.majority()
+    }
+
     fn is_unreachable(&self) -> bool {
         let mut silent = self.peers.iter().filter(|peer| !peer.has_called);
         silent.clone().count() >= self.majority() || silent.any(|peer| peer.is_leader)
@@ -75,6 +103,7 @@ impl Observation {
 #[derive(Default)]
 pub(super) struct Diagnosis {
     unreachable_for: Duration,
+    slow_for: Duration,
     losing_large_packets_for: Duration,
     /// An index that the others have applied, and for how long this member has not.
     lag: (u64, Duration),
@@ -99,6 +128,7 @@ impl Diagnosis {
                 Duration::ZERO
             };
         };
+        extend(&mut self.slow_for, seen.is_slow());
         extend(&mut self.unreachable_for, seen.is_unreachable());
         extend(
             &mut self.losing_large_packets_for,
@@ -115,14 +145,17 @@ impl Diagnosis {
             }
             _ => (own.applied, Duration::ZERO),
         };
-        // An entry can wait for the sync in progress, and then for its own.
-        let disk_timeout = timeout + 2 * seen.sync_time_elsewhere()?;
+        // An entry can wait for the sync in progress, for a vote and for a purge of the log, and
+        // then for its own.
+        let disk_timeout = timeout + 4 * seen.sync_time_elsewhere()?;
         if own.sync_time >= disk_timeout {
             Some(Impairment::DiskHangs)
         } else if self.unreachable_for >= timeout {
             Some(Impairment::Unreachable)
         } else if self.losing_large_packets_for >= timeout {
             Some(Impairment::LosesLargePackets)
+        } else if self.slow_for >= timeout {
+            Some(Impairment::Slow)
         } else if self.lag.1 >= disk_timeout {
             Some(Impairment::Lagging)
         } else if self.stall.1 >= disk_timeout {
@@ -151,11 +184,14 @@ mod tests {
                 has_called: true,
                 has_echoed: true,
                 gets_echoes: true,
+                round_trip: None,
+                quorum_round_trip: None,
             };
             let mut seen = Observation {
                 own,
                 last_log: own.applied + 1,
                 voters: 3,
+                round_trip_max: Some(SECOND),
                 peers: vec![own; 2],
             };
             seen.peers[0].is_leader = true;
@@ -204,6 +240,25 @@ mod tests {
             seen.peers.clear();
         };
         assert_eq!(first(alone), None);
+    }
+
+    #[test]
+    fn a_member_is_slow_only_if_the_others_are_fast_and_can_replace_it() {
+        let is_slow = |others: Duration, change: fn(&mut Observation)| {
+            let found = first(move |_, seen| {
+                for peer in &mut seen.peers {
+                    (peer.round_trip, peer.quorum_round_trip) = (Some(SECOND), Some(others));
+                }
+                change(seen);
+            });
+            found == Some((3, Impairment::Slow))
+        };
+        assert!(is_slow(Duration::ZERO, |_| {}) && is_slow(Duration::ZERO, lead));
+        assert!(!is_slow(SECOND, |_| {}) && !is_slow(SECOND, lead));
+        assert!(!is_slow(Duration::ZERO, |seen| seen.round_trip_max = None));
+        assert!(!is_slow(Duration::ZERO, |seen| seen.peers[0]
+            .quorum_round_trip =
+            Some(SECOND)));
     }
 
     #[test]

@@ -16,6 +16,7 @@ use crate::raft::usage::Usage;
 use crate::watch;
 use baton_model::duration::millis;
 use baton_model::ids::LogIndex;
+use baton_model::level::Feature;
 use baton_model::port::cluster::{HostFacts, Impairment, MemberHealth, StorageHealth};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,6 +35,9 @@ const FAILURE_VALID_FOR: Duration = Duration::from_secs(10);
 /// The number of round trips of which the shortest is reported. The others may include time in
 /// which a process did not run.
 const ROUND_TRIPS_KEPT: usize = 8;
+
+/// From this time on, an error names a write or a round trip as its likely cause.
+const SLOW: Duration = Duration::from_millis(250);
 
 /// An unbroken series of failed requests.
 struct Failures {
@@ -73,6 +77,12 @@ struct Peer {
     failures: Option<Failures>,
 }
 
+impl Peer {
+    fn round_trip(&self) -> Option<Duration> {
+        self.round_trips.iter().min().copied()
+    }
+}
+
 #[derive(Default)]
 struct State {
     peers: BTreeMap<RaftId, Peer>,
@@ -80,6 +90,7 @@ struct State {
     echoes: BTreeSet<RaftId>,
     gets_echoes: bool,
     is_leader: bool,
+    quorum_round_trip: Option<Duration>,
     impairment: Option<Impairment>,
     /// Of this member's proposals, reads and renewals. One kind can fail while the others work.
     failures: [Option<Failures>; 3],
@@ -134,6 +145,27 @@ impl Health {
     /// Whether a write has been in progress for so long that the disk is not merely slow.
     pub(crate) fn is_disk_hung(&self) -> bool {
         self.store.write_age() >= self.timeout * 2
+    }
+
+    /// Describes the slowest disk or link of the cluster, if it can explain a failed request.
+    pub(crate) fn slowness(&self) -> Option<String> {
+        let mut all = vec![(
+            self.store.sync_time(),
+            "a disk write of this conductor".to_owned(),
+        )];
+        for (id, peer) in &self.state().peers {
+            let Some(report) = &peer.report else { continue };
+            all.push((
+                Duration::from_millis(report.sync_ms),
+                format!("a disk write of conductor {id}"),
+            ));
+            all.extend(
+                peer.round_trip()
+                    .map(|time| (time, format!("a round trip to conductor {id}"))),
+            );
+        }
+        let (time, what) = all.into_iter().max().filter(|(time, _)| *time >= SLOW)?;
+        Some(format!("{what} takes {} ms", millis(time)))
     }
 
     /// Records the outcome of a request to the leader.
@@ -192,6 +224,7 @@ impl Health {
             impairment: state.impairment,
             request_error: state.failures.iter().flatten().find_map(Failures::reported),
             host: state.host.clone(),
+            quorum_round_trip: state.quorum_round_trip,
             storage: Some(Box::new(self.storage(&state))),
         }
     }
@@ -205,8 +238,7 @@ impl Health {
     pub(crate) fn of_peer(&self, id: RaftId) -> Option<MemberHealth> {
         let state = self.state();
         let peer = state.peers.get(&id)?;
-        let round_trip = peer.round_trips.iter().min().copied();
-        Some(peer.report.clone()?.for_operators(round_trip))
+        Some(peer.report.clone()?.for_operators(peer.round_trip()))
     }
 
     /// Why the health requests to another member fail, if they have failed for a while.
@@ -216,6 +248,15 @@ impl Health {
 }
 
 impl HealthReport {
+    /// Removes what a member of a cluster at this feature level may be unable to read.
+    pub(crate) fn for_level(mut self, level: u32) -> Self {
+        self.storage
+            .take_if(|_| !Feature::StorageHealth.is_in(level));
+        self.quorum_round_trip
+            .take_if(|_| !Feature::SlowClusters.is_in(level));
+        self
+    }
+
     fn for_operators(self, round_trip: Option<Duration>) -> MemberHealth {
         MemberHealth {
             applied: LogIndex(self.applied),

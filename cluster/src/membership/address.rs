@@ -6,13 +6,9 @@ use crate::codec::peer::{ClusterInfo, LeaderError, MembershipChange, Purpose, Re
 use crate::handle::Cluster;
 use crate::join::{Discovered, JoinClient};
 use crate::raft::core::address_of;
+use baton_model::deadlines;
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
-use std::time::Duration;
-
-/// Timeout of one attempt to update the address. It leaves time for an election and for the leader
-/// to commit one log entry.
-const MOVE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Returns the membership change that is needed if this member's address differs from its address
 /// in the membership.
@@ -75,7 +71,10 @@ pub(crate) async fn report_new_address(cluster: &Cluster, leader: &ClusterInfo) 
         .inner()
         .peers
         .link(leader.conductor, &at.address, Purpose::Call);
-    match link.request(&Request::Membership(change), MOVE_LIMIT).await {
+    match link
+        .request(&Request::Membership(change), deadlines::ADDRESS_CHANGE)
+        .await
+    {
         Ok(Response::Changed(_)) => {
             tracing::info!(
                 address,
@@ -105,7 +104,7 @@ pub(crate) async fn commit_own_address(cluster: &Cluster) {
     };
     let address = cluster.address();
     match cluster
-        .call_leader(MOVE_LIMIT, &Request::Membership(change))
+        .call_leader(deadlines::ADDRESS_CHANGE, &Request::Membership(change))
         .await
     {
         Ok(_) => tracing::info!(address, "stored the new address of a conductor"),

@@ -7,12 +7,9 @@ use super::leader_error;
 use crate::codec::peer::LeaderError;
 use crate::raft::core::Raft;
 use crate::raft::types::{Membership, RaftId};
+use baton_model::deadlines;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::collections::BTreeSet;
-use std::time::Duration;
-
-/// How long voters have to store the probe: enough for a reconnection and a slow disk.
-const PROBE_LIMIT: Duration = Duration::from_secs(3);
 
 /// Fails unless a majority of the current voters, and of `next`, is reachable and has caught up.
 ///
@@ -61,7 +58,7 @@ pub(super) async fn check(raft: &Raft, next: &BTreeSet<RaftId>) -> Result<(), Le
         }
         verdict()
     };
-    let probed = tokio::time::timeout(PROBE_LIMIT, probe).await;
+    let probed = tokio::time::timeout(deadlines::QUORUM_PROBE, probe).await;
     probed.unwrap_or_else(|_| verdict())
 }
 

@@ -9,11 +9,12 @@
 //! and exits if the leader says that it is no longer a member.
 
 use crate::codec::peer::MembershipChange;
-use crate::handle::{Cluster, Inner, MEMBERSHIP_LIMIT};
+use crate::handle::{Cluster, Inner};
 use crate::identity::KnownPeers;
 use crate::membership::address::{commit_own_address, find_leader, moved, report_new_address};
 use crate::raft::types::RaftId;
 use baton_model::command::Command;
+use baton_model::deadlines;
 use baton_model::ids::{ConductorId, LogIndex};
 use baton_model::level::{self, Feature, LEVEL};
 use baton_model::object::revocation::Revoked;
@@ -180,7 +181,7 @@ impl MembershipUpkeep {
     async fn lead(&mut self, cluster: &Cluster) {
         commit_own_address(cluster).await;
         let finished = cluster.inner().service.finish_change(cluster.raft());
-        let finished = tokio::time::timeout(MEMBERSHIP_LIMIT, finished).await;
+        let finished = tokio::time::timeout(deadlines::MEMBERSHIP, finished).await;
         // Plan a change only if no earlier change is still in joint consensus. During joint
         // consensus, `plan` could not distinguish the old voters from the new voters.
         if let Ok(Ok(())) = finished

@@ -3,6 +3,9 @@
 //!
 //! Connections are opened in the background, because that takes four round trips, and a request may
 //! have time for only one.
+//!
+//! A connection that stays silent may be dead or only slow. So the link opens another, and keeps
+//! the one that responds first. A late response still reaches its request.
 
 use super::Local;
 use super::frame::{self, Message};
@@ -16,15 +19,16 @@ use crate::identity::Retired;
 use crate::raft::types::{Member, RaftId};
 use crate::storage::Retirement;
 use crate::watch;
+use baton_model::deadlines;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncWriteExt, BufReader, BufWriter};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
@@ -36,22 +40,9 @@ const QUEUE_MAX: usize = 1024;
 /// Buffer size for each direction, so that many small messages need only one system call.
 const BUFFER: usize = 64 << 10;
 
-/// The timeouts of the attempts to connect that can run at the same time. The first suits a distant
-/// or busy peer. But if its first packet is lost, TCP waits a second before it sends it again, so
-/// the shorter ones find out sooner that an interruption has ended.
-const CONNECT_TIMEOUTS: [Duration; 3] = [
-    Duration::from_secs(5),
-    Duration::from_millis(500),
-    Duration::from_millis(100),
-];
-
 /// A request starts no further attempt to connect while the newest is younger than this. In a local
 /// network, an attempt takes a few milliseconds.
 const CONNECT_DELAY: Duration = Duration::from_millis(50);
-
-/// A connection is closed if it stays silent for this long after a request has timed out, so that
-/// its other requests can be retried. Half of an election timeout does not delay a takeover.
-const SILENCE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The reason why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -78,6 +69,10 @@ pub enum LinkError {
     },
 }
 
+fn not_within(limit: Duration) -> String {
+    format!("not within {} ms", limit.as_millis())
+}
+
 type Waiting = BTreeMap<u64, oneshot::Sender<Response>>;
 
 struct Connection {
@@ -86,16 +81,22 @@ struct Connection {
     next: AtomicU64,
     /// The number of responses received.
     received: AtomicU64,
-    /// Whether a request has timed out, and no response has arrived since it was sent. The
-    /// connection may be dead: after a partition, TCP can take minutes to retransmit. So further
-    /// requests wait for a response or a new connection, whichever comes first.
-    is_silent: AtomicBool,
+    /// Set while a response is overdue, and no other has arrived since this time. After a partition,
+    /// TCP can take minutes to retransmit, so further requests wait for a response or a new
+    /// connection.
+    silent_since: Mutex<Option<Instant>>,
     closed: CancellationToken,
 }
 
 impl Connection {
     fn waiting(&self) -> MutexGuard<'_, Option<Waiting>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn silent_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.silent_since
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Fails all pending requests and rejects new requests.
@@ -105,13 +106,42 @@ impl Connection {
     }
 }
 
-/// A guard that removes a request from the pending requests when its caller stops waiting.
-struct PendingGuard<'a> {
-    connection: &'a Connection,
+/// A request that was sent.
+pub(crate) struct Pending {
+    link: Link,
+    connection: Arc<Connection>,
     number: u64,
+    receiver: oneshot::Receiver<Response>,
 }
 
-impl Drop for PendingGuard<'_> {
+impl Pending {
+    /// Waits for the response. Each time the connection has been silent for `usual`, tries another.
+    pub(crate) async fn response(
+        mut self,
+        usual: Duration,
+        deadline: Instant,
+    ) -> Result<Response, LinkError> {
+        let (link, connection, sent) = (&self.link, &self.connection, Instant::now());
+        loop {
+            let (since, received) = (Instant::now(), connection.received.load(Ordering::Relaxed));
+            let until = deadline.min(since + link.allowed_silence(usual));
+            if let Ok(response) = timeout_at(until, &mut self.receiver).await {
+                return response.map_err(|_| link.unanswered("the connection was lost"));
+            }
+            // The last period can be too short to say anything about the connection.
+            let is_full_period = since.elapsed() >= usual / 2;
+            if is_full_period && connection.received.load(Ordering::Relaxed) == received {
+                connection.silent_since().get_or_insert(since);
+                link.start_attempt();
+            }
+            if Instant::now() >= deadline {
+                return Err(link.unanswered(not_within(sent.elapsed())));
+            }
+        }
+    }
+}
+
+impl Drop for Pending {
     fn drop(&mut self) {
         if let Some(waiting) = self.connection.waiting().as_mut() {
             waiting.remove(&self.number);
@@ -190,17 +220,18 @@ struct Inner {
 #[derive(Default)]
 struct State {
     connection: Option<Arc<Connection>>,
-    /// The start of the running attempt for each of [`CONNECT_TIMEOUTS`].
-    attempts: [Option<Instant>; CONNECT_TIMEOUTS.len()],
+    /// The start of the running attempt for each of [`deadlines::CONNECT`].
+    attempts: [Option<Instant>; deadlines::CONNECT.len()],
     /// The number of failed attempts, and the error of the last one.
     failures: (u64, Option<LinkError>),
+    /// When a silent connection has last responded after all, and how long it had been silent.
+    late_response: Option<(Instant, Duration)>,
 }
 
 impl State {
     fn usable(&self) -> Option<Arc<Connection>> {
-        let is_usable = |one: &Arc<Connection>| {
-            !one.closed.is_cancelled() && !one.is_silent.load(Ordering::Relaxed)
-        };
+        let is_usable =
+            |one: &Arc<Connection>| !one.closed.is_cancelled() && one.silent_since().is_none();
         self.connection.clone().filter(is_usable)
     }
 }
@@ -252,49 +283,57 @@ impl Link {
     /// [`LinkError::Unreachable`] if the request was certainly not sent, otherwise
     /// [`LinkError::Unanswered`].
     pub async fn request(&self, request: &Request, limit: Duration) -> Result<Response, LinkError> {
-        let body = encode_message(request).map_err(|error| self.unreachable(error))?;
         let deadline = Instant::now() + limit;
-        let late = || format!("not within {} ms", limit.as_millis());
-        let connection = timeout_at(deadline, self.connection())
-            .await
-            .map_err(|_| self.unreachable(late()))??;
-        let (sender, receiver) = oneshot::channel();
-        let number = connection.next.fetch_add(1, Ordering::Relaxed);
-        match connection.waiting().as_mut() {
-            Some(waiting) => waiting.insert(number, sender),
-            None => return Err(self.unreachable("the connection was lost")),
-        };
-        let _pending = PendingGuard {
-            connection: &connection,
-            number,
-        };
-        let before = connection.received.load(Ordering::Relaxed);
-        let message = Message { number, body };
-        match timeout_at(deadline, connection.outgoing.send(message)).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return Err(self.unreachable("the connection was lost")),
-            Err(_) => return Err(self.unreachable(late())),
-        }
-        match timeout_at(deadline, receiver).await {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(_)) => Err(self.unanswered("the connection was lost")),
-            Err(_) => {
-                if connection.received.load(Ordering::Relaxed) == before {
-                    self.close_unless_it_responds(connection.clone(), before);
-                }
-                Err(self.unanswered(late()))
-            }
-        }
+        let pending = self.send(request, limit, limit).await?;
+        pending.response(limit, deadline).await
     }
 
-    fn close_unless_it_responds(&self, connection: Arc<Connection>, received: u64) {
-        connection.is_silent.store(true, Ordering::Relaxed);
-        self.spawn(async move {
-            sleep(SILENCE_TIMEOUT).await;
-            if connection.received.load(Ordering::Relaxed) == received {
-                connection.close();
-            }
-        });
+    /// Sends a request within `limit`. While there is no connection, starts another attempt to
+    /// connect after each period of `usual`.
+    pub(crate) async fn send(
+        &self,
+        request: &Request,
+        usual: Duration,
+        limit: Duration,
+    ) -> Result<Pending, LinkError> {
+        let body = encode_message(request).map_err(|error| self.unreachable(error))?;
+        let lost = || self.unreachable("the connection was lost");
+        let sent = async {
+            let connection = loop {
+                if let Ok(result) = timeout(self.allowed_silence(usual), self.connection()).await {
+                    break result?;
+                }
+            };
+            let (sender, receiver) = oneshot::channel();
+            let number = connection.next.fetch_add(1, Ordering::Relaxed);
+            connection
+                .waiting()
+                .as_mut()
+                .ok_or_else(lost)?
+                .insert(number, sender);
+            let link = self.clone();
+            let pending = Pending {
+                link,
+                connection,
+                number,
+                receiver,
+            };
+            let queued = pending.connection.outgoing.send(Message { number, body });
+            queued.await.map_err(|_| lost())?;
+            Ok(pending)
+        };
+        timeout(limit, sent)
+            .await
+            .map_err(|_| self.unreachable(not_within(limit)))?
+    }
+
+    /// Returns `usual`, or more if the peer has recently been slower. Otherwise each response of an
+    /// overloaded peer would cost it a TLS handshake.
+    fn allowed_silence(&self, usual: Duration) -> Duration {
+        let late = self.0.state.borrow().late_response;
+        let late = late.filter(|(at, _)| at.elapsed() < deadlines::SLOWNESS_KEPT);
+        let measured = late.map_or(CONNECT_DELAY, |(_, took)| took * 2);
+        usual.max(measured.min(deadlines::SILENCE_MAX))
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
@@ -344,7 +383,7 @@ impl Link {
             let stream = dialed.map_err(|error| self.unreachable(error))?;
             self.greet(stream).await
         };
-        let limit = CONNECT_TIMEOUTS[slot];
+        let limit = deadlines::CONNECT[slot];
         let result = timeout(limit, connect).await;
         self.0.state.send_modify(|state| {
             state.attempts[slot] = None;
@@ -359,8 +398,12 @@ impl Link {
                 Ok(Err(error)) => error,
                 // The first attempt can still succeed.
                 Err(_) if slot > 0 && state.attempts[0].is_some() => return,
-                Err(_) => self.unreachable(format!("not within {} ms", limit.as_millis())),
+                Err(_) => self.unreachable(not_within(limit)),
             };
+            // The requests on a silent connection can then be retried elsewhere.
+            if let (None, Some(silent)) = (state.usable(), &state.connection) {
+                silent.close();
+            }
             state.failures = (state.failures.0 + 1, Some(error));
         });
     }
@@ -374,7 +417,7 @@ impl Link {
             waiting: Mutex::new(Some(Waiting::new())),
             next: AtomicU64::new(1),
             received: AtomicU64::new(0),
-            is_silent: AtomicBool::new(false),
+            silent_since: Mutex::default(),
             closed: dialer.stop.child_token(),
         });
         let (processes, peer, open) = (dialer.processes.clone(), self.0.peer, connection.clone());
@@ -487,9 +530,12 @@ async fn run_connection(
             let message = frame::read(&mut reader).await?;
             let response: Response = decode_message(&message.body)?;
             connection.received.fetch_add(1, Ordering::Relaxed);
-            if connection.is_silent.swap(false, Ordering::Relaxed) {
-                // Wakes the requests that wait for a usable connection.
-                state.send_modify(|_| {});
+            let silent_since = connection.silent_since().take();
+            if let Some(since) = silent_since {
+                // This also wakes the requests that wait for a usable connection.
+                state.send_modify(|state| {
+                    state.late_response = Some((Instant::now(), since.elapsed()))
+                });
             }
             let caller = connection
                 .waiting()

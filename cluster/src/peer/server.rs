@@ -10,6 +10,7 @@ use crate::codec::peer::{
 };
 use crate::raft::types::RaftId;
 use baton_config::resources::FileShares;
+use baton_model::deadlines;
 use baton_model::port::BoxFuture;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -27,7 +28,11 @@ const CONNECTIONS_MAX: usize = 1024;
 
 /// Maximum of concurrent requests on one connection. At the limit, the server stops reading from
 /// that connection.
-const IN_FLIGHT_MAX: usize = 1024;
+const IN_FLIGHT_MAX: usize = 1024 + RESERVED;
+
+/// Forwarded requests can wait for a stalled disk. They are refused before they take the room that
+/// the proposals, renewals and health requests of that time need.
+const RESERVED: usize = 256;
 
 /// Maximum bytes of the messages in one budget of [`Budgets`]: four of the largest size.
 const IN_FLIGHT_BYTES_MAX: u32 = 64 << 20;
@@ -40,9 +45,6 @@ const RESPONSES_MAX: usize = 16;
 
 /// Maximum size of a greeting, which has a host name and a few numbers.
 const GREETING_BYTES_MAX: u64 = 64 << 10;
-
-/// Timeout of the handshake. A caller that takes longer is gone, or is not a conductor.
-const GREETING_LIMIT: Duration = Duration::from_secs(5);
 
 /// Pause after a failed accept; the usual cause is that no file descriptors are left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -172,7 +174,7 @@ impl Server {
     ) -> io::Result<()> {
         let greeted = tokio::select! {
             biased;
-            greeted = tokio::time::timeout(GREETING_LIMIT, self.greet(from, stream)) => greeted,
+            greeted = tokio::time::timeout(deadlines::GREETING, self.greet(from, stream)) => greeted,
             _ = evicted => return Err(io::ErrorKind::ConnectionAborted.into()),
         };
         let (stream, caller) = greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
@@ -190,6 +192,10 @@ impl Server {
                     continue;
                 };
                 let request: Request = decode_message(&message.body)?;
+                if matches!(request, Request::Call(_)) && in_work.available_permits() <= RESERVED {
+                    drop(responses.send(overloaded(number)).await);
+                    continue;
+                }
                 let Ok(permit) = in_work.clone().acquire_owned().await else {
                     return Ok(());
                 };

@@ -5,7 +5,8 @@ use super::types::{RaftId, TypeConfig};
 use crate::codec::peer::LeaderError;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{LinearizableReadError, RaftError};
-use openraft::{ReadPolicy, ServerState};
+use openraft::{LinearizerOption, ReadPolicy, ServerState};
+use std::time::Duration;
 
 /// The openraft instance of a member.
 pub type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -31,7 +32,10 @@ pub(crate) fn address_of(raft: &Raft, id: RaftId) -> Option<String> {
 /// Returns the index that a reader must have applied to see everything committed so far. Succeeds
 /// only on the leader.
 pub(crate) async fn read_index(raft: &Raft) -> Result<u64, LeaderError> {
-    match raft.get_read_log_id(ReadPolicy::ReadIndex).await {
+    // The heartbeat for this read can wait for the response to the previous one.
+    let wait = Duration::from_millis(raft.config().election_timeout_max) * 2;
+    let with_heartbeat = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(wait);
+    match raft.get_read_log_id(with_heartbeat).await {
         Ok((id, _)) => Ok(id.index()),
         Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
             Err(LeaderError::NotLeader(forward.leader_id))
@@ -99,6 +103,22 @@ pub(crate) async fn leader_before(raft: &Raft, term: u64) -> Option<RaftId> {
         known.find(|id| id.leader_id.term < term)
     });
     Some(found.await.ok()??.leader_id.node_id)
+}
+
+/// Waits until this member learns of a leader other than `leader`.
+pub(crate) async fn other_leader(raft: &Raft, leader: RaftId) {
+    let mut metrics = raft.server_metrics();
+    // `leader` can come from a hint that is newer than these metrics.
+    drop(metrics.borrow_and_update());
+    while metrics.changed().await.is_ok() {
+        if metrics
+            .borrow_and_update()
+            .current_leader
+            .is_some_and(|now| now != leader)
+        {
+            return;
+        }
+    }
 }
 
 /// Returns this member's current term.

@@ -5,6 +5,7 @@
 //! them. The order matters: if a vote reached the disk before an entry that was issued earlier, a
 //! crash could lose a committed entry.
 
+use super::election::Election;
 use crate::codec::CodecError;
 use crate::codec::raft::{
     decode_entry, decode_log_id, decode_vote, encode_entry, encode_log_id, encode_vote,
@@ -19,6 +20,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use tokio::time::Instant;
 
 const ANCHOR_KEY: &[u8] = &[0x00];
 const VOTE_KEY: &[u8] = &[0x01];
@@ -189,6 +191,7 @@ pub fn first_ops(base: LogId) -> Result<Vec<Op>, CodecError> {
 pub struct LogStore {
     content: Arc<RwLock<Content>>,
     store: Store,
+    pub(crate) election: Election,
 }
 
 impl LogStore {
@@ -198,6 +201,7 @@ impl LogStore {
         Self {
             content: Arc::new(RwLock::new(loaded.content)),
             store,
+            election: Election::default(),
         }
     }
 
@@ -328,12 +332,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let value = encode_vote(*vote)?;
         self.write().vote = Some(*vote);
-        self.store
-            .write_durably(vec![put(VOTE_KEY.to_vec(), value)])
-            .await
+        let (ops, started) = (vec![put(VOTE_KEY.to_vec(), value)], Instant::now());
+        self.store.write_durably(ops).await?;
+        self.election.on_vote_stored(started.elapsed());
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        self.election.on_commit();
         // To avoid an extra disk write, the commit index is written later, together with the next
         // appended entries. A stale value on disk is harmless: a restarted member then just applies
         // fewer entries before a leader contacts it.

@@ -2,6 +2,7 @@
 //! network. openraft is not exposed outside this crate.
 
 pub mod core;
+pub(crate) mod election;
 pub(crate) mod log_limit;
 pub mod log_store;
 pub(crate) mod maintenance;

@@ -7,8 +7,10 @@ use crate::codec::state::encode_stored;
 use crate::lease::LeaderLease;
 use crate::peer::link::{Dialer, Link, LinkError};
 use crate::peer::transport::Transport;
+use crate::raft::election::Election;
 use crate::raft::snapshot::{Image, Snapshot};
 use crate::raft::types::{AppendOutcome, Entry, Member, RaftId, TypeConfig, Vote};
+use baton_model::deadlines;
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
@@ -32,22 +34,6 @@ const PART_BYTES: usize = 1 << 20;
 /// takes on the order of ten milliseconds.
 const MESSAGE_BYTES: usize = 4 << 20;
 
-/// The timeout for a follower to store entries adapts to its disk within these limits. A timeout
-/// below its sync time would never be met, because each retry has new entries too. A needlessly
-/// long one would delay the replacement of a dead connection.
-const STORE_LIMIT_MIN: Duration = Duration::from_secs(1);
-const STORE_LIMIT_MAX: Duration = Duration::from_secs(10);
-
-/// Timeout for one part of a snapshot; the receiver has to decode 1 MiB.
-pub(crate) const PART_LIMIT: Duration = Duration::from_secs(10);
-
-/// Timeout for installing a snapshot, without the time for its records.
-pub const INSTALL_LIMIT: Duration = Duration::from_secs(120);
-
-/// The additional time for each record of a snapshot. One takes about 30 µs; the rest is a margin
-/// for a slow disk.
-const INSTALL_LIMIT_PER_RECORD: Duration = Duration::from_micros(200);
-
 /// All links (connections to peers) of this process, opened on demand.
 #[derive(Clone)]
 pub struct Peers {
@@ -55,6 +41,7 @@ pub struct Peers {
     links: Arc<Mutex<BTreeMap<(RaftId, Purpose), Link>>>,
     transfers: Arc<AtomicU64>,
     lease: Arc<LeaderLease>,
+    pub(crate) election: Election,
     /// See [`Peers::pause_term`].
     paused: Arc<Mutex<Option<(u64, Instant)>>>,
     /// Until when each recipient of a snapshot needs the entries that follow it.
@@ -66,12 +53,18 @@ impl Peers {
     /// caller must choose it so that the numbers differ from those that this conductor used before
     /// a restart.
     #[must_use]
-    pub(crate) fn new(dialer: Arc<Dialer>, first_transfer: u64, lease: Arc<LeaderLease>) -> Self {
+    pub(crate) fn new(
+        dialer: Arc<Dialer>,
+        first_transfer: u64,
+        lease: Arc<LeaderLease>,
+        election: Election,
+    ) -> Self {
         Self {
             dialer,
             links: Arc::default(),
             transfers: Arc::new(AtomicU64::new(first_transfer)),
             lease,
+            election,
             paused: Arc::default(),
             needs_log: Arc::default(),
         }
@@ -147,7 +140,7 @@ impl Peers {
             link: self.link(target, &node.address, purpose),
             purpose,
             peers: self.clone(),
-            store_limit: STORE_LIMIT_MIN,
+            store_limit: deadlines::APPEND_MIN,
         }
     }
 }
@@ -192,14 +185,25 @@ fn unexpected(response: &Response) -> RPCError<TypeConfig> {
 }
 
 impl Peer {
-    /// Sends a request. A transfer in progress keeps its `Peer` if the member's address changes.
+    /// Sends a request whose response normally takes less than `usual`, and counts until `limit`.
+    ///
+    /// A transfer in progress keeps its `Peer` if the member's address changes.
     /// So after a failure, this method switches the link to the address in the current membership.
     async fn send_request(
         &mut self,
         request: Request,
+        usual: Duration,
         limit: Duration,
     ) -> Result<Response, RPCError<TypeConfig>> {
-        let result = self.link.request(&request, limit).await;
+        let deadline = Instant::now() + limit;
+        let result = match self
+            .link
+            .send(&request, usual.min(self.peers.lease.period() / 4), limit)
+            .await
+        {
+            Ok(pending) => pending.response(usual, deadline).await,
+            Err(error) => Err(error),
+        };
         if result.is_err()
             && let Some(member) = self.peers.dialer.member(self.link.peer())
             && member.address != self.link.address()
@@ -214,9 +218,10 @@ impl Peer {
     async fn request_vote(
         &mut self,
         request: Request,
-        option: &RPCOption,
+        usual: Duration,
+        limit: Duration,
     ) -> Result<VoteResult, RPCError<TypeConfig>> {
-        let response = self.send_request(request, option.soft_ttl()).await?;
+        let response = self.send_request(request, usual, limit).await?;
         let Response::Vote(voted) = response else {
             return Err(unexpected(&response));
         };
@@ -233,11 +238,13 @@ impl Peer {
     }
 
     async fn snapshot_part(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {
-        let response = self.send_request(request, PART_LIMIT).await?;
+        let response = self
+            .send_request(request, deadlines::SNAPSHOT_PART, deadlines::SNAPSHOT_PART)
+            .await?;
         let Response::SnapshotGoOn = response else {
             return Err(unexpected(&response));
         };
-        self.keep_log_for(PART_LIMIT);
+        self.keep_log_for(deadlines::SNAPSHOT_PART);
         Ok(())
     }
 
@@ -282,9 +289,10 @@ impl Peer {
             parts: number,
             records: total,
         };
-        let for_records = INSTALL_LIMIT_PER_RECORD * u32::try_from(total).unwrap_or(u32::MAX);
-        self.keep_log_for(INSTALL_LIMIT + for_records);
-        let response = self.send_request(end, INSTALL_LIMIT + for_records).await;
+        let for_records = deadlines::SNAPSHOT_RECORD * u32::try_from(total).unwrap_or(u32::MAX);
+        let limit = deadlines::SNAPSHOT_INSTALL + for_records;
+        self.keep_log_for(limit);
+        let response = self.send_request(end, limit, limit).await;
         // The recipient applies the entries of this time faster than they were written.
         self.keep_log_for(began.elapsed());
         let response = response?;
@@ -309,21 +317,24 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         }
         rpc.entries.truncate(fitting(&rpc.entries));
         let (previous, last) = (rpc.prev_log_id, rpc.last_log_id());
-        let limit = match self.purpose {
-            // As late as possible, but before the next heartbeat is due: only a timeout tells the
-            // link that its connection may be dead.
-            Purpose::Heartbeat => option.hard_ttl() * 15 / 16,
+        let usual = match self.purpose {
+            Purpose::Heartbeat => option.hard_ttl(),
             // Also without entries, the response waits for the follower's disk.
             _ => self.store_limit.max(option.soft_ttl()),
         };
+        // A follower that gets nothing for longer starts an election.
+        let limit = usual.max(self.peers.lease.period() * 2);
         let request = Request::Append(rpc.into());
         let sent = Instant::now();
-        let response = self.send_request(request, limit).await;
+        let response = self.send_request(request, usual, limit).await;
         match response {
-            Err(RPCError::Unreachable(_)) => self.store_limit = STORE_LIMIT_MIN,
+            Err(RPCError::Unreachable(_)) => self.store_limit = deadlines::APPEND_MIN,
             _ if last == previous => {}
             // Entries can wait for the sync in progress, and then for their own.
-            _ => self.store_limit = (sent.elapsed() * 3).clamp(STORE_LIMIT_MIN, STORE_LIMIT_MAX),
+            _ => {
+                self.store_limit =
+                    (sent.elapsed() * 3).clamp(deadlines::APPEND_MIN, deadlines::APPEND_MAX)
+            }
         }
         let response = response?;
         let Response::Append(appended) = &response else {
@@ -337,13 +348,14 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         if rpc.leadership_transfer_from.is_some() {
             self.peers.lease.waive();
         }
+        // The voter has to sync first. The pre-vote has already tested the connection.
         let voted = self
-            .request_vote(Request::Vote(rpc.into()), &option)
+            .request_vote(Request::Vote(rpc.into()), deadlines::VOTE, deadlines::VOTE)
             .await?;
         if !voted.lease_kept {
             self.peers.lease.waive();
@@ -356,7 +368,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let voted = self.request_vote(Request::PreVote(rpc.into()), &option);
+        if self.peers.election.is_running() {
+            return Err(RPCError::Unreachable(Unreachable::from_string(
+                Election::RUNNING,
+            )));
+        }
+        let (request, limit) = (Request::PreVote(rpc.into()), self.peers.lease.period() * 2);
+        let voted = self.request_vote(request, option.soft_ttl(), limit);
         voted.await.map(Into::into)
     }
 
@@ -383,7 +401,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         // If the transfer times out, this leader steps down before its lease has expired.
         self.peers.lease.waive();
         let request = Request::Transfer(req.into());
-        let response = self.send_request(request, option.soft_ttl()).await?;
+        let response = self
+            .send_request(request, option.soft_ttl(), self.peers.lease.period())
+            .await?;
         let Response::Transfer(transferred) = response else {
             return Err(unexpected(&response));
         };
@@ -419,7 +439,7 @@ mod tests {
         assert!(lease.kept());
 
         let dialer = Dialer::non_member(Arc::new(Tcp::default()), "c1");
-        let peers = Peers::new(Arc::new(dialer), 0, lease.clone());
+        let peers = Peers::new(Arc::new(dialer), 0, lease.clone(), Election::default());
         let mut without_address = peers.peer(2, &Member::default(), Purpose::Raft);
         let request = TransferLeaderRequest::new(Vote::new_committed(1, 1), 2, None);
         let option = RPCOption::new(Duration::from_millis(100));

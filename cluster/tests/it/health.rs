@@ -67,7 +67,7 @@ async fn a_leader_whose_disk_hangs_gives_up_its_session_and_its_leadership() {
     disk.set_sync_delay(Duration::ZERO);
     timeout(DEADLINE, sick.ready()).await.unwrap();
     let session = begin(sick).await;
-    assert_eq!(sick.renew(session).await, Ok(()));
+    assert_eq!(sick.renew(session).await, Ok(Duration::ZERO));
     founders.stop_all().await;
 }
 
@@ -106,7 +106,10 @@ async fn a_session_is_renewed_while_all_disks_are_busy() {
         let is_slow = |health: &MemberHealth| health.sync_ms >= 1000;
         eventually("a slow disk", || health(&follower, id).filter(is_slow)).await;
     }
-    assert_eq!(timeout(DEADLINE, follower.renew(session)).await, Ok(Ok(())));
+    assert_eq!(
+        timeout(DEADLINE, follower.renew(session)).await,
+        Ok(Ok(Duration::ZERO))
+    );
     assert!(!proposal.is_finished());
     disks
         .iter()

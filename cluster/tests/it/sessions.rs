@@ -89,7 +89,7 @@ async fn a_renewed_session_lives_and_a_silent_one_is_declared_down() {
 
     let reborn = begin(two).await;
     assert!(reborn.incarnation > silent.incarnation);
-    assert_eq!(two.renew(reborn).await, Ok(()));
+    assert_eq!(two.renew(reborn).await, Ok(Duration::ZERO));
     assert_eq!(
         two.renew(silent).await,
         Err(RenewError::Over),
@@ -184,7 +184,7 @@ async fn a_leader_that_transfers_leadership_and_stops_renewing_keeps_its_granted
     let session = begin(old_leader).await;
     let new_leader = founders.get(leader % 3 + 1);
     let sent = Instant::now();
-    assert_eq!(old_leader.renew(session).await, Ok(()));
+    assert_eq!(old_leader.renew(session).await, Ok(Duration::ZERO));
     old_leader
         .transfer_leader(new_leader.conductor())
         .await

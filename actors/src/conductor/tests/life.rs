@@ -125,7 +125,7 @@ struct RenewalRecorder {
 }
 
 impl Sessions for RenewalRecorder {
-    fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>> {
+    fn renew(&self, session: Session) -> BoxFuture<'_, Result<Duration, RenewError>> {
         let before = self.renewed.lock().unwrap().replace(Instant::now());
         let gap = before.map_or(Duration::ZERO, |before| before.elapsed());
         let mut longest = self.longest.lock().unwrap();
@@ -281,7 +281,7 @@ impl Proposer for Gated {
 }
 
 impl Sessions for Gated {
-    fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>> {
+    fn renew(&self, session: Session) -> BoxFuture<'_, Result<Duration, RenewError>> {
         self.renewed.send(session).ok();
         self.member.renew(session)
     }

@@ -68,6 +68,7 @@ impl Machine {
                 }
                 _ => self.execute(command)?,
             },
+            Call::PrepareJob(_) => CallResponse::Done,
             Call::Identify => CallResponse::Identity(BmcIdentity::default()),
             Call::ReadBoot => CallResponse::Boot(BootState::default()),
             Call::ReadFirmware => CallResponse::Firmware(self.findings()),

@@ -116,6 +116,7 @@ pub(crate) fn options(host: &str, storage: Storage, address: &str) -> Options {
         compaction: Compaction::default(),
         quota_bytes: QUOTA_BYTES,
         sessions: SessionPeriods { ttl: ENDLESS },
+        outcome_timeout: Duration::from_secs(20),
         request_timeout: Duration::from_secs(20),
         keys: Keys::default(),
         // With this timeout no voter is ever replaced. Unlike `None`, it lets the rest of the

@@ -383,6 +383,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
             | Command::DeadLetters(_)
             | Command::EventsRelease(_)
             | Command::RaiseLevel(_)
+            | Command::SessionExtension(_)
             | Command::NodeReport(_)
             | Command::Corrections(_)
             | Command::Rollout(_)
@@ -503,6 +504,7 @@ pub(crate) fn records() -> Vec<(&'static str, Stored)> {
             Stored::Outbox(_) => "outbox",
             Stored::Reply(_) => "reply",
             Stored::Object(_) => "object",
+            Stored::SessionExtension(_) => "session-extension",
             Stored::Level(_) => "level",
             Stored::Corrections(_) => "corrections",
             Stored::Rollout(_) => "rollout",

@@ -47,7 +47,7 @@ const fn is_read(call: &Call) -> bool {
         | Call::ReadStorage
         | Call::ReadMedia => true,
         Call::WatchEvents(request) => request.destination.is_none(),
-        Call::Send { .. } | Call::EndSession(_) | Call::Provision(_) => false,
+        Call::Send { .. } | Call::PrepareJob(_) | Call::EndSession(_) | Call::Provision(_) => false,
     }
 }
 

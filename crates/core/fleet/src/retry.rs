@@ -64,7 +64,8 @@ impl Retry {
     fn allows(&mut self, refused: &Refused, took: Duration) -> bool {
         let [unavailable, locked, failed, invalid] = &mut self.spent;
         let (spent, limit_s) = match refused.status {
-            503 => (unavailable, self.limits.unavailable_s),
+            // A retry has the same id, so it is also safe after an unknown outcome.
+            503 | 504 => (unavailable, self.limits.unavailable_s),
             _ if refused.is_locked() => (locked, self.limits.locked_s),
             409 | 500.. => (failed, self.limits.failed_s),
             400 => (invalid, self.limits.invalid_s),

@@ -153,6 +153,11 @@ impl Entry<'_> {
                 self.touch(Change::Conductor(id));
                 Ok(self.done())
             }
+            Command::SessionExtension(extension) => {
+                self.state.session_extension = extension;
+                self.touch(Change::SessionExtension);
+                Ok(self.done())
+            }
             Command::NodeCreate(record) => self.create(*record),
             Command::NodeEdit(edit) => self.edit(edit),
             Command::NodeDelete(delete) => self.delete(&delete),

@@ -48,6 +48,7 @@ use crate::rollout::{Guard, RolloutCommand};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Identifies one proposal, so that a retry after a lost response is recognised.
@@ -150,6 +151,9 @@ pub enum Command {
     /// Adds what Ironic knows about an imported node, and its API cannot set.
     #[serde(serialize_with = "Since::<5>::variant")]
     NodeImport(Box<ImportNode>),
+    /// Sets [`ClusterState::session_extension`](crate::state::ClusterState::session_extension).
+    #[serde(serialize_with = "Since::<6>::variant")]
+    SessionExtension(Duration),
     /// Simulates a command that a future version of baton adds, for upgrade tests.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -185,6 +189,7 @@ impl Command {
             Self::EventsClaim(_) => "events-claim",
             Self::DeadLetters(_) => "dead-letters",
             Self::EventsRelease(_) => "events-release",
+            Self::SessionExtension(_) => "session-extension",
             Self::RaiseLevel(_) => "raise-level",
             Self::NodeDiscover(_) => "node-discover",
             Self::NodeReport(_) => "node-report",

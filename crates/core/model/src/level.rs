@@ -226,6 +226,12 @@ features! {
         /// machine.
         PossibleStops,
     }
+    // Since baton 0.6.0.
+    6 => {
+        /// The leader extends the sessions while its quorum is slow, members report their round
+        /// trips, and a node's conductor can respond that an outcome is unknown.
+        SlowClusters,
+    }
 }
 
 impl Feature {

@@ -14,6 +14,7 @@ pub mod command;
 pub mod compat;
 pub mod console;
 pub mod corrections;
+pub mod deadlines;
 pub mod driver;
 pub mod duration;
 pub mod endpoint;

@@ -22,6 +22,14 @@ impl SessionPeriods {
     /// The margin is a fifth of the period, to allow for scheduling pauses and clock drift.
     const MARGIN_PARTS: u32 = 5;
 
+    /// Returns the periods of a session that the leader has extended.
+    #[must_use]
+    pub fn extended(self, extension: Duration) -> Self {
+        Self {
+            ttl: self.ttl + extension,
+        }
+    }
+
     /// The safety margin by which the conductor shortens the period and the leader extends it.
     #[must_use]
     pub fn margin(self) -> Duration {

@@ -34,6 +34,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
 use uuid::Uuid;
 
 /// How many recent replies are kept per conductor to recognise retries. The reply to a proposal is
@@ -79,6 +80,8 @@ pub enum Change {
     Rollout(u32),
     /// The same for one machine of a rollout.
     RolloutMachine(rollout::MachineId),
+    /// The extension of the sessions has begun or ended.
+    SessionExtension,
     /// Simulates a kind of record of the next version.
     #[cfg(feature = "next-version")]
     NextVersion,
@@ -110,6 +113,9 @@ pub enum Stored {
     /// One machine of a rollout.
     #[serde(serialize_with = "Since::<3>::variant")]
     RolloutMachine(rollout::Machine),
+    /// See [`ClusterState::session_extension`]. It is stored only while it is not zero.
+    #[serde(serialize_with = "Since::<6>::variant")]
+    SessionExtension(Duration),
     /// Simulates a kind of record of the next version.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -129,6 +135,7 @@ impl Stored {
             }
             Self::Object(object) => Change::Object(object.kind, object.id),
             Self::Drained(_) => Change::Drained,
+            Self::SessionExtension(_) => Change::SessionExtension,
             Self::Level(_) => Change::Level,
             Self::Corrections(_) => Change::Corrections,
             Self::Rollout(rollout) => Change::Rollout(rollout.id),
@@ -151,6 +158,7 @@ pub struct ClusterState {
     drained: Drained,
     level: Option<u32>,
     corrections: Corrections,
+    pub(crate) session_extension: Duration,
     rollouts: Rollouts,
     #[cfg(feature = "next-version")]
     next_version: Option<Box<str>>,
@@ -250,6 +258,13 @@ impl ClusterState {
         self.level.unwrap_or(crate::level::FIRST)
     }
 
+    /// The most that a leader may have added to a running session. Every leader waits that much
+    /// longer before it ends one.
+    #[must_use]
+    pub const fn session_extension(&self) -> Duration {
+        self.session_extension
+    }
+
     /// Returns whether an operator has suspended corrections, and the list of recent corrections.
     #[must_use]
     pub const fn corrections(&self) -> &Corrections {
@@ -291,6 +306,17 @@ impl ClusterState {
     #[must_use]
     pub const fn conductors(&self) -> &Conductors {
         &self.conductors
+    }
+
+    /// Whether a conductor other than `id` can manage all nodes of this group and these drivers.
+    #[must_use]
+    pub fn has_substitute(&self, id: ConductorId, group: &str, drivers: &[Box<str>]) -> bool {
+        self.conductors.iter().any(|(other_id, other)| {
+            *other_id != id
+                && other.status == ConductorStatus::Up
+                && *other.group == *group
+                && drivers.iter().all(|driver| other.drivers.contains(driver))
+        })
     }
 
     /// One conductor.
@@ -425,6 +451,8 @@ impl ClusterState {
             Change::Drained => {
                 (!self.drained.is_empty()).then(|| Stored::Drained(self.drained.clone()))
             }
+            Change::SessionExtension => (!self.session_extension.is_zero())
+                .then_some(Stored::SessionExtension(self.session_extension)),
             Change::Level => self.level.map(Stored::Level),
             Change::Corrections => (self.corrections != Corrections::default())
                 .then(|| Stored::Corrections(self.corrections.clone())),
@@ -457,6 +485,7 @@ impl ClusterState {
             .chain(objects)
             .chain(self.stored(Change::Drained))
             .chain(self.stored(Change::Corrections))
+            .chain(self.stored(Change::SessionExtension))
             .chain(rollouts)
             .chain(self.rollouts.cloned_machines().map(Stored::RolloutMachine))
             .chain({
@@ -485,6 +514,7 @@ impl ClusterState {
             Stored::Reply(replied) => self.put_reply(replied),
             Stored::Object(object) => self.put_object(object),
             Stored::Drained(drained) => self.drained = drained,
+            Stored::SessionExtension(extension) => self.session_extension = extension,
             Stored::Level(level) => self.level = Some(level),
             Stored::Corrections(corrections) => self.corrections = corrections,
             Stored::Rollout(rollout) => self.rollouts.put(rollout),

@@ -187,7 +187,9 @@ impl FleetOperation {
             Operation::new(conductor.clone(), confirmed, Limits::NONE, items);
         let client = conductor.clone();
         let run = Box::pin(async move {
-            let each = operation.run_each(|node, runner| action.run(runner, node, &arguments));
+            let arguments = &arguments;
+            let each = operation
+                .run_each(|node, runner| async move { action.run(&runner, node, arguments).await });
             let disconnect = async {
                 client.disconnect.notified().await;
                 lines.close();

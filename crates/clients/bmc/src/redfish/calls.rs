@@ -111,6 +111,7 @@ impl Conversation<'_> {
                 self.read_upload(name).await.map(CallResponse::Task)
             }
             Call::ReadTask(path) => self.read_task(path).await.map(CallResponse::Task),
+            Call::PrepareJob(job) => Box::pin(self.prepare_job(job.0, &job.1)).await,
             Call::ReadTasks => Box::pin(self.read_tasks()).await.map(CallResponse::Tasks),
             Call::ReadFirmwareInventory => {
                 let found = Box::pin(self.read_firmware_inventory()).await?;

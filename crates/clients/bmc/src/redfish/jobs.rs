@@ -12,13 +12,27 @@ use crate::vendor::{Extensions, OemAction};
 use baton_model::machine::{BmcError, CallResponse, Job, Receipt, Task, TaskState};
 use hyper::{Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// How a job begins.
-enum Start<'a> {
+enum Start {
     Request(JobRequest),
     Upload(Form),
-    FinishUpload(&'a str),
+    FinishUpload(Box<str>),
 }
+
+/// The result of the reads for a job that is about to be announced.
+pub(super) struct PreparedJob {
+    number: u64,
+    job: Job,
+    start: Start,
+    at: Instant,
+}
+
+/// After this time, the reads are repeated. Some BMCs close a connection that is idle for 5 s, and
+/// a job that is lost with its connection cannot be sent again.
+const PREPARED_FOR: Duration = Duration::from_secs(2);
 
 /// Returns the path at which an accepted job can be polled. The Task resource is preferred to the
 /// task monitor in `Location`, because some monitors return the final result only one time.
@@ -33,13 +47,39 @@ fn task_of(accepted: &HttpResponse) -> Option<Uri> {
 }
 
 impl Conversation<'_> {
+    pub(super) async fn prepare_job(
+        &mut self,
+        number: u64,
+        job: &Job,
+    ) -> Result<CallResponse, BmcError> {
+        let (start, job, at) = (self.prepare(job).await?, job.clone(), Instant::now());
+        self.link.prepared_job = Some(Box::new(PreparedJob {
+            number,
+            job,
+            start,
+            at,
+        }));
+        Ok(CallResponse::Done)
+    }
+
     /// Starts a job. Any reads come first, and then a single request starts the job.
     pub(super) async fn start_job(
         &mut self,
         number: u64,
         job: &Job,
     ) -> Result<CallResponse, BmcError> {
-        let start = self.prepare(job).await.map_err(|error| match error {
+        if let Job::Flash { address, .. } = job {
+            self.image = Some(address.clone());
+        }
+        let start = match self.link.prepared_job.take() {
+            Some(one)
+                if (one.number, &one.job) == (number, job) && one.at.elapsed() < PREPARED_FOR =>
+            {
+                Ok(one.start)
+            }
+            _ => self.prepare(job).await,
+        };
+        let start = start.map_err(|error| match error {
             // Only reads were sent, so the job has certainly not started. Return `Busy`, which
             // tells the caller that a retry is safe.
             BmcError::Garbled { bmc, reason, .. } | BmcError::Unreachable { bmc, reason } => {
@@ -64,11 +104,11 @@ impl Conversation<'_> {
         };
         let (response, at_restart) = match start {
             Start::Upload(form) => return Ok(uploads(self.plan_upload(number, form))),
-            Start::FinishUpload(task) => match self.finish_upload(task).await? {
+            Start::FinishUpload(task) => match self.finish_upload(&task).await? {
                 Some(response) => (response, false),
                 // The upload has ended before its last bytes were sent. Return the name of the
                 // upload's task, so that the next poll of that task reports the interruption.
-                None => return Ok(uploads(task.into())),
+                None => return Ok(uploads(task)),
             },
             Start::Request(order) => (self.send_job_request(&order).await?, order.at_restart),
         };
@@ -97,8 +137,7 @@ impl Conversation<'_> {
         system: &Value,
         address: &str,
         targets: Option<&[Box<str>]>,
-    ) -> Result<Start<'static>, BmcError> {
-        self.image = Some(address.into());
+    ) -> Result<Start, BmcError> {
         let root = self.required(&self.root_path()?).await?;
         // The BMCs of AMI and HPE Cray EX require the request to name the transfer protocol.
         let protocol = if address.starts_with("https:") {
@@ -137,7 +176,7 @@ impl Conversation<'_> {
 
     /// Reads the resources that are needed to build the job's request. A job can be restricted to
     /// one BMC session. If that session has been closed, the first read here fails.
-    async fn prepare<'j>(&mut self, job: &'j Job) -> Result<Start<'j>, BmcError> {
+    async fn prepare(&mut self, job: &Job) -> Result<Start, BmcError> {
         let system = self.read_system().await?;
         let (resource, action, body) = match job {
             Job::CreateVolume(new) => {
@@ -154,7 +193,7 @@ impl Conversation<'_> {
                     .prepare_flash(&system, address, targets.as_deref())
                     .await;
             }
-            Job::FinishUpload(task) => return Ok(Start::FinishUpload(task)),
+            Job::FinishUpload(task) => return Ok(Start::FinishUpload(task.clone())),
             Job::ClearForeign(controller) => {
                 let action = Extensions::action(self.link.vendor, |oem| &oem.clear_foreign);
                 return self.by_oem_action(&system, action, controller).await;
@@ -201,7 +240,7 @@ impl Conversation<'_> {
         parent: &Value,
         action: Option<&OemAction>,
         controller: &str,
-    ) -> Result<Start<'static>, BmcError> {
+    ) -> Result<Start, BmcError> {
         let oem = action.ok_or_else(|| self.unsupported("no vendor file has this action"))?;
         let resource = self.linked(parent, &oem.link).await?.unwrap_or_default();
         let body = oem
@@ -211,12 +250,7 @@ impl Conversation<'_> {
         self.by_action(&resource, &oem.action, body.collect())
     }
 
-    fn by_action(
-        &self,
-        resource: &Value,
-        action: &str,
-        body: Value,
-    ) -> Result<Start<'static>, BmcError> {
+    fn by_action(&self, resource: &Value, action: &str, body: Value) -> Result<Start, BmcError> {
         let target = decode::action_target(resource, action);
         Ok(Start::Request(JobRequest {
             method: Method::POST,

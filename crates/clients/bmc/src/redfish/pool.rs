@@ -16,6 +16,7 @@
 use super::config::Period;
 use super::decode::ResetAction;
 use super::fault_search::Search;
+use super::jobs::PreparedJob;
 use super::multipart::Upload;
 use super::stream::{Endpoint, Stream};
 use super::task_cache::TaskSources;
@@ -118,6 +119,7 @@ pub(super) struct Link {
     pub(super) tasks: Option<Box<TaskSources>>,
     /// An image that the BMC is inserting.
     pub(super) insertion: Option<Box<Insertion>>,
+    pub(super) prepared_job: Option<Box<PreparedJob>>,
     /// The firmware upload to this BMC that is waiting or in progress.
     pub(super) upload: Option<Box<Upload>>,
     /// The subscription is deleted when the link is retired.
@@ -157,6 +159,7 @@ impl Link {
             search: None,
             tasks: None,
             insertion: None,
+            prepared_job: None,
             upload: None,
             subscription: None,
             retired,

@@ -12,7 +12,7 @@ use baton_model::port::node::NodeError;
 
 impl AfterCommit {
     /// Returns the caller that must get an error if the proposal fails.
-    const fn caller(&self) -> Option<CallerId> {
+    pub(super) const fn caller(&self) -> Option<CallerId> {
         match *self {
             Self::Start { caller, .. } => caller,
             Self::Respond { caller } => Some(caller),
@@ -65,7 +65,7 @@ impl NodeCore {
         result: Result<Reply, ProposeError>,
         out: &mut Vec<Effect>,
     ) {
-        let then = match std::mem::take(&mut self.phase) {
+        let mut then = match std::mem::take(&mut self.phase) {
             Phase::Proposing {
                 ticket: expected,
                 then,
@@ -77,6 +77,9 @@ impl NodeCore {
                 return;
             }
         };
+        if let AfterCommit::ContinueWork(work) = &mut then {
+            work.exclude_wait(context.now.since(work.last_event));
+        }
         match result {
             Ok(Reply::Done { .. }) => self.on_applied(context, then, out),
             Ok(Reply::Refused(refusal)) => self.on_refused(context, then, refusal, out),
@@ -166,7 +169,10 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         if let Some(caller) = then.caller() {
-            let error = NodeError::unavailable(error.to_string());
+            let error = match error {
+                ProposeError::Unavailable { .. } => NodeError::unavailable(error.to_string()),
+                ProposeError::Unknown { reason } => NodeError::Unknown(reason.clone()),
+            };
             out.push(Effect::refuse(caller, error));
         }
         match then {

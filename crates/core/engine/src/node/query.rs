@@ -45,6 +45,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::WatchEvents(_)
         | Call::ReadTask(_)
         | Call::ReadTasks
+        | Call::PrepareJob(_)
         | Call::ReadFaults
         | Call::ReadSensors(_)
         | Call::ReadLog(_)

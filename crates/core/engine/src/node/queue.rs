@@ -100,7 +100,7 @@ impl NodeCore {
     fn cancel_starts(&mut self, out: &mut Vec<Effect>) {
         let node = &self.record;
         self.queue.retain(|older| {
-            let is_cancelled = older.asks_for_start() && !node.requests.contains(&older.id);
+            let is_cancelled = older.asks_for_start();
             if is_cancelled {
                 let text = format!(
                     "An emergency power-off of node {} has cancelled this request.",
@@ -188,10 +188,25 @@ impl NodeCore {
         false
     }
 
+    /// Whether the proposal that accepts a request is waiting. A queued request can be a retry of
+    /// that one, so it must not time out before the outcome is known.
+    pub(super) const fn is_accepting(&self) -> bool {
+        matches!(&self.phase, Phase::Proposing { then, .. } if then.caller().is_some())
+    }
+
+    /// Accepts the queued requests that are retries of an accepted one.
+    pub(super) fn accept_retries(&mut self, out: &mut Vec<Effect>) {
+        self.queue.retain(|waiting| {
+            let is_retry = self.record.requests.contains(&waiting.id);
+            out.extend(is_retry.then(|| Effect::accept(waiting.caller)));
+            !is_retry
+        });
+    }
+
     /// Responds with 409 to the queued requests whose deadline has passed.
     pub(super) fn expire_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let waits = |waiting: &QueuedRequest| waiting.deadline > context.now;
-        if self.queue.iter().all(waits) {
+        if self.is_accepting() || self.queue.iter().all(waits) {
             return;
         }
         let (waiting, expired) = self.queue.drain(..).partition::<VecDeque<_>, _>(waits);

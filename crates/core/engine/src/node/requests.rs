@@ -12,6 +12,7 @@ use crate::pool::Priority;
 use crate::work::{self, NodeView, Rules, WorkKind, early_end, safety};
 use baton_model::command::NodeChange;
 use baton_model::compat::texts;
+use baton_model::deadlines;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId};
 use baton_model::level::Feature;
@@ -30,10 +31,9 @@ use std::time::Duration;
 /// a BMC responds within a few milliseconds; a slower BMC must not keep the caller waiting.
 const INITIAL_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// A conductor that has forwarded a request and gets no response retries the request. It does so
-/// for as long as the request is allowed to wait for the lock, plus a few seconds. This margin
-/// covers those extra seconds.
-const RETRY_MARGIN: Duration = Duration::from_secs(30);
+/// How long after its wait for the lock a request can still be retried: the router follows it, and
+/// then a fleet operation can send it once more.
+const RETRY_MARGIN: Duration = deadlines::OUTCOME.saturating_mul(3);
 
 impl NodeCore {
     pub(super) fn on_request(
@@ -150,10 +150,6 @@ impl NodeCore {
     /// Starts the first valid queued request. Returns `false` if there is none.
     pub(super) fn serve_waiting(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         while let Some(waiting) = self.queue.pop_front() {
-            if self.record.requests.contains(&waiting.id) {
-                out.push(Effect::accept(waiting.caller));
-                continue;
-            }
             // The node may have changed while the request waited.
             if let Err(refused) = self.check(context, &waiting.request) {
                 out.push(Effect::refuse(waiting.caller, refused));

@@ -48,6 +48,7 @@ impl NodeCore {
         if self.due.since(context.now) > longest {
             self.due = self.next_due(context);
         }
+        self.accept_retries(out);
         self.expire_waiting(context, out);
         if !context.is_owner {
             self.dismiss_waiting(out);
@@ -163,6 +164,7 @@ impl NodeCore {
         };
         self.queue
             .iter()
+            .filter(|_| !self.is_accepting())
             .map(|waiting| waiting.deadline)
             .chain(self.side_reads.wake_at())
             .chain(self.contact.updates.refresh_at())

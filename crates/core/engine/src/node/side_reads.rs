@@ -5,7 +5,7 @@
 //! | read | starts | is retried |
 //! |---|---|---|
 //! | a user's query | at once | never |
-//! | boot state, firmware | after verification, or a deployment that sets the boot mode | never |
+//! | boot state, firmware | after verification, or a deployment that sets the boot mode | after a passing error, or a takeover without BIOS settings |
 //! | BIOS registry | once the core is idle after BIOS settings were stored | without capacity |
 //! | vendor | after a power state read that matches the record | until the record has a vendor |
 //! | tasks | periodically, while one prevents power changes | never |
@@ -44,6 +44,9 @@ const VENDOR_RETRY: Duration = Duration::from_secs(3600);
 /// The minimum delay before a read of the BIOS attribute registry is retried, if this conductor was
 /// too busy for it. The retry needs no timer, because power sync wakes the core often enough.
 const REGISTRY_RETRY: Duration = Duration::from_secs(10);
+/// How often a read of the firmware is repeated. It takes about a hundred requests, and the delays
+/// of `schedule_firmware` add up to a quarter of an hour, which outlasts the restart of a BMC.
+const FIRMWARE_RETRIES: u8 = 5;
 /// The due time of a read that is not scheduled. An `Option` would enlarge every node's core.
 const NEVER: Mono = Mono(u64::MAX);
 
@@ -53,6 +56,7 @@ enum Topic {
     Vendor,
     Registry,
     Boot,
+    Firmware,
     Tasks,
     Faults,
     Power,
@@ -82,6 +86,8 @@ pub(super) struct SideReads {
     /// Like `sensors_due`, but for the vendor lookup.
     vendor_due: Mono,
     registry_due: Mono,
+    firmware_due: Mono,
+    firmware_retries: u8,
     /// Set if the sensors are read periodically or were viewed recently.
     pub(super) sensors: Option<Box<SensorState>>,
     // Results that are stored once the core is idle.
@@ -94,7 +100,7 @@ impl SideReads {
     pub(super) fn new(node: &NodeRecord, now: Mono) -> Self {
         let mut reads = Self::default();
         reads.schedule_vendor(node, now);
-        reads.registry_due = NEVER;
+        (reads.registry_due, reads.firmware_due) = (NEVER, NEVER);
         reads
     }
 
@@ -127,6 +133,13 @@ impl SideReads {
         let is_bios = |change: &NodeChange| matches!(change, NodeChange::Findings { kind, .. } if *kind == Kind::Bios);
         if node.interfaces.bios == BiosInterface::Redfish && changes.iter().any(is_bios) {
             (self.registry_due, self.registry) = (Mono(0), None);
+        }
+    }
+
+    fn schedule_firmware(&mut self, now: Mono) {
+        if self.firmware_retries < FIRMWARE_RETRIES {
+            self.firmware_due = now + VENDOR_DELAY * (1 << self.firmware_retries);
+            self.firmware_retries += 1;
         }
     }
 
@@ -166,6 +179,7 @@ impl NodeCore {
             Call::ReadFaults => (Topic::Faults, Priority::Sync),
             Call::ReadPower if caller.is_none() => (Topic::Power, Priority::Sync),
             Call::ReadSystemUuid if caller.is_none() => (Topic::Identity, Priority::Sync),
+            Call::ReadFirmware if caller.is_none() => (Topic::Firmware, Priority::Recovery),
             Call::ReadBoot => (Topic::Boot, Priority::Recovery),
             _ => (Topic::Other, Priority::Recovery),
         };
@@ -216,8 +230,25 @@ impl NodeCore {
         }
     }
 
-    /// Looks up the vendor if that is due. Runs when a read of the power state matches the record.
-    pub(super) fn look_up_vendor(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+    /// Tells a new core that no BIOS settings are stored. If the node is verified, a takeover may
+    /// have interrupted their read.
+    pub fn on_missing_bios(&mut self, now: Mono) {
+        let is_verified = !matches!(
+            self.record.provision_state,
+            ProvisionState::Enroll | ProvisionState::Verifying
+        );
+        if is_verified && self.record.interfaces.bios == BiosInterface::Redfish {
+            self.side_reads.schedule_firmware(now);
+        }
+    }
+
+    /// Reads the firmware and the vendor if they are due. Runs when a read of the power state
+    /// matches the record.
+    pub(super) fn read_missing_facts(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        if self.side_reads.firmware_due <= context.now && context.is_owner {
+            self.side_reads.firmware_due = NEVER;
+            self.query_boot_and_firmware(out);
+        }
         let is_due = self.side_reads.vendor_due <= context.now;
         if is_due && context.is_owner && PowerDriver::of(&self.record).has_bmc() {
             self.side_reads.reset_vendor(context.now + VENDOR_RETRY);
@@ -279,6 +310,12 @@ impl NodeCore {
                     Some(change) => self.propose_if_unchanged(vec![change], out),
                 }
                 return;
+            }
+            (Topic::Firmware, _) if !is_current => reads.schedule_firmware(context.now),
+            (Topic::Firmware, Err(error))
+                if error.is_transient() || matches!(error, CallError::QueueFull(_)) =>
+            {
+                reads.schedule_firmware(context.now)
             }
             _ if !is_current => {}
             (Topic::Identity, _) => self.on_identity(&result),
@@ -349,6 +386,7 @@ impl NodeCore {
             && node.provision_state == ProvisionState::Active
             && (boot::wants_secure_boot(node) || boot::mode_to_set(node).is_some());
         if is_verified || is_set_up {
+            (reads.firmware_due, reads.firmware_retries) = (NEVER, 0);
             self.query_boot_and_firmware(out);
         }
         if old.held != self.record.held || reconfigured {

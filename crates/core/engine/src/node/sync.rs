@@ -283,7 +283,7 @@ impl NodeCore {
             || self.contact.possible_stop_change(&self.record).is_some();
         if changes.is_empty() && !has_news {
             self.due = self.next_due(context);
-            self.look_up_vendor(context, out);
+            self.read_missing_facts(context, out);
         } else {
             self.propose_if_unchanged(changes, out);
         }

@@ -29,6 +29,7 @@ mod relatives;
 mod requests;
 mod rules;
 mod second_opinion;
+mod slowness;
 mod steps;
 mod updates;
 mod urgent;
@@ -461,6 +462,7 @@ impl World {
                 self.task_reads += 1;
                 Ok(CallResponse::Tasks(self.listed_tasks.clone()))
             }
+            Call::PrepareJob(_) => Ok(CallResponse::Done),
             Call::ReadFaults => Ok(self.hardware.faults()),
             Call::ReadSystemUuid => Ok(CallResponse::SystemUuid(self.hardware.uuid)),
             Call::ReadBiosRegistry => Ok(self.registry.clone()),

@@ -145,7 +145,7 @@ impl Action {
     /// Why the machine has failed.
     pub async fn run(
         self,
-        runner: Runner,
+        runner: &Runner,
         node: NodeId,
         arguments: &Arguments,
     ) -> Result<(), Failure> {
@@ -161,9 +161,9 @@ impl Action {
                 };
                 runner.run(node, &kind).await
             }
-            Self::EmergencyOff => emergency::run(&runner, node, emergency::EmergencyOff).await,
-            Self::Lockout => emergency::run(&runner, node, KeepOff(ProtectionKind::Lockout)).await,
-            Self::Fence => emergency::run(&runner, node, KeepOff(ProtectionKind::Fence)).await,
+            Self::EmergencyOff => emergency::run(runner, node, emergency::EmergencyOff).await,
+            Self::Lockout => emergency::run(runner, node, KeepOff(ProtectionKind::Lockout)).await,
+            Self::Fence => emergency::run(runner, node, KeepOff(ProtectionKind::Fence)).await,
             Self::Unfence => runner.run(node, &fence::Unfence).await,
             Self::SetMaintenance => runner.run(node, &Maintenance::Set(reason.clone())).await,
             Self::EndMaintenance if is_named()? || names(&node.to_string()) => {

@@ -3,7 +3,7 @@
 
 use super::texts;
 use crate::level::Feature;
-use crate::node::edit::RefusalKind;
+use crate::node::edit::{RefusalKind, Refused};
 use crate::port::node::{NodeError, NodeRequest};
 
 /// Returns a request in the form that every conductor of a cluster at `level` can read.
@@ -19,13 +19,17 @@ pub fn outgoing_request(request: NodeRequest, level: u32) -> NodeRequest {
 
 /// Like [`outgoing_request`], for the error in a response.
 #[must_use]
-pub fn outgoing_error(mut error: NodeError, level: u32) -> NodeError {
-    if let NodeError::Refused(refused) = &mut error
-        && !Feature::MessageKinds.is_in(level)
-    {
-        refused.kind = RefusalKind::Other;
+pub fn outgoing_error(error: NodeError, level: u32) -> NodeError {
+    match error {
+        NodeError::Refused(mut refused) if !Feature::MessageKinds.is_in(level) => {
+            refused.kind = RefusalKind::Other;
+            refused.into()
+        }
+        NodeError::Unknown(_) if !Feature::SlowClusters.is_in(level) => {
+            Refused::new(504, error.to_string()).into()
+        }
+        error => error,
     }
-    error
 }
 
 /// Restores the kind of another conductor's error. That is necessary at any level, because the
@@ -45,11 +49,17 @@ mod tests {
     use super::*;
     use crate::ids::NodeId;
     use crate::level::{FIRST, in_frame};
-    use crate::node::edit::Refused;
     use crate::timeline::Entry;
 
     fn needed_level(value: &impl serde::Serialize) -> u32 {
         in_frame(FIRST, || serde_json::to_value(value)).1
+    }
+
+    #[test]
+    fn an_older_conductor_can_read_an_unknown_outcome() {
+        let sent = |level| outgoing_error(NodeError::Unknown("slow".into()), level);
+        assert!(matches!(sent(5), NodeError::Refused(refused) if refused.status == 504));
+        assert_eq!(needed_level(&sent(6)), 6);
     }
 
     #[test]

@@ -80,6 +80,9 @@ pub enum Call {
     /// Reads the UUID of the machine.
     #[serde(serialize_with = "Since::<4>::unit_variant")]
     ReadSystemUuid,
+    /// Makes the reads that a job needs, so that a `Send` of it soon afterwards is one request.
+    #[serde(serialize_with = "Since::<6>::variant")]
+    PrepareJob(Box<(u64, super::Job)>),
 }
 
 impl Call {
@@ -101,6 +104,7 @@ impl Call {
             Self::ReadFaults => "get hardware faults",
             Self::ReadLog(_) => "get event log",
             Self::ReadTask(_) => "get task",
+            Self::PrepareJob(_) => "prepare job",
             Self::ReadTasks => "list tasks",
             Self::ReadStorage => "get RAID volumes",
             Self::ReadMedia => "get virtual media",
@@ -150,6 +154,7 @@ impl Call {
             | Self::ReadFirmwareInventory
             | Self::ReadTask(_)
             | Self::ReadTasks
+            | Self::PrepareJob(_)
             | Self::ReadFaults
             | Self::ReadStorage
             | Self::ReadMedia
@@ -178,6 +183,7 @@ impl Call {
             | Self::ReadInventory
             | Self::ReadFirmwareInventory
             | Self::ReadTasks
+            | Self::PrepareJob(_)
             | Self::ReadFaults
             | Self::ReadStorage => true,
             Self::Send { command, .. } => command.is_laborious(),

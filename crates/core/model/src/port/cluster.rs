@@ -14,6 +14,7 @@ use crate::notification::Notification;
 use crate::state::Change;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// The error of a proposal or a read barrier.
@@ -26,7 +27,8 @@ pub enum ProposeError {
         /// What is missing, such as `no leader` or `too many changes in progress`.
         reason: Box<str>,
     },
-    /// It may or may not have been applied: no response came in time.
+    /// It may or may not have been applied: it was sent, and followed in vain for
+    /// [`OUTCOME`](crate::deadlines::OUTCOME).
     #[error("it is not known whether the change was made: {reason}")]
     Unknown {
         /// What was waited for.
@@ -111,6 +113,10 @@ pub enum Impairment {
     /// Small messages pass between it and a majority, but large ones do not.
     #[error("large packets from or to it are lost")]
     LosesLargePackets,
+    /// Its round trips leave too little of a lease, and those of the others do not. Members report
+    /// their round trips only from feature level 6, so no older version gets this value.
+    #[error("its round trips to the other conductors take too long")]
+    Slow,
 }
 
 /// The state of what a conductor keeps outside the records. It is part of each health report, which
@@ -341,8 +347,8 @@ pub enum RenewError {
 pub trait Sessions: Send + Sync {
     /// Renews the session at the leader. `Ok` means that the leader has recorded the renewal, and
     /// that a majority confirmed its leadership *after* this call began. The session then lasts one
-    /// session period (`session_ttl_ms`) from the start of the call.
-    fn renew(&self, session: Session) -> BoxFuture<'_, Result<(), RenewError>>;
+    /// session period (`session_ttl_ms`) from the start of the call, plus the returned extension.
+    fn renew(&self, session: Session) -> BoxFuture<'_, Result<Duration, RenewError>>;
 
     /// A higher incarnation than any that this conductor ever had, durable before it is returned.
     fn next_incarnation(&self) -> BoxFuture<'_, Result<Incarnation, ProposeError>>;

@@ -97,6 +97,20 @@ impl NodeRequest {
         }
     }
 
+    /// Whether the request begins work. The node's record then has its id.
+    #[must_use]
+    pub fn is_work(&self) -> bool {
+        matches!(
+            self.inner(),
+            Self::Power { .. }
+                | Self::PacedPower(_)
+                | Self::Provision { .. }
+                | Self::Command(_)
+                | Self::Connect(_)
+                | Self::Password(_)
+        )
+    }
+
     /// Returns the request without its guard and its user.
     #[must_use]
     pub fn inner(&self) -> &Self {
@@ -225,6 +239,10 @@ pub enum NodeError {
         /// Seconds to wait.
         retry_after_s: u32,
     },
+    /// The request may or may not be carried out, so only a retry with the same id is safe. 504.
+    #[error("it is not known whether the request is carried out: {0}")]
+    #[serde(serialize_with = "Since::<6>::variant")]
+    Unknown(Box<str>),
 }
 
 impl NodeError {

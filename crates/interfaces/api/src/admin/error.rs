@@ -95,6 +95,7 @@ impl From<NodeError> for AdminError {
             NodeError::Refused(refused) => {
                 StatusCode::from_u16(refused.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
             }
+            NodeError::Unknown(_) => StatusCode::GATEWAY_TIMEOUT,
             NodeError::NotOwner(_) | NodeError::Unavailable { .. } => {
                 StatusCode::SERVICE_UNAVAILABLE
             }

@@ -295,6 +295,11 @@ impl From<NodeError> for ApiError {
                 reason,
                 retry_after_s,
             } => Self::unavailable(reason.into_string(), retry_after_s),
+            // Not 503, after which clients would repeat the request.
+            NodeError::Unknown(_) => Self::new(
+                StatusCode::GATEWAY_TIMEOUT,
+                format!("{error}. Read the node again before repeating the request."),
+            ),
         }
     }
 }

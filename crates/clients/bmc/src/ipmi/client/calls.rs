@@ -80,6 +80,7 @@ impl IpmiClient {
             | Call::WatchEvents(_)
             | Call::ReadTask(_)
             | Call::ReadTasks
+            | Call::PrepareJob(_)
             | Call::ReadStorage
             | Call::ReadMedia
             | Call::ReadResource(_) => Err(errors.unsupported("IPMI does not tell")),

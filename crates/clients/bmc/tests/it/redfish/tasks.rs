@@ -5,7 +5,7 @@ use super::fake::{FakeBmc, json_response};
 use super::jobs::start;
 use super::server::{Server, http_response};
 use super::{Calls as _, client, target};
-use baton_model::machine::{BmcError, Call, CallResponse, Job, TaskState};
+use baton_model::machine::{BmcCommand, BmcError, Call, CallResponse, Job, TaskState};
 use serde_json::{Value, json};
 
 pub(super) fn link(path: &str) -> Value {
@@ -326,6 +326,46 @@ async fn a_server_error_is_passed_on_with_its_words() {
         "{result:?}"
     );
     assert!(matches!(result, Ok(CallResponse::Task(task)) if task.http_status == Some(500)));
+}
+
+#[tokio::test]
+async fn a_prepared_job_takes_one_request_and_another_job_does_not_use_it() {
+    let (bmc, (paths, seen_paths)) = (FakeBmc::new(), std::sync::mpsc::channel());
+    let system = bmc.state().system_path;
+    let server = Server::plain(move |seen| {
+        paths.send(seen.path.clone()).unwrap();
+        match &*seen.path {
+            "/keys" => {
+                json_response(&json!({"Actions": {"#SecureBoot.ResetKeys": {"target": "/reset"}}}))
+            }
+            "/reset" => http_response(204, &[], ""),
+            path if path == system => {
+                json_response(&json!({"PowerState": "On", "SecureBoot": link("/keys")}))
+            }
+            _ => bmc.respond(seen),
+        }
+    })
+    .await;
+    let (client, target) = (client(), target(&server.origin, json!({})));
+    let Call::Send {
+        command: BmcCommand::Job(prepared),
+        ..
+    } = start(Job::ResetKeys)
+    else {
+        panic!("no job")
+    };
+    for (job, requests) in [
+        (Job::ResetKeys, &["/reset"][..]),
+        (Job::ClearKeys, &[system, "/keys", "/reset"]),
+    ] {
+        client
+            .call_once(&target, Call::PrepareJob(prepared.clone()))
+            .await
+            .unwrap();
+        assert!(seen_paths.try_iter().all(|path| path != "/reset"));
+        client.call_once(&target, start(job)).await.unwrap();
+        assert_eq!(Vec::from_iter(seen_paths.try_iter()), requests);
+    }
 }
 
 #[tokio::test]

@@ -59,6 +59,19 @@ impl World {
 }
 
 #[test]
+fn settings_are_read_again_after_a_takeover_and_after_a_passing_error() {
+    let mut world = World::new(redfish);
+    world.findings = findings("True");
+    world.read_error = Some(CallError::QueueFull("busy".into()));
+    world.core.on_missing_bios(world.now);
+    world.advance(Duration::from_secs(200));
+    assert_eq!(world.bios_settings(), json!({}));
+    world.read_error = None;
+    world.advance(Duration::from_secs(600));
+    assert_eq!(world.bios_settings()["Virtualization"]["value"], "True");
+}
+
+#[test]
 fn settings_are_sent_the_machine_restarts_and_they_are_read_back() {
     let mut world = World::new(redfish);
     world.findings = findings("False");

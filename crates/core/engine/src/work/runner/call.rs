@@ -195,6 +195,11 @@ impl Work {
                 let pending = pending.clone();
                 self.on_updates_result(pending, &result, ctx)
             }
+            // After an error, the command repeats the reads and reports their result.
+            WorkState::Preparing { pending, .. } => {
+                let pending = pending.clone();
+                self.send_now(pending, ctx)
+            }
             WorkState::Sent { pending, .. } => {
                 let pending = pending.clone();
                 if matches!(pending.command, BmcCommand::Job(_)) {

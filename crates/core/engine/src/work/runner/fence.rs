@@ -6,6 +6,7 @@
 //! so the BMC drops it. If the BMC cannot end the session, or refuses to, the new holder waits
 //! until the time limit of the command has passed.
 
+use super::send::LEASE_POLL;
 use super::{Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
 use baton_model::env::Mono;
@@ -90,8 +91,8 @@ impl Work {
             Fencing::Retry { .. } if session == BmcSession::Unbound => {
                 Fencing::Waiting { deadline }
             }
-            Fencing::Retry { at, .. } if at <= now && !ctx.has_lease() => Fencing::Retry {
-                at: now + FENCE_RETRY_DELAY,
+            Fencing::Retry { at, .. } if at <= now && !self.check_lease(ctx) => Fencing::Retry {
+                at: now + LEASE_POLL,
                 deadline,
             },
             Fencing::Retry { at, .. } if at <= now => {

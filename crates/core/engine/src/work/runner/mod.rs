@@ -140,6 +140,11 @@ enum WorkState {
         pending: PendingCommand,
         time_left: Duration,
     },
+    /// Making the reads for a job, before its announcement.
+    Preparing {
+        ticket: Ticket,
+        pending: PendingCommand,
+    },
     /// A command is in flight.
     Sent {
         ticket: Ticket,
@@ -185,8 +190,12 @@ pub(crate) struct Work {
     actions: VecDeque<Action>,
     state: WorkState,
     deadline: Mono,
+    /// When the last event was handled. A proposal of the work has been waiting since then.
+    pub(crate) last_event: Mono,
     /// Consecutive attempts to open a BMC session for the current command.
     session_attempts: u8,
+    /// Whether the last check of the lease has failed.
+    awaits_lease: bool,
     /// Set while the current action is retried after a transient error.
     retry: Option<RetryWindow>,
     /// The last response to a call, or to a command that starts a job on the BMC.
@@ -243,16 +252,6 @@ impl WorkContext<'_> {
         };
         self.contact.call(call, priority, self.out)
     }
-
-    /// Whether this conductor's lease (its time-limited right to manage nodes) is still valid. Logs
-    /// an event if not.
-    fn has_lease(&mut self) -> bool {
-        let has = self.context.now < self.context.lease_until;
-        if !has {
-            self.log(LogEvent::LeaseLost);
-        }
-        has
-    }
 }
 
 impl Work {
@@ -266,7 +265,9 @@ impl Work {
             actions: VecDeque::new(),
             state: WorkState::Settling(Mono(0)),
             deadline: Mono(u64::MAX),
+            last_event: Mono(0),
             session_attempts: 0,
+            awaits_lease: false,
             retry: None,
             last_response: None,
             warnings: Vec::new(),
@@ -279,6 +280,7 @@ impl Work {
 
     /// Handles one event.
     pub(crate) fn handle(&mut self, event: WorkEvent, ctx: &mut WorkContext<'_>) -> Transition {
+        self.last_event = ctx.now();
         match event {
             WorkEvent::Begin if ctx.contact.must_fence(ctx.node) => self.start_fencing(ctx),
             WorkEvent::Begin => self.start(ctx),
@@ -331,6 +333,7 @@ impl Work {
             WorkState::Fencing(_) | WorkState::AwaitingPower { .. } => true,
             WorkState::Sending { .. }
             | WorkState::OpeningSession { .. }
+            | WorkState::Preparing { .. }
             | WorkState::CheckingUpdates { .. } => true,
             WorkState::Paused(_, pending) => pending.is_some(),
             _ => false,
@@ -357,6 +360,7 @@ impl Work {
             WorkState::Fencing(Fencing::InFlight { ticket: asked, .. })
             | WorkState::OpeningSession { ticket: asked, .. }
             | WorkState::CheckingUpdates { ticket: asked, .. }
+            | WorkState::Preparing { ticket: asked, .. }
             | WorkState::Sent { ticket: asked, .. }
             | WorkState::FinalPowerRead { ticket: asked, .. }
             | WorkState::AwaitingRelatives(asked) => *asked == ticket,
@@ -374,8 +378,26 @@ impl Work {
         }
     }
 
+    /// Whether this conductor's lease (its time-limited right to manage nodes) is valid. Logs the
+    /// first check of a series that fails.
+    fn check_lease(&mut self, ctx: &mut WorkContext<'_>) -> bool {
+        let has_lease = ctx.now() < ctx.context.lease_until;
+        if !has_lease && !self.awaits_lease {
+            ctx.log(LogEvent::LeaseLost);
+        }
+        self.awaits_lease = !has_lease;
+        has_lease
+    }
+
+    /// Extends the time limit of the work by a wait for the cluster. That limit is for the machine.
+    pub(crate) fn exclude_wait(&mut self, wait: Duration) {
+        self.deadline = self.deadline + wait;
+    }
+
     /// Schedules the retry of a failed proposal.
     pub(crate) fn try_again_at(&mut self, later: Mono) {
+        self.session_attempts = 0;
+        self.exclude_wait(RETRY_AFTER);
         match &mut self.state {
             WorkState::Sending { at, .. }
             | WorkState::Saving { at, .. }
@@ -407,6 +429,9 @@ impl Work {
 
     fn describe_state(&self, boot: Option<&BootWatch>) -> Box<str> {
         let text = match &self.state {
+            WorkState::Sending { .. } | WorkState::Fencing(_) if self.awaits_lease => {
+                "the leader to renew the session of this conductor"
+            }
             WorkState::Fencing(Fencing::Waiting { .. }) => {
                 "the timeout of a command of the former conductor"
             }
@@ -421,7 +446,9 @@ impl Work {
             }
             WorkState::CheckingUpdates { .. } => "the BMC to list its tasks",
             WorkState::OpeningSession { .. } => "the response of the BMC to a power state read",
-            WorkState::Sending { pending, .. } | WorkState::Sent { pending, .. } => {
+            WorkState::Sending { pending, .. }
+            | WorkState::Preparing { pending, .. }
+            | WorkState::Sent { pending, .. } => {
                 return format!("the BMC to accept `{}`", pending.command).into();
             }
             WorkState::FinalPowerRead { .. } => {
@@ -473,6 +500,7 @@ impl Work {
             // The work has ended, so its overall deadline no longer applies.
             WorkState::Closing { at, .. } => return (*at).max(now),
             WorkState::OpeningSession { .. }
+            | WorkState::Preparing { .. }
             | WorkState::CheckingUpdates { .. }
             | WorkState::Sent { .. }
             | WorkState::SavingAcceptance

@@ -23,6 +23,10 @@ use std::time::Duration;
 /// baton opens them.
 const SESSIONS_MAX: u8 = 3;
 
+/// How often work looks whether the lease is back. This does not divide the interval of renewals,
+/// so that it also finds a lease that lasts for only a part of each interval.
+pub(super) const LEASE_POLL: Duration = Duration::from_millis(170);
+
 /// A command that the BMC has not accepted yet.
 #[derive(Clone, Debug)]
 pub(super) struct PendingCommand {
@@ -34,6 +38,8 @@ pub(super) struct PendingCommand {
     /// Whether the command sets a one-time boot device in place of a persistent one that the BMC
     /// has declined. baton then sets the device again before each start of the machine.
     emulates_persistence: bool,
+    /// For a job, whether its reads have been tried.
+    is_prepared: bool,
     pub(super) check: UpdateCheck,
 }
 
@@ -52,6 +58,7 @@ impl PendingCommand {
             is_optional,
             tries: 0,
             emulates_persistence: false,
+            is_prepared: false,
             check: UpdateCheck::default(),
         }
     }
@@ -98,6 +105,7 @@ impl Work {
     /// Otherwise opens a session, announces the command, waits or fails, depending on what is
     /// missing.
     pub(super) fn send(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        let has_lease = self.check_lease(ctx);
         let WorkState::Sending { pending, .. } = &self.state else {
             return Transition::Wait;
         };
@@ -118,8 +126,11 @@ impl Work {
             self.status = refused.status;
             return self.fail(refused.text.trim_end_matches('.'), false, ctx);
         }
-        if !ctx.has_lease() {
-            return self.send_later(RETRY_AFTER, ctx);
+        if !has_lease {
+            // The BMC session can expire during this wait, which is not the fault of the BMC.
+            self.session_attempts = 0;
+            self.exclude_wait(LEASE_POLL);
+            return self.send_later(LEASE_POLL, ctx);
         }
         let Some(session) = ctx.contact.session(ctx.now()) else {
             return self.open_session(ctx);
@@ -163,6 +174,16 @@ impl Work {
         let is_announced = ctx.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
         if !is_announced && !matches!(self.early_stop, EarlyStop::Running { .. }) {
+            // An announced job counts as sent after a takeover, so its reads come first.
+            if let (BmcCommand::Job(job), false) = (command, pending.is_prepared) {
+                let pending = PendingCommand {
+                    is_prepared: true,
+                    ..pending.clone()
+                };
+                let ticket = ctx.call(Call::PrepareJob(job));
+                self.state = WorkState::Preparing { ticket, pending };
+                return Transition::Wait;
+            }
             let mut changes = Vec::from_iter(ctx.contact.fenced_change(ctx.node));
             // Store the boot device so that it is set again before each start. But do not store it
             // while a ramdisk is being booted, or the ramdisk's boot device would also be set when
@@ -257,7 +278,10 @@ impl Work {
             return Transition::Save(vec![NodeChange::WriteAccepted(self.intent)]);
         };
         match &error {
-            CallError::QueueFull(_) => self.send_later(RETRY_AFTER, ctx),
+            CallError::QueueFull(_) => {
+                self.session_attempts = 0;
+                self.send_later(RETRY_AFTER, ctx)
+            }
             // The command had no effect, so send it again in a new session.
             CallError::Bmc(BmcError::SessionOver { .. }) => {
                 ctx.contact.forget();

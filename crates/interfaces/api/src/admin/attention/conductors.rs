@@ -118,13 +118,14 @@ fn health(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
             Impairment::Lagging | Impairment::CannotCommit => {
                 "Check its disk and CPU, and that large packets pass between the conductors (MTU)."
             }
+            Impairment::Slow => "Check the load of its host and of its network link.",
             Impairment::LosesLargePackets => "Check the MTU of its interface and of the network.",
         };
         found.push((format!("conductor cannot serve nodes: {cause}"), help));
     }
     if health.sync_ms >= SLOW_SYNC_MS && health.impairment != Some(Impairment::DiskHangs) {
         let what = format!("slow disk: a write takes {} ms", health.sync_ms);
-        let help = "Changes are slow, and an election can fail. Give the data directory a faster disk, or one of its own.";
+        let help = "Changes and elections are slow. Give the data directory a faster disk, or one of its own.";
         found.push((what, help));
     }
     // Without a leader, that is the cause everywhere.

@@ -33,7 +33,7 @@ use sha2::{Digest as _, Sha256};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use without_majority::{NO_MAJORITY, lacks_majority, until_lost};
 
 /// How long an action waits for the newest records: an election. With older ones, it takes a recent
@@ -193,6 +193,7 @@ pub(super) async fn run(
     if matches!(action, Action::Lockout | Action::Lift) {
         admin.needs(Feature::Protections, "This action")?;
     }
+    let requested = Instant::now();
     let lacks_majority = action.is_emergency_stop() && lacks_majority(&admin).await?;
     if lacks_majority && !request.without_majority {
         return Err(AdminError::new(
@@ -209,9 +210,6 @@ pub(super) async fn run(
     {
         let text = "The selector matches other nodes than in the preview; nothing was changed.";
         return Err(AdminError::conflict(text));
-    }
-    if lacks_majority {
-        return blocking(|| without_majority::start(caller, records, plan.nodes));
     }
     plan.confirmed = plan.confirmed.with_preview(request.as_of);
     action
@@ -245,6 +243,8 @@ pub(super) async fn run(
             .collect()
     });
     let (operation, response) = operations::begin(&caller, &word, plan.confirmed, limits, items)?;
+    let ids = plan.nodes.iter().map(|node| node.id);
+    let may_act_alone = request.without_majority.then(|| ids.collect());
     tokio::spawn(async move {
         let mut deploy = None;
         if let Some(checked) = checked {
@@ -255,10 +255,14 @@ pub(super) async fn run(
             }
         }
         let (admin, arguments) = (&*admin, &Arguments { request, deploy });
+        if let Some(nodes) = may_act_alone {
+            let since = (!lacks_majority).then_some(requested);
+            return without_majority::run(&caller, operation, nodes, arguments, since).await;
+        }
         let each = operation.run_each(|node, runner| async move {
             tokio::select! {
                 biased;
-                result = action.run(runner, node, arguments) => result,
+                result = action.run(&runner, node, arguments) => result,
                 () = until_lost(admin), if action.is_emergency_stop() => Err(NO_MAJORITY.into()),
             }
         });
