@@ -191,3 +191,4 @@ nav:
           - docs/adr/0065-replace-the-authority-over-ssh.md
           - docs/adr/0066-store-the-paths-of-a-redfish-bmc.md
           - docs/adr/0067-share-one-debug-build-and-cache-only-libraries.md
+          - docs/adr/0068-count-late-responses.md

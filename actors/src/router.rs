@@ -176,6 +176,8 @@ impl Router {
         let (mut search_ends, mut previous_owner) = (last, None);
         // Why the outcome of an earlier attempt is not known.
         let mut doubt = None;
+        let last_off = |node| Some(self.state.read().node(node)?.interventions.power_off);
+        let off_before = last_off(request.node);
         loop {
             let started = Instant::now();
             let end = last + time_of_bmc(&request.request);
@@ -215,8 +217,13 @@ impl Router {
             }
             // A conductor without a session can no longer accept the request.
             let can_be_accepted = owner.is_some() || self.is_accepted(&request);
+            // A retry would count as newer than that power-off, and undo it.
+            let is_overtaken =
+                request.request.asks_for_start() && last_off(request.node) != off_before;
             match doubt.clone().filter(|_| can_be_accepted) {
-                Some(reason) if Instant::now() >= last => return Err(NodeError::Unknown(reason)),
+                Some(reason) if is_overtaken || Instant::now() >= last => {
+                    return Err(NodeError::Unknown(reason));
+                }
                 None if Instant::now() >= search_ends => return Err(error),
                 _ => self.local.reassigned(started + CHANGE_WAIT_MAX).await,
             }

@@ -118,9 +118,13 @@ fn a_leader_that_loses_its_majority_does_not_flood_the_log() {
     for other in dev.conductors().filter(|one| u64::from(*one) != leader) {
         dev.kill(other);
     }
-    let warnings = || dev.logs().matches("could not mark the conductor").count();
-    eventually("the warnings", || (warnings() >= 2).then_some(()));
+    eventually("the loss of the majority", || {
+        let cluster = get(dev.admin(leader.try_into().unwrap()), "/admin/v1/cluster")?;
+        cluster["leader"].is_null().then_some(())
+    });
+    let warnings = || dev.logs().matches("WARN baton_cluster::handle").count();
+    let before = warnings();
     #[expect(clippy::disallowed_methods, reason = "nothing is to happen meanwhile")]
     std::thread::sleep(Duration::from_secs(2));
-    assert_eq!(warnings(), 2);
+    assert_eq!(warnings(), before);
 }

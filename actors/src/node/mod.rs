@@ -92,7 +92,7 @@ impl NodeActor {
             .get(Kind::Bios, id.0)
             .is_none()
         {
-            core.on_missing_bios(context.now);
+            core.on_missing_bios();
         }
         Self {
             published_freshness: None,

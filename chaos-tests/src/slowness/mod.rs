@@ -1,5 +1,5 @@
-//! The search for faults of a slow cluster. Each seed makes disks, links or CPUs slow, while clients
-//! request work and an operator stops machines. The checks look at the machines.
+//! The search for faults of a slow cluster. Each seed makes disks, links or CPUs slow, while
+//! clients request work and an operator stops machines. The checks look at the machines.
 
 mod checks;
 mod client;

@@ -296,6 +296,10 @@ fn cluster(plant: Plant) -> World {
     }));
     for host in world.hosts() {
         world.net().set_slower(RUNNER, host, RUNNER_DELAY_MS);
+        // A retransmission would change the order of events in a cell.
+        for other in world.hosts() {
+            world.net().set_lossless(host, other);
+        }
     }
     world
 }

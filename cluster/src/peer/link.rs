@@ -81,9 +81,9 @@ struct Connection {
     next: AtomicU64,
     /// The number of responses received.
     received: AtomicU64,
-    /// Set while a response is overdue, and no other has arrived since this time. After a partition,
-    /// TCP can take minutes to retransmit, so further requests wait for a response or a new
-    /// connection.
+    /// Set while a response is overdue, and no other has arrived since this time. After a
+    /// partition, TCP can take minutes to retransmit, so further requests wait for a response or a
+    /// new connection.
     silent_since: Mutex<Option<Instant>>,
     closed: CancellationToken,
 }

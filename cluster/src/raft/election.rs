@@ -1,9 +1,9 @@
 //! [`Election`]: gives an election the time that slow disks need.
 //!
 //! An election takes several syncs in sequence, and openraft starts the next one after a fixed
-//! timeout. So a member that has stored a vote neither requests nor grants a pre-vote for a multiple
-//! of the time that this took. If a majority is slow, every quorum has such a member. If only a
-//! minority is, the others elect without it.
+//! timeout. So a member that has stored a vote neither requests nor grants a pre-vote for a
+//! multiple of the time that this took. If a majority is slow, every quorum has such a member. If
+//! only a minority is, the others elect without it.
 
 use baton_model::deadlines;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

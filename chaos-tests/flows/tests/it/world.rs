@@ -316,7 +316,7 @@ impl World {
                     ..
                 } => {
                     self.log(|| format!("refused: {error}"));
-                    if matches!(error, NodeError::Unavailable { .. }) {
+                    if matches!(error, NodeError::Unavailable { .. } | NodeError::Unknown(_)) {
                         self.operator.retry_now();
                     }
                     self.refusal = Some(error);

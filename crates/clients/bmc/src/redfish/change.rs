@@ -7,21 +7,13 @@
 
 use super::conversation::Conversation;
 use super::exchange::HttpResponse;
+use super::job_request::JobRequest;
 use crate::vendor::Extensions;
 use baton_model::machine::BmcError;
 use bytes::Bytes;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode, Uri};
 use serde_json::Value;
-
-/// The single request that starts a job, which is an asynchronous operation of the BMC, such as
-/// creating a RAID volume.
-pub(super) struct JobRequest {
-    pub(super) method: Method,
-    pub(super) target: Uri,
-    pub(super) body: Option<Value>,
-    pub(super) at_restart: bool,
-}
 
 /// Converts a weak ETag into a strong one (RFC 9110 §8.8.1); `None` if it is not weak.
 fn strengthened(version: &HeaderValue) -> Option<HeaderValue> {

@@ -2,10 +2,10 @@
 //! firmware update or a new RAID volume. Sources: DSP0266 §Asynchronous operations; DSP2046
 //! UpdateService, Manager and SecureBoot.
 
-use super::change::JobRequest;
 use super::conversation::Conversation;
 use super::decode;
 use super::exchange::HttpResponse;
+use super::job_request::{JobRequest, PreparedJob, Start};
 use super::multipart::Form;
 use super::{task, upload};
 use crate::vendor::{Extensions, OemAction};
@@ -14,21 +14,6 @@ use hyper::{Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// How a job begins.
-enum Start {
-    Request(JobRequest),
-    Upload(Form),
-    FinishUpload(Box<str>),
-}
-
-/// The result of the reads for a job that is about to be announced.
-pub(super) struct PreparedJob {
-    number: u64,
-    job: Job,
-    start: Start,
-    at: Instant,
-}
 
 /// After this time, the reads are repeated. Some BMCs close a connection that is idle for 5 s, and
 /// a job that is lost with its connection cannot be sent again.

@@ -45,6 +45,7 @@ mod faults;
 mod findings;
 mod firmware_inventory;
 mod inventory;
+mod job_request;
 mod jobs;
 mod layout;
 mod light;

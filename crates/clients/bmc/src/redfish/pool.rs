@@ -16,7 +16,7 @@
 use super::config::Period;
 use super::decode::ResetAction;
 use super::fault_search::Search;
-use super::jobs::PreparedJob;
+use super::job_request::PreparedJob;
 use super::multipart::Upload;
 use super::stream::{Endpoint, Stream};
 use super::task_cache::TaskSources;

@@ -8,9 +8,9 @@ mod limits;
 mod members;
 mod readiness;
 
-use super::change::JobRequest;
 use super::conversation::Conversation;
 use super::decode;
+use super::job_request::JobRequest;
 use super::resource::links;
 use baton_model::machine::{BmcError, Controller, NewVolume, Volume};
 use hyper::{Method, Uri};

@@ -11,7 +11,7 @@ use baton_model::env::Mono;
 use baton_model::ids::RequestId;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::IntentKind;
-use baton_model::node::power::{Caller, PowerRequest, PowerState};
+use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::port::node::{NodeError, NodeRequest};
 use baton_model::rollout::Guard;
 use std::collections::VecDeque;
@@ -41,17 +41,6 @@ impl QueuedRequest {
                 ..
             }
         )
-    }
-
-    /// Whether the request would undo a power-off.
-    fn asks_for_start(&self) -> bool {
-        match self.request {
-            NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => {
-                request.target() == PowerState::On
-            }
-            NodeRequest::Provision { verb, .. } => IntentKind::Provision { verb }.asks_for_start(),
-            _ => false,
-        }
     }
 }
 
@@ -100,7 +89,7 @@ impl NodeCore {
     fn cancel_starts(&mut self, out: &mut Vec<Effect>) {
         let node = &self.record;
         self.queue.retain(|older| {
-            let is_cancelled = older.asks_for_start();
+            let is_cancelled = older.request.asks_for_start();
             if is_cancelled {
                 let text = format!(
                     "An emergency power-off of node {} has cancelled this request.",

@@ -45,7 +45,7 @@ const VENDOR_RETRY: Duration = Duration::from_secs(3600);
 /// too busy for it. The retry needs no timer, because power sync wakes the core often enough.
 const REGISTRY_RETRY: Duration = Duration::from_secs(10);
 /// How often a read of the firmware is repeated. It takes about a hundred requests, and the delays
-/// of `schedule_firmware` add up to a quarter of an hour, which outlasts the restart of a BMC.
+/// of `schedule_firmware` add up to 62 power syncs, which outlast the restart of a BMC.
 const FIRMWARE_RETRIES: u8 = 5;
 /// The due time of a read that is not scheduled. An `Option` would enlarge every node's core.
 const NEVER: Mono = Mono(u64::MAX);
@@ -86,7 +86,8 @@ pub(super) struct SideReads {
     /// Like `sensors_due`, but for the vendor lookup.
     vendor_due: Mono,
     registry_due: Mono,
-    firmware_due: Mono,
+    /// The number of power syncs until the firmware is read again; 0 if it is not.
+    firmware_countdown: u8,
     firmware_retries: u8,
     /// Set if the sensors are read periodically or were viewed recently.
     pub(super) sensors: Option<Box<SensorState>>,
@@ -100,7 +101,7 @@ impl SideReads {
     pub(super) fn new(node: &NodeRecord, now: Mono) -> Self {
         let mut reads = Self::default();
         reads.schedule_vendor(node, now);
-        (reads.registry_due, reads.firmware_due) = (NEVER, NEVER);
+        reads.registry_due = NEVER;
         reads
     }
 
@@ -136,9 +137,9 @@ impl SideReads {
         }
     }
 
-    fn schedule_firmware(&mut self, now: Mono) {
+    const fn schedule_firmware(&mut self) {
         if self.firmware_retries < FIRMWARE_RETRIES {
-            self.firmware_due = now + VENDOR_DELAY * (1 << self.firmware_retries);
+            self.firmware_countdown = 2 << self.firmware_retries;
             self.firmware_retries += 1;
         }
     }
@@ -232,21 +233,22 @@ impl NodeCore {
 
     /// Tells a new core that no BIOS settings are stored. If the node is verified, a takeover may
     /// have interrupted their read.
-    pub fn on_missing_bios(&mut self, now: Mono) {
+    pub fn on_missing_bios(&mut self) {
         let is_verified = !matches!(
             self.record.provision_state,
             ProvisionState::Enroll | ProvisionState::Verifying
         );
         if is_verified && self.record.interfaces.bios == BiosInterface::Redfish {
-            self.side_reads.schedule_firmware(now);
+            self.side_reads.schedule_firmware();
         }
     }
 
     /// Reads the firmware and the vendor if they are due. Runs when a read of the power state
     /// matches the record.
     pub(super) fn read_missing_facts(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        if self.side_reads.firmware_due <= context.now && context.is_owner {
-            self.side_reads.firmware_due = NEVER;
+        let countdown = self.side_reads.firmware_countdown;
+        self.side_reads.firmware_countdown = countdown.saturating_sub(1);
+        if countdown == 1 && context.is_owner {
             self.query_boot_and_firmware(out);
         }
         let is_due = self.side_reads.vendor_due <= context.now;
@@ -311,11 +313,11 @@ impl NodeCore {
                 }
                 return;
             }
-            (Topic::Firmware, _) if !is_current => reads.schedule_firmware(context.now),
+            (Topic::Firmware, _) if !is_current => reads.schedule_firmware(),
             (Topic::Firmware, Err(error))
                 if error.is_transient() || matches!(error, CallError::QueueFull(_)) =>
             {
-                reads.schedule_firmware(context.now)
+                reads.schedule_firmware()
             }
             _ if !is_current => {}
             (Topic::Identity, _) => self.on_identity(&result),
@@ -386,7 +388,7 @@ impl NodeCore {
             && node.provision_state == ProvisionState::Active
             && (boot::wants_secure_boot(node) || boot::mode_to_set(node).is_some());
         if is_verified || is_set_up {
-            (reads.firmware_due, reads.firmware_retries) = (NEVER, 0);
+            (reads.firmware_countdown, reads.firmware_retries) = (0, 0);
             self.query_boot_and_firmware(out);
         }
         if old.held != self.record.held || reconfigured {

@@ -3,7 +3,7 @@
 
 use super::texts;
 use crate::level::Feature;
-use crate::node::edit::{RefusalKind, Refused};
+use crate::node::edit::RefusalKind;
 use crate::port::node::{NodeError, NodeRequest};
 
 /// Returns a request in the form that every conductor of a cluster at `level` can read.
@@ -26,7 +26,7 @@ pub fn outgoing_error(error: NodeError, level: u32) -> NodeError {
             refused.into()
         }
         NodeError::Unknown(_) if !Feature::SlowClusters.is_in(level) => {
-            Refused::new(504, error.to_string()).into()
+            NodeError::unavailable(error.to_string())
         }
         error => error,
     }
@@ -36,6 +36,11 @@ pub fn outgoing_error(error: NodeError, level: u32) -> NodeError {
 /// sender can learn of a new level later than the receiver.
 #[must_use]
 pub fn incoming_error(mut error: NodeError) -> NodeError {
+    if let NodeError::Unavailable { reason, .. } = &error
+        && let Some(cause) = texts::unknown_outcome(reason)
+    {
+        return NodeError::Unknown(cause.into());
+    }
     if let NodeError::Refused(refused) = &mut error
         && texts::is_locked(refused.status, &refused.text)
     {
@@ -49,6 +54,7 @@ mod tests {
     use super::*;
     use crate::ids::NodeId;
     use crate::level::{FIRST, in_frame};
+    use crate::node::edit::Refused;
     use crate::timeline::Entry;
 
     fn needed_level(value: &impl serde::Serialize) -> u32 {
@@ -58,7 +64,10 @@ mod tests {
     #[test]
     fn an_older_conductor_can_read_an_unknown_outcome() {
         let sent = |level| outgoing_error(NodeError::Unknown("slow".into()), level);
-        assert!(matches!(sent(5), NodeError::Refused(refused) if refused.status == 504));
+        assert_eq!(needed_level(&sent(5)), 1);
+        assert_eq!(incoming_error(sent(5)), sent(6));
+        let released = "it is not known whether the change was made: slow";
+        assert_eq!(incoming_error(NodeError::unavailable(released)), sent(6));
         assert_eq!(needed_level(&sent(6)), 6);
     }
 

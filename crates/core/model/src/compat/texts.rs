@@ -37,6 +37,15 @@ pub(crate) fn is_foreign_disk(unfit: Option<&str>) -> bool {
     unfit == Some(FOREIGN_DISK)
 }
 
+/// If an error says that the outcome of a request is unknown, returns the cause.
+pub(crate) fn unknown_outcome(text: &str) -> Option<&str> {
+    Some(
+        text.strip_prefix("it is not known whether")?
+            .split_once(": ")?
+            .1,
+    )
+}
+
 /// Whether a refusal says that the node is locked.
 pub(crate) fn is_locked(status: u16, text: &str) -> bool {
     status == 409 && text.contains("is locked by")

@@ -10,9 +10,9 @@ use crate::json::Json;
 use crate::level::Since;
 use crate::machine::{BmcCommand, Call, CallResponse, Coverage};
 use crate::node::edit::Refused;
-use crate::node::intent::{PasswordWork, Rewiring};
+use crate::node::intent::{IntentKind, PasswordWork, Rewiring};
 pub use crate::node::power::Caller;
-use crate::node::power::PowerRequest;
+use crate::node::power::{PowerRequest, PowerState};
 use crate::node::provision::Verb;
 use crate::node::ramdisk::Heartbeat;
 use crate::node::record::RefusedLogin;
@@ -109,6 +109,18 @@ impl NodeRequest {
                 | Self::Connect(_)
                 | Self::Password(_)
         )
+    }
+
+    /// Whether the request would undo a power-off.
+    #[must_use]
+    pub fn asks_for_start(&self) -> bool {
+        match *self.inner() {
+            Self::Power { request, .. } | Self::PacedPower((request, _)) => {
+                request.target() == PowerState::On
+            }
+            Self::Provision { verb, .. } => IntentKind::Provision { verb }.asks_for_start(),
+            _ => false,
+        }
     }
 
     /// Returns the request without its guard and its user.

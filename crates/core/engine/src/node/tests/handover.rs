@@ -116,7 +116,7 @@ fn a_retried_request_is_acknowledged_and_not_run_again() {
     assert_eq!(world.commands.len(), 2, "it was not done again");
     world.power(1000, PowerRequest::On);
     assert_eq!(world.record().requests.len(), most);
-    world.advance(Duration::from_secs(60));
+    world.advance(Duration::from_secs(180));
     world.power(1001, PowerRequest::On);
     assert_eq!(world.record().requests.len(), 1);
 }

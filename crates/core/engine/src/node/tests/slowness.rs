@@ -18,9 +18,10 @@ fn reboot(caller: CallerId) -> Input {
 
 /// Requests a reboot, and returns its proposal without committing it.
 fn stalled_reboot(world: &mut World) -> (Ticket, Command) {
-    let mut effects = world.core.step(world.context(), reboot(1));
-    world.now = world.now + Duration::from_secs(1);
-    effects.extend(world.core.step(world.context(), Input::Wake));
+    // With a fresh reading, the request needs no read of its own.
+    world.request(0, NodeRequest::SyncNow);
+    world.responses.clear();
+    let effects = world.core.step(world.context(), reboot(1));
     let proposal = effects.into_iter().find_map(|effect| {
         let Effect::Propose {
             ticket,
@@ -82,7 +83,7 @@ fn a_wait_for_the_lease_fails_no_work_and_blames_no_bmc() {
     let mut world = World::new(|_| {});
     world.lease_until = Mono(0);
     world.power(1, PowerRequest::Off);
-    world.advance(Duration::from_secs(900));
+    world.advance(Duration::from_secs(290));
     let reason = world.core.live(world.now).waiting_for.unwrap();
     assert!(reason.contains("renew the session"), "{reason}");
     let warnings = world
@@ -94,4 +95,17 @@ fn a_wait_for_the_lease_fails_no_work_and_blames_no_bmc() {
     world.interval();
     assert_eq!(world.commands, [OFF]);
     assert_eq!(world.record().last_error, None);
+}
+
+#[test]
+fn no_machine_reboots_long_after_its_request() {
+    let mut world = World::new(|_| {});
+    world.lease_until = Mono(0);
+    world.power(1, PowerRequest::Reboot);
+    world.advance(Duration::from_secs(1800));
+    world.lease_until = Mono(u64::MAX);
+    world.interval();
+    assert_eq!(world.commands, []);
+    let error = world.record().last_error.clone().unwrap();
+    assert!(error.contains("renew the session"), "{error}");
 }

@@ -54,6 +54,10 @@ fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
         && (state.is_working() || state.is_waiting())
 }
 
+/// The most that waits for the cluster add to the time limit of work: ten stalls of 30 s. After a
+/// longer outage, nobody expects the machine to reboot any more.
+const EXCLUDED_MAX: Duration = Duration::from_secs(300);
+
 /// How often paused work checks whether the maintenance has ended.
 const MAINTENANCE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -190,6 +194,8 @@ pub(crate) struct Work {
     actions: VecDeque<Action>,
     state: WorkState,
     deadline: Mono,
+    /// What [`Self::exclude_wait`] has added to the deadline.
+    excluded: Duration,
     /// When the last event was handled. A proposal of the work has been waiting since then.
     pub(crate) last_event: Mono,
     /// Consecutive attempts to open a BMC session for the current command.
@@ -265,6 +271,7 @@ impl Work {
             actions: VecDeque::new(),
             state: WorkState::Settling(Mono(0)),
             deadline: Mono(u64::MAX),
+            excluded: Duration::ZERO,
             last_event: Mono(0),
             session_attempts: 0,
             awaits_lease: false,
@@ -391,7 +398,8 @@ impl Work {
 
     /// Extends the time limit of the work by a wait for the cluster. That limit is for the machine.
     pub(crate) fn exclude_wait(&mut self, wait: Duration) {
-        self.deadline = self.deadline + wait;
+        let wait = wait.min(EXCLUDED_MAX.saturating_sub(self.excluded));
+        (self.deadline, self.excluded) = (self.deadline + wait, self.excluded + wait);
     }
 
     /// Schedules the retry of a failed proposal.
@@ -531,6 +539,10 @@ impl Work {
         }
         if now >= self.deadline {
             let error = match &self.retry {
+                _ if self.awaits_lease => format!(
+                    "the operation exceeded its deadline, waiting for {}",
+                    self.describe_state(None)
+                ),
                 Some(retry) => retry.error.to_string(),
                 None => "the operation exceeded its deadline".to_owned(),
             };

@@ -9,6 +9,7 @@ use crate::cluster::scan::blocking;
 use axum::http::StatusCode;
 use baton_fleet::bulk::Operation;
 use baton_fleet::kind::Failure;
+use baton_fleet::kinds::emergency::may_break;
 use baton_fleet::kinds::{Action, Arguments};
 use baton_fleet::runner::Runner;
 use baton_model::ids::NodeId;
@@ -25,6 +26,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 pub(super) const NO_MAJORITY: &str = "This conductor cannot reach a majority of the conductors. To \
     switch the machines off from its local records, run `baton power off --emergency \
     --without-majority SELECTOR` on its host.";
+
+/// The warning for a machine whose lock a slow cluster has not broken yet.
+const RUNNING_WORK: &str = "its running work may start it until the cluster has stored this \
+    power-off; baton then switches it off again";
 
 /// The pause between two checks for a majority: about the time of an election.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -131,6 +136,7 @@ async fn report(
     runner: &Runner,
     node: NodeId,
     results: &LocalResults,
+    others_have_leases: bool,
 ) -> Result<(), Failure> {
     let Some(result) = results.get(&node) else {
         caller.audit_local_off(node, StatusCode::FORBIDDEN).await;
@@ -141,7 +147,17 @@ async fn report(
         .as_ref()
         .map_or(StatusCode::CONFLICT, |_| StatusCode::OK);
     caller.audit_local_off(node, status).await;
-    let warning = result?.map_or_else(String::new, |text| format!(", but {text}"));
+    let has_work = caller
+        .admin
+        .ports
+        .state
+        .read()
+        .node(node)
+        .is_some_and(|record| may_break(record));
+    let risk = (others_have_leases && has_work).then(|| RUNNING_WORK.to_owned());
+    let warning = result?
+        .or(risk)
+        .map_or_else(String::new, |text| format!(", but {text}"));
     runner.report(&format!("off without a majority{warning}"));
     Ok(())
 }
@@ -169,7 +185,7 @@ pub(super) async fn run(
         let ordinary = Action::EmergencyOff.run(&runner, node, arguments);
         tokio::select! {
             biased;
-            results = alone.clone() => report(caller, &runner, node, &results).await,
+            results = alone.clone() => report(caller, &runner, node, &results, ordinary_since.is_some()).await,
             result = ordinary, if ordinary_since.is_some() => {
                 left().remove(&node);
                 result
