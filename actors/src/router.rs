@@ -171,6 +171,13 @@ impl Router {
             .is_some_and(|node| node.requests.contains(&request.id))
     }
 
+    fn is_locked(&self, node: NodeId) -> bool {
+        self.state
+            .read()
+            .node(node)
+            .is_some_and(|record| record.is_locked())
+    }
+
     async fn follow(&self, mut request: Forwarded) -> Result<NodeResponse, NodeError> {
         let last = Instant::now() + self.time_of_owner(&request.request);
         let (mut search_ends, mut previous_owner) = (last, None);
@@ -197,7 +204,12 @@ impl Router {
                 Err(_) if request.request.is_work() && self.is_accepted(&request) => {
                     return Ok(NodeResponse::Accepted);
                 }
-                Err(locked @ NodeError::Refused(_)) => return Err(locked),
+                // A retry can also time out behind the proposal of an earlier attempt.
+                Err(locked @ NodeError::Refused(_))
+                    if doubt.is_none() || self.is_locked(request.node) =>
+                {
+                    return Err(locked);
+                }
                 Err(NodeError::Unknown(reason)) => {
                     doubt = request.request.is_work().then(|| reason.clone());
                     NodeError::unavailable(reason)
@@ -206,7 +218,7 @@ impl Router {
                     "no conductor manages node {} at the moment",
                     request.node
                 )),
-                Err(error @ NodeError::Unavailable { .. }) => error,
+                Err(error) => error,
             };
             let owner = self.route(&request).ok().and_then(|(to, _)| to);
             // The request can have used up the search by waiting at a former owner.

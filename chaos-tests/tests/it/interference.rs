@@ -48,7 +48,7 @@ table! {
     on              "power"       On             "done/done  skip/skip  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     off             "power"       Off            "done/done  done/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     reboot          "power"       Reboot         "done/done  skip/skip  done/skip   done/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
-    soft_off        "power"       SoftOff        "done/done  late/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
+    soft_off        "power"       SoftOff        "done/done  done/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     soft_reboot     "power"       SoftReboot     "done/done  skip/skip  done/skip   done/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
     emergency       "emergency"   Emergency      "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"
     fence           "fence"       Fence          "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"
@@ -296,10 +296,6 @@ fn cluster(plant: Plant) -> World {
     }));
     for host in world.hosts() {
         world.net().set_slower(RUNNER, host, RUNNER_DELAY_MS);
-        // A retransmission would change the order of events in a cell.
-        for other in world.hosts() {
-            world.net().set_lossless(host, other);
-        }
     }
     world
 }

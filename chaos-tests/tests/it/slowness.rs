@@ -44,6 +44,15 @@ fn slow_disks_repeat_nothing_and_prevent_no_election_or_stop() {
 
 #[test]
 #[ignore = "slow"]
+fn disks_beyond_the_limit_undo_no_stop_and_cause_no_false_refusal() {
+    survives(&[
+        (738, "Disk, scope: All, delay_ms: 6882, is_lasting: true"),
+        (745, "Disk, scope: All, delay_ms: 16211, is_lasting: true"),
+    ]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn slow_links_move_no_node() {
     survives(&[SLOW_LINKS, OUTAGE]);
 }

@@ -32,7 +32,6 @@ pub(super) struct Inner {
 pub(super) struct Link {
     pub(super) randomness: Rng,
     pub(super) cut: bool,
-    pub(super) is_lossless: bool,
     pub(super) slower_ms: u64,
     pub(super) held: Vec<Event>,
 }
@@ -127,7 +126,6 @@ impl Inner {
         self.links.entry((from, to)).or_insert_with(|| Link {
             randomness: chance.child(&format!("{from} to {to}")),
             cut: false,
-            is_lossless: false,
             slower_ms: 0,
             held: Vec::new(),
         })
@@ -138,7 +136,7 @@ impl Inner {
         let now = self.due.now();
         let link = self.link(from, to);
         let mut delay = link.randomness.between(DELAY_MS.0, DELAY_MS.1) + link.slower_ms;
-        if link.randomness.below(LOST_ONE_IN) == 0 && !link.is_lossless {
+        if link.randomness.below(LOST_ONE_IN) == 0 {
             delay += link
                 .randomness
                 .between(REPEATED_AFTER_MS.0, REPEATED_AFTER_MS.1);

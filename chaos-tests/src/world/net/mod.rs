@@ -140,11 +140,6 @@ impl Net {
         }
     }
 
-    /// Lets one direction lose no more packets.
-    pub fn set_lossless(&self, from: Host, to: Host) {
-        self.inner().link(from, to).is_lossless = true;
-    }
-
     /// Makes one direction slower than usual.
     pub fn set_slower(&self, from: Host, to: Host, slower_ms: u64) {
         self.inner().link(from, to).slower_ms = slower_ms;

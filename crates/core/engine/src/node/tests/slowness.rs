@@ -102,10 +102,10 @@ fn no_machine_reboots_long_after_its_request() {
     let mut world = World::new(|_| {});
     world.lease_until = Mono(0);
     world.power(1, PowerRequest::Reboot);
-    world.advance(Duration::from_secs(1800));
+    world.advance(Duration::from_secs(610));
+    let error = world.record().last_error.clone().unwrap();
     world.lease_until = Mono(u64::MAX);
     world.interval();
     assert_eq!(world.commands, []);
-    let error = world.record().last_error.clone().unwrap();
     assert!(error.contains("renew the session"), "{error}");
 }

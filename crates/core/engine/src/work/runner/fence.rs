@@ -6,8 +6,7 @@
 //! so the BMC drops it. If the BMC cannot end the session, or refuses to, the new holder waits
 //! until the time limit of the command has passed.
 
-use super::send::LEASE_POLL;
-use super::{Transition, Work, WorkContext, WorkState};
+use super::{LEASE_POLL, Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;

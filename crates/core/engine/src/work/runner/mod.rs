@@ -54,6 +54,10 @@ fn must_pause(node: &NodeRecord, kind: &IntentKind) -> bool {
         && (state.is_working() || state.is_waiting())
 }
 
+/// How often work looks whether the lease is back. This does not divide the interval of renewals,
+/// so that it also finds a lease that lasts for only a part of each interval.
+const LEASE_POLL: Duration = Duration::from_millis(170);
+
 /// The most that waits for the cluster add to the time limit of work: ten stalls of 30 s. After a
 /// longer outage, nobody expects the machine to reboot any more.
 const EXCLUDED_MAX: Duration = Duration::from_secs(300);

@@ -3,7 +3,9 @@
 //! next holder of the node's lock can block a late command by ending the session (*fencing*).
 
 use super::fence::EarlyStop;
-use super::{MAINTENANCE_CHECK_INTERVAL, RETRY_AFTER, Transition, Work, WorkContext, WorkState};
+use super::{
+    LEASE_POLL, MAINTENANCE_CHECK_INTERVAL, RETRY_AFTER, Transition, Work, WorkContext, WorkState,
+};
 use crate::interface::{CallError, LogEvent};
 use crate::work::early_end::Cause;
 use crate::work::{CommandFailure, Next, Remedy, safety};
@@ -22,10 +24,6 @@ use std::time::Duration;
 /// session is common (the BMC has restarted); three mean that something closes sessions as fast as
 /// baton opens them.
 const SESSIONS_MAX: u8 = 3;
-
-/// How often work looks whether the lease is back. This does not divide the interval of renewals,
-/// so that it also finds a lease that lasts for only a part of each interval.
-pub(super) const LEASE_POLL: Duration = Duration::from_millis(170);
 
 /// A command that the BMC has not accepted yet.
 #[derive(Clone, Debug)]
