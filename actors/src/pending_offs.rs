@@ -1,9 +1,9 @@
 //! The emergency power-offs that this conductor has not committed yet, and the suspension of its
 //! lease while any conductor could have some. The module `emergency` uses both.
 
-use baton_engine::emergency::PendingOff;
 use baton_model::env::Mono;
 use baton_model::ids::NodeId;
+use baton_model::port::emergency::PendingOff;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -28,9 +28,13 @@ impl PendingOffs {
         self.lock().values().copied().collect()
     }
 
+    /// Keeps the newer of two power-offs of a node: those of another conductor can arrive late.
     pub(crate) fn add(&self, offs: Vec<PendingOff>) {
-        self.lock()
-            .extend(offs.into_iter().map(|off| (off.node, off)));
+        let mut all = self.lock();
+        for off in offs {
+            let kept = all.entry(off.node).or_insert(off);
+            *kept = std::cmp::max_by_key(*kept, off, |one| one.at);
+        }
         self.added.notify_one();
     }
 

@@ -229,15 +229,16 @@ impl Router {
             }
             // A conductor without a session can no longer accept the request.
             let can_be_accepted = owner.is_some() || self.is_accepted(&request);
+            let unknown = doubt.clone().filter(|_| can_be_accepted);
+            if unknown.is_none() && Instant::now() >= search_ends {
+                return Err(error);
+            }
+            self.local.reassigned(started + CHANGE_WAIT_MAX).await;
             // A retry would count as newer than that power-off, and undo it.
             let is_overtaken =
                 request.request.asks_for_start() && last_off(request.node) != off_before;
-            match doubt.clone().filter(|_| can_be_accepted) {
-                Some(reason) if is_overtaken || Instant::now() >= last => {
-                    return Err(NodeError::Unknown(reason));
-                }
-                None if Instant::now() >= search_ends => return Err(error),
-                _ => self.local.reassigned(started + CHANGE_WAIT_MAX).await,
+            if let Some(reason) = unknown.filter(|_| is_overtaken || Instant::now() >= last) {
+                return Err(NodeError::Unknown(reason));
             }
         }
     }
@@ -316,6 +317,15 @@ mod tests {
             _: Duration,
         ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>> {
             panic!("nobody asks {of} for a report")
+        }
+
+        fn add_pending_offs(
+            &self,
+            _: ConductorId,
+            _: Vec<baton_model::port::emergency::PendingOff>,
+            _: Duration,
+        ) -> BoxFuture<'_, Result<(), PeerCallError>> {
+            unreachable!("nobody acts without a majority")
         }
 
         fn set_handler(&self, _: Arc<dyn PeerHandler>) {}

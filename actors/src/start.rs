@@ -32,6 +32,7 @@ use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{ChangeSink, Proposer, Sessions};
 use baton_model::port::compute::{Compute, Notifier};
 use baton_model::port::console::ConsoleRequest;
+use baton_model::port::emergency::PendingOff;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
 use baton_model::port::node::{EndedWork, NodeError, NodeGateway, NodeRequest, NodeResponse};
@@ -436,6 +437,12 @@ impl PeerHandler for PeerRequestHandler {
                 }
             }
         })
+    }
+
+    fn add_pending_offs(&self, offs: Vec<PendingOff>) {
+        if let Some(shared) = self.shared.upgrade() {
+            shared.lease.pending_offs.add(offs);
+        }
     }
 
     fn power_report(&self, worst: u32) -> BoxFuture<'_, PowerReportResult> {

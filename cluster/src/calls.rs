@@ -8,6 +8,7 @@ use baton_model::deadlines;
 use baton_model::ids::ConductorId;
 use baton_model::port::BoxFuture;
 use baton_model::port::admin::{AdminCall, AdminHandler, AdminPeers, AdminResult};
+use baton_model::port::emergency::PendingOff;
 use baton_model::port::node::{NodeError, NodeResponse};
 use baton_model::port::peer::{Forwarded, PeerCallError, PeerHandler, Peers};
 use baton_model::port::power::PowerReportResult;
@@ -29,7 +30,7 @@ impl Cluster {
             .ok_or_else(|| not_sent(format!("conductor {to} is no member of the cluster")))?;
         let body = encode_message(&call).map_err(|error| not_sent(error.to_string()))?;
         let purpose = match call {
-            PeerCall::Node(_) | PeerCall::Power { .. } => Purpose::Call,
+            PeerCall::Node(_) | PeerCall::Power { .. } | PeerCall::PendingOffs(_) => Purpose::Call,
             PeerCall::File(_) | PeerCall::Admin(_) => Purpose::Files,
         };
         let link = self.inner().peers.link(to.0, &address, purpose);
@@ -64,6 +65,15 @@ impl Peers for Cluster {
         limit: Duration,
     ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>> {
         Box::pin(self.call(of, PeerCall::Power { worst }, limit))
+    }
+
+    fn add_pending_offs(
+        &self,
+        to: ConductorId,
+        offs: Vec<PendingOff>,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<(), PeerCallError>> {
+        Box::pin(self.call(to, PeerCall::PendingOffs(offs), limit))
     }
 
     fn set_handler(&self, answers: Arc<dyn PeerHandler>) {

@@ -441,6 +441,10 @@ async fn handle_call(
     let encoded = match decode_message(body) {
         Ok(PeerCall::Node(request)) => encode_message(&handler.forwarded(request).await),
         Ok(PeerCall::Power { worst }) => encode_message(&handler.power_report(worst).await),
+        Ok(PeerCall::PendingOffs(offs)) => {
+            handler.add_pending_offs(offs);
+            encode_message(&())
+        }
         Ok(PeerCall::Admin(call)) => match admin {
             Some(admin) => encode_message(&admin.handle(call).await),
             None => return failed("this conductor is starting"),

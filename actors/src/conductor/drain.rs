@@ -16,6 +16,7 @@ use baton_engine::work::can_be_handed_over;
 use baton_model::command::{Command, Session};
 use baton_model::deadlines;
 use baton_model::duration::millis;
+use baton_model::port::lease::OwnLease as _;
 use baton_model::state::{Attribute, StateView};
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,23 +81,29 @@ impl Handler<DrainUntilIdle> for ConductorActor {
 async fn begin(shared: &Shared) -> Option<Session> {
     let session = shared.lease.session();
     let command = Command::ConductorDraining(session);
-    match timeout(
-        deadlines::COMMIT_AT_SHUTDOWN,
-        shared.proposer.propose(command),
-    )
-    .await
-    {
-        Ok(Ok(_)) => return Some(session),
-        Ok(Err(error)) => {
-            tracing::warn!(%error, "could not start the drain; the nodes move when the session expires");
+    let result = commit_at_shutdown(shared, command).await;
+    if let Err(error) = &result {
+        tracing::warn!(
+            error,
+            "could not start the drain; the nodes move when the session expires"
+        );
+    }
+    result.ok().map(|()| session)
+}
+
+/// Waits for the commit as long as the lease shows that a quorum responds. Without a quorum, no
+/// conductor could take the nodes over.
+pub(super) async fn commit_at_shutdown(shared: &Shared, command: Command) -> Result<(), String> {
+    let mut proposal = shared.proposer.propose(command);
+    let last = Instant::now() + deadlines::SLOW_COMMIT;
+    loop {
+        if let Ok(result) = timeout(deadlines::COMMIT_AT_SHUTDOWN, &mut proposal).await {
+            return result.map(drop).map_err(|error| error.to_string());
         }
-        Err(_) => {
-            tracing::warn!(
-                "the drain was not confirmed in time; the nodes move when the session expires"
-            );
+        if shared.lease.remaining().is_zero() || Instant::now() >= last {
+            return Err("the cluster has not confirmed it in time".to_owned());
         }
     }
-    None
 }
 
 async fn drain(shared: Arc<Shared>, grace_period: Duration) {

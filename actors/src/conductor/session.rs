@@ -5,12 +5,12 @@
 //! renewal extends the lease.
 
 use super::ConductorActor;
+use super::drain::commit_at_shutdown;
 use crate::shared::Shared;
 use actix::{
     ActorFutureExt, AsyncContext, Context, Handler, Message, ResponseActFuture, WrapFuture,
 };
 use baton_model::command::{Command, Refusal, Reply, Session};
-use baton_model::deadlines;
 use baton_model::port::cluster::{ProposeError, RenewError};
 use baton_model::session::SessionPeriods;
 use futures_util::StreamExt as _;
@@ -281,20 +281,14 @@ impl Handler<Stop> for ConductorActor {
     fn handle(&mut self, _: Stop, _: &mut Self::Context) -> Self::Result {
         self.is_stopping = true;
         let session = self.shared.lease.session();
-        let proposer = self.shared.proposer.clone();
-        let proposed = async move {
-            let proposal = proposer.propose(Command::ConductorDown(session));
-            tokio::time::timeout(deadlines::COMMIT_AT_SHUTDOWN, proposal).await
-        };
+        let (shared, command) = (self.shared.clone(), Command::ConductorDown(session));
+        let proposed = async move { commit_at_shutdown(&shared, command).await };
         Box::pin(proposed.into_actor(self).map(|result, actor, ctx| {
-            match result {
-                Ok(Ok(_)) => {}
-                Ok(Err(error)) => {
-                    tracing::warn!(%error, "could not close the conductor session; it will expire");
-                }
-                Err(_) => {
-                    tracing::warn!("could not close the conductor session in time; it will expire")
-                }
+            if let Err(error) = result {
+                tracing::warn!(
+                    error,
+                    "could not close the conductor session; it will expire"
+                );
             }
             actor.stop_renewing();
             actor.shared.lease.end();

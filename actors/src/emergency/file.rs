@@ -3,7 +3,7 @@
 use super::spare::Spare;
 use crate::pending_offs::PendingOffs;
 use baton_config::resources::runtime_directory;
-use baton_engine::emergency::PendingOff;
+use baton_model::port::emergency::PendingOff;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};

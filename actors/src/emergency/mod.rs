@@ -14,13 +14,14 @@ use self::file::PendingFile;
 use crate::shared::{Lease, Shared};
 use crate::start::Conductor;
 use baton_config::Config;
-use baton_engine::emergency::{PendingOff, obstacle};
+use baton_engine::emergency::obstacle;
 use baton_engine::relatives::dependents;
+use baton_model::deadlines;
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ClusterStatus, MemberRole};
-use baton_model::port::emergency::{LocalPowerOff, PowerOffResult};
+use baton_model::port::emergency::{LocalPowerOff, PendingOff, PowerOffResult};
 use baton_model::port::vital::Vitals;
 use baton_model::state::ClusterState;
 use futures_util::future::join_all;
@@ -162,7 +163,12 @@ struct Run {
 
 impl Run {
     async fn all(self, selected: Vec<(NodeId, oneshot::Sender<PowerOffResult>)>) {
-        let (run, warning) = (&self, &self.store().await.err());
+        let now = self.shared.env.clock.wall();
+        let of = |id: &NodeId| Some(PendingOff::new(self.records.node(*id)?, now));
+        let offs = Vec::from_iter(self.machines.keys().filter_map(of));
+        self.shared.lease.pending_offs.add(offs.clone());
+        let (stored, ()) = tokio::join!(self.store(), self.send_to_peers(&offs));
+        let (run, warning) = (&self, &stored.err());
         stream::iter(selected)
             .for_each_concurrent(AT_ONCE_MAX, |(id, sender)| async move {
                 // A child that fails goes off with its parent, so the result does not wait for it.
@@ -174,14 +180,22 @@ impl Run {
             .await;
     }
 
-    /// Makes the power-offs pending. The error says why the machines might not stay off.
+    /// With slow disks, the other conductors keep their leases, and their running work would start
+    /// the machines. One that does not respond has probably lost its lease too.
+    async fn send_to_peers(&self, offs: &[PendingOff]) {
+        let peers = self.shared.peers.get();
+        let Some(peers) = peers.filter(|_| self.records.has(Feature::SlowClusters)) else {
+            return;
+        };
+        let all = self.records.conductors().keys();
+        let others = all.filter(|id| **id != self.shared.lease.me());
+        let limit = deadlines::MAJORITY_SEARCH;
+        join_all(others.map(|id| peers.add_pending_offs(*id, offs.to_vec(), limit))).await;
+    }
+
+    /// Stores the pending power-offs. The error says why the machines might not stay off.
     async fn store(&self) -> Result<(), String> {
-        let (pending, now) = (
-            &self.shared.lease.pending_offs,
-            self.shared.env.clock.wall(),
-        );
-        let of = |id: &NodeId| Some(PendingOff::new(self.records.node(*id)?, now));
-        pending.add(self.machines.keys().filter_map(of).collect());
+        let pending = &self.shared.lease.pending_offs;
         if !self.records.has(Feature::EmergencyOff) {
             let level = Feature::EmergencyOff.level();
             return Err(format!(

@@ -3,12 +3,12 @@
 
 use super::file::PendingFile;
 use crate::shared::Shared;
-use baton_engine::emergency::{MemberResponse, PendingOff, may_resume};
-use baton_model::command::{Command, Refusal, Reply};
+use baton_engine::emergency::{MemberResponse, may_resume, next_command};
+use baton_model::command::{Refusal, Reply};
 use baton_model::deadlines;
 use baton_model::ids::ConductorId;
 use baton_model::port::cluster::ProposeError;
-use baton_model::port::lease::OwnLease as _;
+use baton_model::port::emergency::PendingOff;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use std::sync::Arc;
@@ -51,18 +51,10 @@ async fn commit_round(shared: &Shared) -> Result<(), ProposeError> {
 
 /// Commits or discards one power-off. It stays pending if the record changes meanwhile.
 async fn commit(shared: &Shared, off: PendingOff) -> Result<(), ProposeError> {
-    // Slow disks suspend no lease. Power sync could then change the record before each of the
-    // commands below, and start the machine. `EmergencyFailed` forbids that at any revision.
-    let mut must_protect = !shared.lease.remaining().is_zero();
     let discarded = loop {
-        let next = off.next_command(&shared.state.read(), shared.env.clock.wall());
+        let next = next_command(off, &shared.state.read(), shared.env.clock.wall());
         let Ok(Some(command)) = next else {
             break next.err();
-        };
-        let command = if std::mem::take(&mut must_protect) {
-            Command::EmergencyFailed(off.node)
-        } else {
-            command
         };
         match shared.proposer.propose(command).await? {
             Reply::Done { .. } => {}

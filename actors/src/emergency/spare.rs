@@ -7,8 +7,8 @@
     expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
 )]
 
-use baton_engine::emergency::PendingOff;
 use baton_model::ids::NodeId;
+use baton_model::port::emergency::PendingOff;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, ErrorKind};

@@ -90,19 +90,14 @@ fn late_stop(world: &World, run: &Run, node: NodeId) -> Option<String> {
         // A paused leader is a second slow conductor.
         Scope::Follower | Scope::Leader => run.fault.election_ms.is_none(),
     };
-    let is_off = |one: &&Observed| {
-        matches!(
-            one.event,
-            Event::Power {
-                edge: Edge::Off,
-                ..
-            }
-        )
+    let edge = |one: &Observed| match one.event {
+        Event::Power { edge, .. } => Some((edge == Edge::Off).then_some(one.at)),
+        _ => None,
     };
-    let at = world
+    let off_since = world
         .fleet()
-        .with(node, |one| Some(one.events.iter().find(is_off)?.at));
-    let took_ms = at.map(|at| at - run.stop_at);
+        .with(node, |one| one.events.iter().rev().find_map(edge)?);
+    let took_ms = off_since.map(|at| at.saturating_sub(run.stop_at));
     (is_promised && took_ms.is_none_or(|ms| ms > STOP_LIMIT_MS))
         .then(|| format!("machine {} was off after {took_ms:?} ms", short(node)))
 }

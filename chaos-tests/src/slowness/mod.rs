@@ -30,13 +30,18 @@ const POLL_MS: u64 = 20;
 /// Requests begin up to this long before and after the fault, which so meets every stage of work.
 const SPREAD_MS: u64 = 4000;
 
-/// Enough that each conductor is likely to manage one.
-const STOPPED_MACHINES: usize = 6;
+/// With as many busy machines, each conductor is likely to manage a stopped one.
+const IDLE_MACHINES: usize = 3;
+
+/// The work of the machines that are stopped is accepted before the fault, and so before the stop.
+const HEAD_START_MS: u64 = 500;
 
 struct Run {
     fault: Fault,
     fault_at: u64,
     clients: Vec<Client>,
+    /// The clients whose work the emergency stop interrupts.
+    interrupted: Vec<Client>,
     /// The machines of the emergency stop.
     stopped: Vec<NodeId>,
     stop_at: u64,
@@ -75,17 +80,26 @@ impl Run {
         let clients = work.into_iter().map(|work| Client::new(world, work));
         let mut clients = clients.collect::<Result<Vec<_>, _>>()?;
         let add = |_| Ok(operations::add(world, Action::Emergency, ProvisionState::Active)?.id);
-        let stopped = (0..STOPPED_MACHINES)
+        let mut stopped = (0..IDLE_MACHINES)
             .map(add)
-            .collect::<Result<_, String>>()?;
+            .collect::<Result<Vec<_>, String>>()?;
+        let interrupted = [Reboot, Reboot, Rebuild]
+            .into_iter()
+            .map(|work| Client::new(world, work));
+        let mut interrupted = interrupted.collect::<Result<Vec<_>, _>>()?;
         for client in &mut clients {
             client.at = world.now() + random.below(2 * SPREAD_MS);
         }
         let fault_at = world.now() + SPREAD_MS;
+        for client in &mut interrupted {
+            client.at = fault_at - HEAD_START_MS;
+            stopped.push(client.node);
+        }
         Ok(Self {
             fault: Fault::draw(world, random),
             fault_at,
             clients,
+            interrupted,
             stopped,
             stop_at: (fault_at + random.below(2 * SPREAD_MS)).next_multiple_of(POLL_MS),
             stops: Vec::new(),
@@ -122,6 +136,7 @@ impl Run {
         self.stops.retain_mut(|stop| stop.poll(world).is_none());
         self.clients
             .iter_mut()
+            .chain(&mut self.interrupted)
             .for_each(|client| client.tick(world));
         world.now() >= self.stop_at
             && self.stops.is_empty()

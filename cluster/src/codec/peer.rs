@@ -655,6 +655,9 @@ pub(crate) enum PeerCall {
     /// A request of the admin API.
     #[serde(serialize_with = "baton_model::level::Since::<5>::variant")]
     Admin(baton_model::port::admin::AdminCall),
+    /// Power-offs that the sender carries out without a majority.
+    #[serde(serialize_with = "baton_model::level::Since::<6>::variant")]
+    PendingOffs(Vec<baton_model::port::emergency::PendingOff>),
 }
 
 /// Encodes a peer message.

@@ -17,7 +17,9 @@ use crate::watch;
 use baton_model::duration::millis;
 use baton_model::ids::LogIndex;
 use baton_model::level::Feature;
-use baton_model::port::cluster::{HostFacts, Impairment, MemberHealth, StorageHealth};
+use baton_model::port::cluster::{
+    HostFacts, Impairment, MemberHealth, SLOW_SYNC_MS, StorageHealth,
+};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -37,7 +39,7 @@ const FAILURE_VALID_FOR: Duration = Duration::from_secs(10);
 const ROUND_TRIPS_KEPT: usize = 8;
 
 /// From this time on, an error names a write or a round trip as its likely cause.
-const SLOW: Duration = Duration::from_millis(250);
+const SLOW: Duration = Duration::from_millis(SLOW_SYNC_MS);
 
 /// An unbroken series of failed requests.
 struct Failures {

@@ -58,7 +58,7 @@ pub(super) async fn check(raft: &Raft, next: &BTreeSet<RaftId>) -> Result<(), Le
         }
         verdict()
     };
-    let probed = tokio::time::timeout(deadlines::QUORUM_PROBE, probe).await;
+    let probed = tokio::time::timeout(deadlines::SLOW_COMMIT, probe).await;
     probed.unwrap_or_else(|_| verdict())
 }
 

@@ -355,6 +355,10 @@ impl PeerHandler for Echo {
         panic!("nobody forwards {request:?}")
     }
 
+    fn add_pending_offs(&self, offs: Vec<baton_model::port::emergency::PendingOff>) {
+        panic!("nobody sends {offs:?}")
+    }
+
     fn power_report(&self, worst: u32) -> BoxFuture<'_, PowerReportResult> {
         let message = format!("conductor {} was asked for {worst}", self.0);
         Box::pin(async move { Err(message.into()) })

@@ -38,6 +38,15 @@ impl Peers for Others {
         Box::pin(async { Ok(report.ok_or_else(|| "it is down".into())) })
     }
 
+    fn add_pending_offs(
+        &self,
+        _: ConductorId,
+        _: Vec<baton_model::port::emergency::PendingOff>,
+        _: Duration,
+    ) -> BoxFuture<'_, Result<(), PeerCallError>> {
+        unreachable!("nobody acts without a majority")
+    }
+
     fn set_handler(&self, _: Arc<dyn PeerHandler>) {}
 }
 

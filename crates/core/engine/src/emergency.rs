@@ -4,15 +4,15 @@
 use crate::relatives::dependents;
 use crate::work::early_end::{Cause, break_lock, end_early, with_all_services};
 use baton_model::command::{Command, EmergencyOff};
-use baton_model::ids::{NodeId, WallMs};
+use baton_model::ids::WallMs;
 use baton_model::level::Feature;
 use baton_model::node::emergency;
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::CLOCK_TOLERANCE_MS;
+use baton_model::port::emergency::PendingOff;
 use baton_model::state::ClusterState;
-use serde::{Deserialize, Serialize};
 
 /// A power-off that is committed within this time is repeated if the machine is on. After an hour,
 /// a running machine is more likely back in service than overlooked: its conductor may return from
@@ -37,75 +37,49 @@ pub fn obstacle(state: &ClusterState, node: &NodeRecord) -> Option<String> {
     })
 }
 
-/// A power-off that is not in the Raft log yet. It is stored as JSON, so a new field needs
-/// `#[serde(default)]`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct PendingOff {
-    /// The node.
-    pub node: NodeId,
-    /// When the power-off was requested.
-    pub at: WallMs,
-    /// The time of the node's last request that was known then.
-    #[serde(default)]
-    pub seen: WallMs,
-}
-
-impl PendingOff {
-    /// Creates a power-off that is newer than every request in the record, whatever the clock says.
-    pub fn new(node: &NodeRecord, now: WallMs) -> Self {
-        let seen = node.power_requested_at;
-        let at = WallMs(now.0.max(seen.0.saturating_add(1)));
-        Self {
-            node: node.id,
-            at,
-            seen,
-        }
+/// Returns the next command that commits `off`, or `None` if it is committed.
+///
+/// # Errors
+/// The reason to discard the power-off.
+pub fn next_command(
+    off: PendingOff,
+    state: &ClusterState,
+    now: WallMs,
+) -> Result<Option<Command>, String> {
+    let node = state.node(off.node).ok_or("the node was deleted")?;
+    if node.power_requested_at == off.at {
+        return Ok(None);
     }
-
-    /// Returns the next command that commits this power-off, or `None` if it is committed.
-    ///
-    /// # Errors
-    /// The reason to discard the power-off.
-    pub fn next_command(
-        self,
-        state: &ClusterState,
-        now: WallMs,
-    ) -> Result<Option<Command>, String> {
-        let node = state.node(self.node).ok_or("the node was deleted")?;
-        if node.power_requested_at == self.at {
-            return Ok(None);
-        }
-        // A conductor that starts alone cannot compare its clock. If that was ahead, any request
-        // that it has not seen may be the newer one.
-        let was_ahead = self.at.0 > now.0 + CLOCK_TOLERANCE_MS;
-        if node.power_requested_at > self.at || was_ahead && node.power_requested_at != self.seen {
-            return Err("the node has a newer request".to_owned());
-        }
-        if !state.has(Feature::EmergencyOff) {
-            let level = Feature::EmergencyOff.level();
-            return Err(format!("the cluster is below feature level {level}"));
-        }
-        if let Some(reason) = obstacle(state, node) {
-            return Err(reason);
-        }
-        if let Some(mut command) = break_lock(state, node, REASON) {
-            // The checks above hold only for this revision.
-            command.outcome.get_or_insert((node.revision, Vec::new()));
-            return Ok(Some(Command::LockBreak(command)));
-        }
-        // Suspended work could resume, and `clean wait` refuses power requests.
-        let has_work = node.unfinished.suspended.is_some()
-            || node.provision_state == ProvisionState::CleanWait;
-        let environment = with_all_services(state.level());
-        let changes = has_work.then(|| end_early(node, Cause::BrokenLock, REASON, environment));
-        Ok(Some(Command::EmergencyOff(EmergencyOff {
-            node: node.id,
-            expect: node.revision,
-            at: self.at,
-            changes: changes.unwrap_or_default(),
-            repeats: now.0.saturating_sub(self.at.0) < REPEAT_WITHIN_MS,
-        })))
+    // A conductor that starts alone cannot compare its clock. If that was ahead, any request
+    // that it has not seen may be the newer one.
+    let was_ahead = off.at.0 > now.0 + CLOCK_TOLERANCE_MS;
+    if node.power_requested_at > off.at || was_ahead && node.power_requested_at != off.seen {
+        return Err("the node has a newer request".to_owned());
     }
+    if !state.has(Feature::EmergencyOff) {
+        let level = Feature::EmergencyOff.level();
+        return Err(format!("the cluster is below feature level {level}"));
+    }
+    if let Some(reason) = obstacle(state, node) {
+        return Err(reason);
+    }
+    if let Some(mut command) = break_lock(state, node, REASON) {
+        // The checks above hold only for this revision.
+        command.outcome.get_or_insert((node.revision, Vec::new()));
+        return Ok(Some(Command::LockBreak(command)));
+    }
+    // Suspended work could resume, and `clean wait` refuses power requests.
+    let has_work =
+        node.unfinished.suspended.is_some() || node.provision_state == ProvisionState::CleanWait;
+    let environment = with_all_services(state.level());
+    let changes = has_work.then(|| end_early(node, Cause::BrokenLock, REASON, environment));
+    Ok(Some(Command::EmergencyOff(EmergencyOff {
+        node: node.id,
+        expect: node.revision,
+        at: off.at,
+        changes: changes.unwrap_or_default(),
+        repeats: now.0.saturating_sub(off.at.0) < REPEAT_WITHIN_MS,
+    })))
 }
 
 /// What a member of the cluster has responded when asked for pending power-offs.

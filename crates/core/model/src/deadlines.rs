@@ -47,8 +47,11 @@ pub const TRANSFER_AT_SHUTDOWN: Duration = Duration::from_secs(1);
 /// election.
 pub const TRANSFER: Duration = Duration::from_secs(5);
 
-/// Timeout for committing a Raft log entry at shutdown (`ConductorDraining` or `ConductorDown`).
-/// Waiting longer would not help: without a quorum, no conductor can take the nodes over.
+/// The longest commit with syncs of 2 s: the leader and a follower each finish one sync, and make
+/// another.
+pub const SLOW_COMMIT: Duration = Duration::from_secs(8);
+
+/// How long a stopping conductor without a lease waits for a commit: enough for an election.
 pub const COMMIT_AT_SHUTDOWN: Duration = Duration::from_secs(2);
 
 // --- Connections ---------------------------------------------------------------------------------
@@ -123,14 +126,12 @@ pub const MEMBERSHIP: Duration = Duration::from_secs(180);
 /// to commit one log entry.
 pub const ADDRESS_CHANGE: Duration = Duration::from_secs(5);
 
-/// How long voters have to store the probe: enough for a reconnection and a slow disk.
-pub const QUORUM_PROBE: Duration = Duration::from_secs(3);
+/// How long to wait for the leader's quorum check: an election, and [`SLOW_COMMIT`].
+pub const QUORUM_CHECK: Duration = Duration::from_secs(12);
 
-/// How long to wait for the leader's quorum check: an election, and [`QUORUM_PROBE`].
-pub const QUORUM_CHECK: Duration = Duration::from_secs(7);
-
-/// Timeout of a removal. With [`QUORUM_CHECK`], it is below the 20 s for which the command waits.
-pub const REMOVAL: Duration = Duration::from_secs(12);
+/// Timeout of a removal, which takes up to four commits. With [`QUORUM_CHECK`], it is below
+/// [`OUTCOME`].
+pub const REMOVAL: Duration = SLOW_COMMIT.saturating_mul(4);
 
 // --- Other calls ---------------------------------------------------------------------------------
 

@@ -229,7 +229,8 @@ features! {
     // Since baton 0.6.0.
     6 => {
         /// The leader extends the sessions while its quorum is slow, members report their round
-        /// trips, and a node's conductor can respond that an outcome is unknown.
+        /// trips and share pending power-offs, and a node's conductor can respond that an outcome
+        /// is unknown.
         SlowClusters,
     }
 }

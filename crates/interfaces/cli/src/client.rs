@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::{OBSERVING_HEADER, UNIX_USER_HEADER};
 use baton_config::tls::{system_authorities, trusting};
 use baton_http::{HttpRequest, HttpResponse, NoResponse, Transport, error_text, json_request};
+use baton_model::deadlines;
 use baton_model::port::service::{Access, Service};
 use baton_terminal::output;
 use http_body_util::{BodyExt as _, LengthLimitError};
@@ -32,8 +33,12 @@ use tokio::time::timeout;
 /// Maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
-/// Timeout of one request: enough for the cluster to elect a new leader or to change its members.
+/// Timeout of one request: enough for the cluster to elect a new leader.
 const LIMIT: Duration = Duration::from_secs(20);
+
+/// Timeout of a request that changes something. The conductor responds before it, so the user
+/// learns the outcome.
+const CHANGE_LIMIT: Duration = deadlines::OUTCOME.saturating_add(deadlines::OWNER_RESPONSE);
 
 pub(crate) const OBSERVING: &str = "observing: baton only reads these machines";
 
@@ -130,7 +135,15 @@ impl Client {
     }
 
     async fn round_trip(&self, request: HttpRequest) -> Result<HttpResponse, NoResponse> {
-        let attempt = |request| self.http.exchange(request);
+        let limit = if request.method().is_safe() {
+            LIMIT
+        } else {
+            CHANGE_LIMIT
+        };
+        let attempt = |request| async move {
+            let whole = async { self.http.read(self.http.start(request).await?).await };
+            timeout(limit, whole).await?
+        };
         let response = Box::pin(self.endpoints.send(&self.http, request, attempt)).await?;
         if response.status == 503 {
             self.endpoints.forget();
@@ -311,7 +324,7 @@ impl Client {
             let mut documents = serde_json::Deserializer::from_slice(lines).into_iter();
             Ok(documents.try_for_each(|line| line.map(&mut on_line))?)
         };
-        self.stream(LIMIT, Method::POST, path, &json!(body), on_lines)
+        self.stream(CHANGE_LIMIT, Method::POST, path, &json!(body), on_lines)
             .await
     }
 

@@ -94,6 +94,10 @@ pub enum MemberRole {
 /// clocks. NTP keeps clocks far closer, and no duration that baton stores is nearly as short.
 pub const CLOCK_TOLERANCE_MS: u64 = 1000;
 
+/// From this sync time on, a disk counts as slow. A power change needs about ten syncs in a row, so
+/// users then wait for seconds.
+pub const SLOW_SYNC_MS: u64 = 250;
+
 /// Why a running conductor cannot serve nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]

@@ -1,9 +1,37 @@
 //! The traits for an emergency power-off without a majority.
 
 use super::BoxFuture;
-use crate::ids::NodeId;
+use crate::ids::{NodeId, WallMs};
+use crate::node::record::NodeRecord;
 use crate::state::ClusterState;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
+
+/// A power-off that is not in the Raft log yet. It is stored as JSON, and sent to other
+/// conductors.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PendingOff {
+    /// The node.
+    pub node: NodeId,
+    /// When the power-off was requested.
+    pub at: WallMs,
+    /// The time of the node's last request that was known then.
+    #[serde(default)]
+    pub seen: WallMs,
+}
+
+impl PendingOff {
+    /// Creates a power-off that is newer than every request in the record, whatever the clock says.
+    pub fn new(node: &NodeRecord, now: WallMs) -> Self {
+        let seen = node.power_requested_at;
+        let at = WallMs(now.0.max(seen.0.saturating_add(1)));
+        Self {
+            node: node.id,
+            at,
+            seen,
+        }
+    }
+}
 
 /// The newest records that this conductor has. Implemented by `baton-cluster`.
 pub trait LocalRecords: Send + Sync {

@@ -2,6 +2,7 @@
 //! `baton-actors` sends and handles them. The *owner* of a node is the conductor that manages it.
 
 use super::BoxFuture;
+use super::emergency::PendingOff;
 use super::node::{NodeError, NodeRequest, NodeResponse};
 use super::power::PowerReportResult;
 use crate::ids::{ConductorId, NodeId, RequestId, Revision};
@@ -60,6 +61,14 @@ pub trait Peers: Send + Sync {
         limit: Duration,
     ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>>;
 
+    /// Calls [`PeerHandler::add_pending_offs`] on the conductor `to`.
+    fn add_pending_offs(
+        &self,
+        to: ConductorId,
+        offs: Vec<PendingOff>,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<(), PeerCallError>>;
+
     /// Sets the handler for incoming requests; only the first call has an effect. Until a handler
     /// is set, peers get the response that this conductor is starting.
     fn set_handler(&self, handler: Arc<dyn PeerHandler>);
@@ -72,4 +81,8 @@ pub trait PeerHandler: Send + Sync {
 
     /// This conductor's power report.
     fn power_report(&self, worst: u32) -> BoxFuture<'_, PowerReportResult>;
+
+    /// Takes power-offs that another conductor carries out without a majority. Until they are
+    /// committed, this conductor sends no other command to their machines.
+    fn add_pending_offs(&self, offs: Vec<PendingOff>);
 }

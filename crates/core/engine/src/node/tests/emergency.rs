@@ -1,8 +1,9 @@
 //! What the node's conductor does after a power-off without a majority was committed.
 
 use super::*;
-use crate::emergency::{PendingOff, obstacle};
+use crate::emergency::{next_command, obstacle};
 use baton_model::node::unfinished::{PowerCleanup, Suspended};
+use baton_model::port::emergency::PendingOff;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -18,7 +19,7 @@ impl World {
     }
 
     fn commit_off(&mut self, off: PendingOff) -> Result<(), String> {
-        while let Some(command) = off.next_command(&self.state, WallMs(self.now.0))? {
+        while let Some(command) = next_command(off, &self.state, WallMs(self.now.0))? {
             assert!(matches!(self.commit(command), Reply::Done { .. }));
         }
         self.deliver_record();

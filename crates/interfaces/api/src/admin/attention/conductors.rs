@@ -3,14 +3,10 @@
 use super::Problem;
 use super::storage::{self, Finding};
 use baton_model::port::cluster::{
-    CLOCK_TOLERANCE_MS, ClusterReport, HostFacts, Impairment, MemberReport,
+    CLOCK_TOLERANCE_MS, ClusterReport, HostFacts, Impairment, MemberReport, SLOW_SYNC_MS,
 };
 use baton_model::state::{ClusterState, ConductorStatus};
 use std::collections::BTreeSet;
-
-/// A disk is reported from this sync time. A change needs several syncs in a row, and an election
-/// with the default timers fails if a sync takes this long.
-const SLOW_SYNC_MS: u64 = 250;
 
 /// As in the alert `BatonCertificateExpires`.
 const CERTIFICATE_DAYS_MIN: i64 = 30;

@@ -9,12 +9,11 @@ use crate::cluster::scan::blocking;
 use axum::http::StatusCode;
 use baton_fleet::bulk::Operation;
 use baton_fleet::kind::Failure;
-use baton_fleet::kinds::emergency::may_break;
 use baton_fleet::kinds::{Action, Arguments};
 use baton_fleet::runner::Runner;
 use baton_model::ids::NodeId;
 use baton_model::port::BoxFuture;
-use baton_model::port::cluster::{MemberReport, MemberRole};
+use baton_model::port::cluster::{MemberReport, MemberRole, SLOW_SYNC_MS};
 use baton_model::port::emergency::PowerOffResult;
 use futures_util::future::{FutureExt, Shared};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,19 +26,12 @@ pub(super) const NO_MAJORITY: &str = "This conductor cannot reach a majority of 
     switch the machines off from its local records, run `baton power off --emergency \
     --without-majority SELECTOR` on its host.";
 
-/// The warning for a machine whose lock a slow cluster has not broken yet.
-const RUNNING_WORK: &str = "its running work may start it until the cluster has stored this \
-    power-off; baton then switches it off again";
-
 /// The pause between two checks for a majority: about the time of an election.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// With a disk that takes this long for a write, the commits of a power-off are not worth
 /// waiting for.
 const HUNG_SYNC_MS: u64 = 2500;
-
-/// With a disk that takes this long for a write, they can take longer than [`ORDINARY_MAX`].
-const SLOW_SYNC_MS: u64 = 250;
 
 /// How long a power-off that may act alone waits for slow disks. With the 3 s in which it stores
 /// itself, it then reaches the BMCs within 10 s.
@@ -136,7 +128,6 @@ async fn report(
     runner: &Runner,
     node: NodeId,
     results: &LocalResults,
-    others_have_leases: bool,
 ) -> Result<(), Failure> {
     let Some(result) = results.get(&node) else {
         caller.audit_local_off(node, StatusCode::FORBIDDEN).await;
@@ -147,17 +138,7 @@ async fn report(
         .as_ref()
         .map_or(StatusCode::CONFLICT, |_| StatusCode::OK);
     caller.audit_local_off(node, status).await;
-    let has_work = caller
-        .admin
-        .ports
-        .state
-        .read()
-        .node(node)
-        .is_some_and(|record| may_break(record));
-    let risk = (others_have_leases && has_work).then(|| RUNNING_WORK.to_owned());
-    let warning = result?
-        .or(risk)
-        .map_or_else(String::new, |text| format!(", but {text}"));
+    let warning = result?.map_or_else(String::new, |text| format!(", but {text}"));
     runner.report(&format!("off without a majority{warning}"));
     Ok(())
 }
@@ -185,7 +166,7 @@ pub(super) async fn run(
         let ordinary = Action::EmergencyOff.run(&runner, node, arguments);
         tokio::select! {
             biased;
-            results = alone.clone() => report(caller, &runner, node, &results, ordinary_since.is_some()).await,
+            results = alone.clone() => report(caller, &runner, node, &results).await,
             result = ordinary, if ordinary_since.is_some() => {
                 left().remove(&node);
                 result
