@@ -192,3 +192,4 @@ nav:
           - docs/adr/0066-store-the-paths-of-a-redfish-bmc.md
           - docs/adr/0067-share-one-debug-build-and-cache-only-libraries.md
           - docs/adr/0068-count-late-responses.md
+          - docs/adr/0069-confirm-off-at-the-chassis.md

@@ -68,6 +68,11 @@ impl<'a> DirectCalls<'a> {
         })
     }
 
+    /// Lets the next call log in, although the BMC has refused the last login.
+    pub(crate) const fn allow_another_login(&mut self) {
+        self.login_reason.0 += 1;
+    }
+
     pub(crate) async fn call(&self, call: Call) -> Result<CallResponse, Failure> {
         let operation = call.operation();
         let job = Job {

@@ -14,7 +14,7 @@
 
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{BmcError, Call, CallResponse};
+use baton_model::machine::{BmcError, Call, CallResponse, DiscardCounts};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::{EventStream, Machines};
@@ -97,6 +97,18 @@ impl Machines for HeldWrites {
                 })
             })
         })
+    }
+
+    fn may_have_power<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        budget: Duration,
+    ) -> BoxFuture<'a, bool> {
+        self.inner.may_have_power(target, budget)
+    }
+
+    fn discarded(&self) -> DiscardCounts {
+        self.inner.discarded()
     }
 
     fn console<'a>(

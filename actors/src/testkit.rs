@@ -358,7 +358,7 @@ impl TestBmc {
             operation,
             within,
             attempts: 1,
-            is_first_ipmi_login: false,
+            cause: Default::default(),
         }
     }
 }
@@ -489,6 +489,7 @@ impl Machines for TestBmc {
             let address = Self::address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
+                Call::ReadFaults => Ok(CallResponse::Faults(Vec::new())),
                 Call::Identify => Ok(CallResponse::Identity(BmcIdentity::default())),
                 Call::Send { command, session } => {
                     self.send(address, command, session, budget).await

@@ -4,6 +4,7 @@
 
 mod fence_agent;
 mod fleet;
+mod openbmc;
 mod without_majority;
 
 use crate::deploy::reaches;

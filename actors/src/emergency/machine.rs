@@ -5,7 +5,7 @@ use crate::shared::Shared;
 use baton_engine::pool::{Failure, Priority};
 use baton_model::hardware::PowerDriver;
 use baton_model::machine::{
-    BmcCommand, BmcSession, Call, CallResponse, ErrorClass, PowerAction, PowerReading,
+    BmcCommand, BmcError, BmcSession, Call, CallResponse, ErrorClass, PowerAction, PowerReading,
 };
 use baton_model::node::power::{FAILED, PowerRequest};
 use baton_model::node::record::NodeRecord;
@@ -26,9 +26,11 @@ pub(super) async fn switch_off(
         PowerDriver::Fake => Ok(()),
         PowerDriver::None => Err(failed("its power interface cannot do that".to_owned())),
         PowerDriver::Ipmi | PowerDriver::Redfish => {
-            let bmc =
+            let mut bmc =
                 DirectCalls::new(shared, records, node, Priority::Emergency).map_err(failed)?;
-            let result = until_off(&bmc, shared.settings().change_timeout).await;
+            let (limit, has_login_to_spare) =
+                (shared.settings().change_timeout, node.logins.is_none());
+            let result = until_off(&mut bmc, limit, has_login_to_spare).await;
             bmc.close();
             result.map_err(failed)
         }
@@ -36,7 +38,11 @@ pub(super) async fn switch_off(
 }
 
 /// Repeats the command until the BMC accepts it, and the read until the machine is off.
-async fn until_off(bmc: &DirectCalls<'_>, limit: Duration) -> Result<(), String> {
+async fn until_off(
+    bmc: &mut DirectCalls<'_>,
+    limit: Duration,
+    mut has_login_to_spare: bool,
+) -> Result<(), String> {
     let (deadline, mut is_accepted) = (Instant::now() + limit, false);
     loop {
         let failure: Option<Failure> = match bmc.call(Call::ReadPower).await {
@@ -52,6 +58,12 @@ async fn until_off(bmc: &DirectCalls<'_>, limit: Duration) -> Result<(), String>
         };
         let is_late = Instant::now() >= deadline;
         match failure {
+            // Some BMCs refuse the right password now and then.
+            Some(Failure::Bmc(BmcError::Refused { .. })) if has_login_to_spare => {
+                has_login_to_spare = false;
+                bmc.allow_another_login();
+                sleep(POLL_INTERVAL).await;
+            }
             Some(failure) if is_late || failure.class() == ErrorClass::NeedsOperator => {
                 return Err(failure.to_string());
             }

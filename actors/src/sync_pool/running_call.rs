@@ -1,9 +1,11 @@
 //! One call to a BMC, from the last check of the conductor's lease (its time-limited right to
 //! manage nodes) until the outcome is sent to the sync pool, which schedules the calls.
 
-use baton_engine::pool::{Failure, Job, JobId, PoolRefusal};
+use baton_engine::pool::{Failure, Job, JobId, PoolRefusal, Priority};
 use baton_model::driver::BmcTarget;
-use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction};
+use baton_model::machine::{
+    BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction, PowerReading,
+};
 use baton_model::planted::planted;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::machine::Machines;
@@ -110,21 +112,28 @@ impl RunningCall {
     }
 
     async fn call(&self) -> Result<CallResponse, BmcError> {
-        let call = &self.job.call;
+        let (call, started) = (&self.job.call, Instant::now());
+        let left = || self.budget.saturating_sub(started.elapsed());
         if planted("no-fence") && matches!(call, Call::EndSession(_)) {
             return Ok(CallResponse::Done);
         }
         if *call == Call::LogIn {
-            let started = Instant::now();
             // Drop the cached BMC session, so that the read below has to log in. The session is
             // dropped even if it cannot be closed at the BMC.
             timeout(self.budget / 2, self.machines.forget(&self.target))
                 .await
                 .ok();
-            let budget = self.budget.saturating_sub(started.elapsed());
-            return self.machines.call(&self.target, call, budget).await;
+            return self.machines.call(&self.target, call, left()).await;
         }
-        let result = self.machines.call(&self.target, call, self.budget).await;
+        let mut result = self.machines.call(&self.target, call, self.budget).await;
+        // Users and work act on "off". Power sync only records it, and must stay at one request.
+        if let Ok(CallResponse::Power(read)) = &mut result
+            && read.power == PowerReading::Off
+            && matches!(self.job.priority, Priority::Emergency | Priority::User)
+            && self.machines.may_have_power(&self.target, left()).await
+        {
+            read.power = PowerReading::PoweringOff;
+        }
         if let Ok(CallResponse::Power(read)) = &result
             && planted("stray-command")
             && self.job.ticket.0.is_multiple_of(24)

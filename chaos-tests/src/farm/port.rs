@@ -143,7 +143,7 @@ pub(crate) fn silent(address: &str, operation: &'static str, within: Duration) -
         operation,
         within,
         attempts: 1,
-        is_first_ipmi_login: false,
+        cause: Default::default(),
     }
 }
 
@@ -227,6 +227,7 @@ impl Machines for FarmPort {
             let address = address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
+                Call::ReadFaults => Ok(Heard::Faults(Vec::new())),
                 Call::Identify => Ok(Heard::Identity(BmcIdentity::default())),
                 Call::Send {
                     command: BmcCommand::Power(action),

@@ -26,7 +26,7 @@ fn exits(command: &mut Command, code: i32) -> String {
 
 impl Node<'_> {
     #[track_caller]
-    fn fence(&self, action: &str, code: i32) -> String {
+    pub(super) fn fence(&self, action: &str, code: i32) -> String {
         exits(&mut self.fence_command(action), code)
     }
 

@@ -95,8 +95,19 @@ impl Chassis {
     }
 
     async fn power_off(&self) {
-        let taken = self.owner().power(self.nodes[0], PowerRequest::Off).await;
-        taken.expect("taken");
+        // An earlier request can still wait for the retry of the login.
+        let is_locked = self
+            .world
+            .cluster
+            .state
+            .read()
+            .node(self.nodes[0])
+            .unwrap()
+            .is_locked();
+        if !is_locked {
+            let taken = self.owner().power(self.nodes[0], PowerRequest::Off).await;
+            taken.expect("taken");
+        }
         sleep(secs(5)).await;
     }
 }

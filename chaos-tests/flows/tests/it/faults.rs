@@ -255,7 +255,7 @@ impl Fault {
                 operation: call.operation(),
                 within: Duration::ZERO,
                 attempts: 1,
-                is_first_ipmi_login: false,
+                cause: Default::default(),
             }),
         };
         Input::Response {

@@ -11,7 +11,7 @@ use crate::ipmi::{self, IpmiClient};
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, ErrorClass};
+use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, DiscardCounts, ErrorClass};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::{EventStream, Machines, Recording, Service};
@@ -170,6 +170,22 @@ impl Machines for BmcClient {
             }),
             BmcTarget::Fake => Box::pin(async { Err(no_bmc()) }),
         }
+    }
+
+    fn may_have_power<'a>(
+        &'a self,
+        target: &'a BmcTarget,
+        budget: Duration,
+    ) -> BoxFuture<'a, bool> {
+        match target {
+            BmcTarget::Redfish(target) => Box::pin(self.redfish.may_have_power(target, budget)),
+            // IPMI reports the power of the chassis.
+            BmcTarget::Ipmi(_) | BmcTarget::Fake => Box::pin(async { false }),
+        }
+    }
+
+    fn discarded(&self) -> DiscardCounts {
+        self.ipmi.stats().discarded
     }
 
     fn console<'a>(

@@ -9,6 +9,7 @@
 
 pub mod client;
 mod console;
+mod hazards;
 pub mod ipmi;
 mod mark;
 pub mod read_only;

@@ -1,13 +1,14 @@
 //! Records the requests to single BMCs and their responses, and removes baton's own secrets.
 //!
 //! Like a log, the recordings belong to the process. So they include consoles and second clients,
-//! and cost all other calls one atomic load. The IPMI handshake is never recorded, because RAKP
-//! messages allow guessing the password offline.
+//! and cost all other calls one atomic load. Of an IPMI handshake, only its problems are recorded,
+//! because RAKP messages allow guessing the password offline.
 
 use crate::ipmi::wire::command::Command;
 use baton_model::driver::BmcTarget;
-use baton_model::driver::ipmi::IpmiTarget;
+use baton_model::driver::ipmi::{CipherSuite, IpmiTarget};
 use baton_model::driver::redfish::RedfishTarget;
+use baton_model::machine::{BmcError, Discard};
 use baton_model::port::machine::Recording;
 use baton_model::transcript::{Exchange, Request, Response, each_text};
 use hyper::header::HeaderValue;
@@ -119,6 +120,8 @@ impl Recorder {
             at_ms: self.now_ms(),
             request,
             response: None,
+            discarded: Default::default(),
+            login_error: None,
         });
         drop(content);
         let recorder = self;
@@ -193,13 +196,39 @@ pub(crate) fn ipmi(target: &IpmiTarget, command: &Command) -> Option<Box<Pending
 }
 
 impl Pending {
+    fn update(&self, change: impl FnOnce(&mut Exchange)) {
+        if let Some(exchange) = lock(&self.recorder.content).exchanges.get_mut(self.index) {
+            change(exchange);
+        }
+    }
+
     fn respond(&self, mut response: Response, bytes: usize) {
-        let mut content = lock(&self.recorder.content);
-        content.bytes += bytes;
-        if let Some(exchange) = content.exchanges.get_mut(self.index) {
+        lock(&self.recorder.content).bytes += bytes;
+        self.update(|exchange| {
             response.after_ms = self.recorder.now_ms().saturating_sub(exchange.at_ms);
             exchange.response = Some(response);
-        }
+        });
+    }
+
+    pub(crate) fn discard(&self, reason: Discard) {
+        self.update(|exchange| {
+            let count = exchange.discarded.entry(reason).or_default();
+            *count = count.saturating_add(1);
+        });
+    }
+
+    /// Records the failure of an IPMI login at `message`, without the address and the user.
+    pub(crate) fn fail_login(&self, message: &str, suite: CipherSuite, error: &BmcError) {
+        let reason = match error {
+            BmcError::Refused { reason, .. }
+            | BmcError::Busy { reason, .. }
+            | BmcError::Garbled { reason, .. }
+            | BmcError::Declined { reason, .. }
+            | BmcError::Misconfigured { reason, .. } => reason,
+            _ => "no valid response",
+        };
+        let text = format!("{message} with cipher suite {suite:?}: {reason}");
+        self.update(|exchange| exchange.login_error = Some(text));
     }
 
     pub(crate) fn redfish(&self, status: StatusCode, headers: &HeaderMap, body: &[u8]) {

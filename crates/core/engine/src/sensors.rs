@@ -290,7 +290,7 @@ mod tests {
             operation,
             within: Duration::from_secs(5),
             attempts: 1,
-            is_first_ipmi_login: false,
+            cause: Default::default(),
         };
         for (error, wanted) in [(garbled, 20), (silent, FAILURES_MAX)] {
             let mut readings = Readings::default();

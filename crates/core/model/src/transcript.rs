@@ -1,6 +1,7 @@
 //! The requests to one BMC and its responses, which `baton qualify --record` writes and the
 //! simulator replays.
 
+use crate::machine::Discard;
 use crate::qualification::{Check, Level, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -29,6 +30,12 @@ pub struct Exchange {
     pub request: Request,
     /// `None` if no complete response came.
     pub response: Option<Response>,
+    /// The number of discarded responses, by their reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub discarded: BTreeMap<Discard, u32>,
+    /// Why an IPMI login has failed. The login's first request stands for all of its messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login_error: Option<String>,
 }
 
 /// A request, without its credentials.

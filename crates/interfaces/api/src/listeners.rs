@@ -336,7 +336,7 @@ impl Listeners {
             notifications.register(&mut metrics);
             register_notifier_metrics(&mut metrics, ports.notifier.clone());
             register_host_metrics(&mut metrics, config);
-            register_power_metrics(&mut metrics, ports.power.clone());
+            register_power_metrics(&mut metrics, ports.power.clone(), ports.machines.clone());
             let members = log_members(audit.clone(), ports.cluster.clone());
             let observer = ports.observer.clone();
             let token = match observer.clone() {

@@ -4,7 +4,7 @@
 use super::account::{Account, LoginGuard};
 use super::activity::{Activity, Event, Harm};
 use super::event_log::EventLog;
-use super::fault::{FaultKind, Faults};
+use super::fault::{FaultKind, Faults, Part};
 use super::firmware::{Component, Firmware};
 use super::hardware::Hardware;
 use super::journal::{Origin, Outcome};
@@ -195,10 +195,22 @@ impl Core {
     pub fn reported(&mut self, now: Mono) -> PowerReading {
         self.counters.power_reads += 1;
         self.contacts.record(now);
+        self.shown(now)
+    }
+
+    /// Like [`Self::reported`], but does not count as a read of the power state.
+    pub(crate) fn shown(&mut self, now: Mono) -> PowerReading {
         match self.faults.claim(now) {
             Some(claim) => claim,
             None => self.machine.power(now),
         }
+    }
+
+    /// Returns the broken part if the system's health and IPMI's fault flags show it.
+    pub(crate) fn summarized_fault(&self) -> Option<Part> {
+        self.faults
+            .broken()
+            .filter(|_| !self.personality.is_openbmc())
     }
 
     /// Passes a power command to the machine, unless an injected fault makes the BMC ignore or
@@ -206,14 +218,19 @@ impl Core {
     pub fn command(&mut self, now: Mono, action: PowerAction, origin: Origin) -> Outcome {
         self.counters.power_commands += 1;
         self.contacts.record(now);
-        if self.faults.has(FaultKind::IgnoresCommands) {
+        // x86-power-control drops each command while it holds the button.
+        if self.faults.has(FaultKind::IgnoresCommands) || self.machine.is_button_held(now) {
             self.machine.ignored(now, action, origin);
             return Outcome::Ignored;
         }
         if action == PowerAction::On && now < self.power_on_blocked_until {
             return Outcome::Busy;
         }
-        let outcome = self.machine.command(now, action, origin);
+        let outcome = if action == PowerAction::Off && self.personality.is_openbmc() {
+            self.machine.hold_button(now, origin)
+        } else {
+            self.machine.command(now, action, origin)
+        };
         if action == PowerAction::Off && outcome == Outcome::Started {
             self.power_on_blocked_until = now + self.faults.power_on_delay();
         }

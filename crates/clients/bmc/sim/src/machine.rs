@@ -63,6 +63,9 @@ impl Default for Timing {
     }
 }
 
+/// How long the power button must be held until the power is cut (ACPI).
+const BUTTON_OVERRIDE: Duration = Duration::from_secs(4);
+
 #[derive(Clone, Debug)]
 struct PendingEdge {
     due: Mono,
@@ -81,6 +84,7 @@ pub struct Machine {
     settled_at: Mono,
     pending: VecDeque<PendingEdge>, // at most two: a cycle is off, then on
     timing: Timing,
+    button_held_until: Mono,
     journal: Journal,
     /// Wakes the task that publishes the BMC's events, if there is one.
     pub(crate) changed: Option<Arc<Notify>>,
@@ -97,6 +101,7 @@ impl Machine {
             settled_at: Mono(0),
             pending: VecDeque::new(),
             timing,
+            button_held_until: Mono(0),
             journal: Journal::new(journal_capacity),
             changed: None,
         }
@@ -164,6 +169,19 @@ impl Machine {
             .write(now, JournalEvent::Command(action, outcome), origin);
         self.settle(now);
         outcome
+    }
+
+    /// Executes a hard power-off by holding the power button.
+    pub(crate) fn hold_button(&mut self, now: Mono, origin: Origin) -> Outcome {
+        let usual = self.timing;
+        self.timing.off = usual.off.max(BUTTON_OVERRIDE);
+        let outcome = self.command(now, PowerAction::Off, origin);
+        (self.timing, self.button_held_until) = (usual, self.next_change().unwrap_or(now));
+        outcome
+    }
+
+    pub(crate) fn is_button_held(&self, now: Mono) -> bool {
+        now < self.button_held_until && !self.pending.is_empty()
     }
 
     /// Records a command that the BMC acknowledged without passing it to the machine (an injected

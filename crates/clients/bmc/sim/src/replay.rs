@@ -187,6 +187,8 @@ mod tests {
             (900, "PATCH", 400),
         ];
         let exchanges = recorded.map(|(at_ms, method, status)| Exchange {
+            discarded: Default::default(),
+            login_error: None,
             at_ms,
             request: request(method),
             response: Some(Response {

@@ -9,7 +9,7 @@ use baton_model::driver::ipmi::IpmiTarget;
 /// The channel number that means "the channel of this request".
 const THIS_CHANNEL: u8 = 0x0E;
 
-const fn command(target: &IpmiTarget) -> Command {
+pub(super) const fn command(target: &IpmiTarget) -> Command {
     Command::GetAuthCapabilities {
         channel: THIS_CHANNEL,
         privilege: target.privilege,

@@ -4,7 +4,7 @@ use super::capabilities;
 use super::wire::DATAGRAM_MAX;
 use super::wire::packet::decode;
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Discard, Silence};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
@@ -17,8 +17,8 @@ const RETRANSMIT_AFTER: Duration = Duration::from_secs(1);
 /// Asks for the authentication capabilities until the BMC responds.
 pub(crate) async fn detect(target: &IpmiTarget, budget: Duration) -> Result<(), BmcError> {
     let bmc = format!("{}:{}", target.address, target.port).into();
-    let mut attempts = 0;
-    match timeout(budget, exchange(target, &mut attempts)).await {
+    let (mut attempts, mut discarded) = (0, 0);
+    match timeout(budget, exchange(target, &mut attempts, &mut discarded)).await {
         Ok(result) => result.map_err(|error| BmcError::Unreachable {
             bmc,
             reason: error.to_string().into(),
@@ -28,12 +28,15 @@ pub(crate) async fn detect(target: &IpmiTarget, budget: Duration) -> Result<(), 
             operation: "get authentication capabilities",
             within: budget,
             attempts,
-            is_first_ipmi_login: false,
+            cause: match discarded {
+                0 => Silence::Total,
+                count => Silence::Discarded(count, Discard::Unexpected),
+            },
         }),
     }
 }
 
-async fn exchange(target: &IpmiTarget, attempts: &mut u32) -> io::Result<()> {
+async fn exchange(target: &IpmiTarget, attempts: &mut u32, discarded: &mut u32) -> io::Result<()> {
     let peer = lookup_host((&*target.address, target.port)).await?.next();
     let peer = peer.ok_or_else(|| io::Error::other("the name has no address"))?;
     let any: IpAddr = if peer.is_ipv4() {
@@ -49,13 +52,13 @@ async fn exchange(target: &IpmiTarget, attempts: &mut u32) -> io::Result<()> {
     loop {
         *attempts += 1;
         socket.send(&datagram).await?;
-        if let Ok(result) = timeout(RETRANSMIT_AFTER, response(&socket, target)).await {
+        if let Ok(result) = timeout(RETRANSMIT_AFTER, response(&socket, target, discarded)).await {
             return result;
         }
     }
 }
 
-async fn response(socket: &UdpSocket, target: &IpmiTarget) -> io::Result<()> {
+async fn response(socket: &UdpSocket, target: &IpmiTarget, discarded: &mut u32) -> io::Result<()> {
     let mut buffer = [0; DATAGRAM_MAX];
     loop {
         let length = socket.recv(&mut buffer).await?;
@@ -63,5 +66,6 @@ async fn response(socket: &UdpSocket, target: &IpmiTarget) -> io::Result<()> {
         {
             return Ok(());
         }
+        *discarded = discarded.saturating_add(1);
     }
 }

@@ -4,6 +4,7 @@
 use super::conversation::Conversation;
 use super::decode::members;
 use super::stream::Endpoint;
+use super::system::oem_vendor;
 use super::{CallScope, RedfishClient};
 use crate::vendor::Vendor;
 use baton_model::driver::redfish::RedfishTarget;
@@ -68,7 +69,10 @@ impl Conversation<'_> {
         let systems = self.linked(&root, "/Systems").await?;
         Ok(ConsoleOffer {
             is_shared: systems.is_some_and(|all| members(&all).len() > 1),
-            vendor: self.link.vendor,
+            // A build of OpenBMC with other ids has its name only in the manager.
+            vendor: oem_vendor(&manager)
+                .filter(|_| self.link.vendor.is_generic())
+                .unwrap_or(self.link.vendor),
             has_viewer: [&system, &manager]
                 .iter()
                 .any(|one| one["GraphicalConsole"]["ServiceEnabled"] == true),

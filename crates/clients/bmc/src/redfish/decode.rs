@@ -148,9 +148,24 @@ pub(super) fn resource(body: &[u8]) -> Result<Value, String> {
     serde_json::from_str(&text_of(body)).map_err(|error| format!("not a JSON object: {error}"))
 }
 
+/// Reads a count or a size. A Lenovo XCC writes the size of a large volume as a float, and sushy
+/// also accepts a string.
+#[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
+pub(super) fn integer(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| {
+        let float = value
+            .as_f64()
+            .or_else(|| value.as_str()?.trim().parse().ok())?;
+        u64::try_from(float as i128)
+            .ok()
+            .filter(|_| float.is_finite())
+    })
+}
+
 /// Converts a link into a path on the BMC that sent it. Any host in the link is dropped, for two
 /// reasons. The host is wrong if the BMC is behind a port forward, and a request to another host
-/// would send the credentials there.
+/// would send the credentials there. A link with a fragment is refused: it names an object within a
+/// resource, and the whole resource would be taken for that object.
 #[must_use]
 pub(super) fn link(text: &str) -> Option<Uri> {
     let path = match text.split_once("://") {

@@ -266,7 +266,8 @@ fn normalize_origin(origin: &str) -> String {
 }
 
 /// Returns the path of `location`, the value of a `Location` header, unless it points to a
-/// different origin than `origin`.
+/// different origin than `origin`. That includes another port, to which a Lenovo x3650 M5
+/// redirects: behind a port forward, another BMC would get the credentials.
 fn path_at(origin: &str, location: &str) -> Option<Uri> {
     let at = match location.find("://") {
         Some(at) if !location.starts_with('/') => at,

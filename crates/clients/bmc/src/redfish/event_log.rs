@@ -253,7 +253,7 @@ fn members(page: &Value) -> &[Value] {
 }
 
 fn total(page: &Value) -> u64 {
-    let count = page["Members@odata.count"].as_u64();
+    let count = decode::integer(&page["Members@odata.count"]);
     count.unwrap_or(0).max(members(page).len() as u64)
 }
 

@@ -96,7 +96,7 @@ impl Conversation<'_> {
     /// Returns the error for a missing resource that every BMC has. A BMC that has worked before is
     /// probably starting: its web server responds before the services behind it do.
     pub(super) fn missing(&self, reason: &str) -> BmcError {
-        if self.link.has_served_system {
+        if self.link.has_served_system || self.target.layout.0.is_some() {
             self.garbled(&format!("the BMC may be starting: {reason}"))
         } else {
             self.misconfigured(reason)

@@ -1,11 +1,9 @@
 //! The state of a search through the resources of a BMC for sensors, without its requests.
 
+use crate::hazards::SOURCES_MAX;
 use baton_model::machine::{BmcError, Sensor, SensorKind, SensorPart, SensorSource};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// The maximum number of resources in one search, as in a read of all sensors.
-const SOURCES_MAX: usize = 1024;
 
 /// How long after its start a search can be continued: `SOURCES_MAX` requests of 1 s, with pauses.
 /// After that, a chassis that was read first may have got a detector.
@@ -15,6 +13,8 @@ const CONTINUE_WITHIN: Duration = Duration::from_mins(30);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Scope {
     All,
+    /// All but those of disks and memory, which forbid no start.
+    Hazards,
     Leaks,
 }
 

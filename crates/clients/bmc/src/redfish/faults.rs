@@ -1,27 +1,25 @@
 //! Finds the hardware faults of a machine before power sync starts it.
 //!
-//! A BMC need not include a leak in the health of the system, so the leak detectors are always
-//! read. All other sensors are read only to explain critical health.
+//! The health of the system need not show a leak or any other fault, so the sensors are always
+//! read. Disks and memory are read only to explain critical health.
 
 use super::conversation::Conversation;
 use super::fault_search::{Scope, Search};
+use crate::hazards;
 use baton_model::machine::{BmcError, Health, Sensor, SensorKind};
-use std::time::Duration;
 use tokio::time::Instant;
-
-/// How long critical health is investigated. One more request of 60 s then still ends within
-/// the time limit of the call.
-const EXPLAIN_WITHIN: Duration = Duration::from_secs(45);
 
 impl Conversation<'_> {
     /// Returns the sensors that are not healthy.
     pub(super) async fn read_faults(&mut self) -> Result<Vec<Sensor>, BmcError> {
-        let deadline = Instant::now() + EXPLAIN_WITHIN;
         let (_, health) = self.read_power().await?;
         let mut sensors = self.read_leak_detectors().await?;
         let has_leak = sensors.iter().any(|one| one.health > Some(Health::Ok));
         let overall = Sensor::of_part(SensorKind::System, Sensor::OVERALL, health);
         sensors.push(overall.clone());
+        // The search for the detectors can have taken most of the call's time.
+        let left = self.scope.deadline.duration_since(Instant::now());
+        let deadline = Instant::now() + hazards::READ_WITHIN.min(left / 2);
         if health == Some(Health::Critical) && !has_leak {
             let all = self.search(Scope::All, Some(deadline)).await?;
             sensors = all.sensors;
@@ -30,6 +28,9 @@ impl Conversation<'_> {
                 sensors.retain(|one| !matches!(one.kind, SensorKind::Disk | SensorKind::Memory));
                 sensors.extend((!sensors.contains(&overall)).then_some(overall));
             }
+        } else if !has_leak {
+            let found = self.search(Scope::Hazards, Some(deadline)).await?;
+            sensors.extend(hazards::without_summary(found.sensors));
         }
         sensors.retain(|sensor| sensor.health > Some(Health::Ok));
         Ok(sensors)

@@ -147,7 +147,7 @@ impl Conversation<'_> {
                 target,
                 address: address.into(),
                 parameters: self.upload_parameters(system, targets).await?,
-                bytes_max: service["MaxImageSizeBytes"].as_u64(),
+                bytes_max: decode::integer(&service["MaxImageSizeBytes"]),
             }));
         }
         let mut body = json!({"ImageURI": address, "TransferProtocol": protocol});

@@ -26,8 +26,10 @@ mod calls;
 mod certificate;
 mod change;
 mod chassis;
+mod chassis_power;
 mod clock;
 mod config;
+mod confirm_off;
 pub(crate) mod console;
 mod conversation;
 mod decode;
@@ -427,7 +429,7 @@ impl<'a> CallScope<'a> {
             operation: self.operation,
             within,
             attempts: self.attempts.load(Ordering::Relaxed),
-            is_first_ipmi_login: false,
+            cause: Default::default(),
         }
     }
 }

@@ -43,7 +43,7 @@ fn text(resource: &Value, key: &str) -> Option<String> {
 }
 
 fn number(resource: &Value, key: &str) -> Option<u64> {
-    resource.get(key)?.as_u64()
+    decode::integer(&resource[key])
 }
 
 fn strings(resource: &Value, key: &str) -> Vec<String> {
@@ -315,7 +315,7 @@ impl Parts {
 
     fn cpus(&self) -> Option<u64> {
         let counts = &self.system["ProcessorSummary"];
-        let summary = |key: &str| counts[key].as_u64().filter(|count| *count > 0);
+        let summary = |key: &str| decode::integer(&counts[key]).filter(|count| *count > 0);
         let threads = self.processors.iter().map(|processor| processor.threads);
         let threads = threads.fold(0_u64, u64::saturating_add);
         summary("LogicalProcessorCount")

@@ -13,6 +13,7 @@
 //! uses a retired link to log in. If a running call still holds the link, that call closes the
 //! link's Redfish session when it ends.
 
+use super::chassis_power::ChassisPower;
 use super::config::Period;
 use super::decode::ResetAction;
 use super::fault_search::Search;
@@ -107,6 +108,9 @@ pub(super) struct Link {
     /// After the BMC has accepted a restart of the machine, a power state of "on" is not trusted
     /// until this time, because it can still be the state from before the restart.
     pub(super) settles_until: Option<Instant>,
+    /// When the power button was pushed for a start that the BMC does not show yet.
+    pub(super) pushed_at: Option<Instant>,
+    pub(super) chassis: ChassisPower,
     /// The BMC refused `Accept-Encoding: identity`.
     pub(super) any_encoding: bool,
     /// Whether connections to this BMC can be reused for more than one request.
@@ -153,6 +157,8 @@ impl Link {
             reset: None,
             vendor: Vendor::generic(),
             settles_until: None,
+            pushed_at: None,
+            chassis: ChassisPower::default(),
             any_encoding: false,
             reuse: Reuse::default(),
             leak_detectors: Box::default(),

@@ -14,7 +14,12 @@ use crate::vendor::Vendor;
 use baton_model::machine::{BmcError, PowerAction, PowerReading};
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// For this long, a second push of the power button could undo a start that the BMC shows late. A
+/// request that follows a failed one comes later.
+const PUSH_SHOWS_WITHIN: Duration = Duration::from_secs(50);
 
 /// The outcome of requesting one reset type.
 enum ResetOutcome {
@@ -29,6 +34,7 @@ enum ResetOutcome {
 impl Conversation<'_> {
     /// Sends one power command.
     pub(super) async fn send_power_action(&mut self, action: PowerAction) -> Result<(), BmcError> {
+        self.link.chassis.on_command(action);
         let mut found_again = false;
         'again: loop {
             let reset = self.reset_action().await?;
@@ -83,6 +89,9 @@ impl Conversation<'_> {
         let body = Bytes::from(format!("{{\"ResetType\": \"{choice}\"}}"));
         let response = self.request(&Method::POST, target, Some(body)).await?;
         if response.status.is_success() {
+            self.link.pushed_at = ((action, choice)
+                == (PowerAction::On, ResetType::PushPowerButton))
+                .then(Instant::now);
             self.link.settles_until =
                 restarts(action).then(|| Instant::now() + self.link.vendor.settle);
             return Ok(ResetOutcome::Done);
@@ -101,7 +110,11 @@ impl Conversation<'_> {
     /// state.
     async fn is_in_target_state(&mut self, action: PowerAction) -> Result<bool, BmcError> {
         let (reading, _) = self.read_power().await?;
-        if reaches(action, reading) {
+        let is_pushed = self
+            .link
+            .pushed_at
+            .is_some_and(|at| at.elapsed() < PUSH_SHOWS_WITHIN);
+        if reaches(action, reading) || action == PowerAction::On && is_pushed {
             return Ok(true);
         }
         let has_power = reading == PowerReading::Paused && action != PowerAction::On;

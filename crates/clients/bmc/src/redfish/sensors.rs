@@ -36,7 +36,7 @@ impl Conversation<'_> {
             SensorSource::All | SensorSource::Record(_) | SensorSource::Described(_) => {
                 let system = self.read_system().await?;
                 let mut part = match scope {
-                    Scope::All => of_system(&system),
+                    Scope::All | Scope::Hazards => of_system(&system, scope),
                     Scope::Leaks => part(Vec::new(), links(&system, "/Links/Chassis")),
                 };
                 part.more.push(SensorSource::AllChassis);
@@ -87,7 +87,7 @@ fn rollup(part: &Value) -> Option<Health> {
     all.max(decode::health(&part["Status"]))
 }
 
-fn of_system(system: &Value) -> SensorPart {
+fn of_system(system: &Value, scope: Scope) -> SensorPart {
     let memory = rollup(&system["MemorySummary"]);
     let sensors = [
         (
@@ -109,6 +109,9 @@ fn of_system(system: &Value) -> SensorPart {
         // same id as the ComputerSystem.
         let path = system["@odata.id"].as_str().unwrap_or_default();
         more.extend(decode::link(&path.replace("/Systems/", "/Chassis/")));
+    }
+    if scope == Scope::Hazards {
+        return part(sensors.into(), more);
     }
     more.extend(link_at(system, "/Storage").or_else(|| link_at(system, "/SimpleStorage")));
     // Each memory module costs a request, so the modules are read only if the health in

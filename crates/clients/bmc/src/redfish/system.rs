@@ -34,6 +34,14 @@ pub(super) fn hosts(systems: &Value) -> Vec<Uri> {
     members
 }
 
+/// Returns the vendor that a key in the resource's `Oem` names.
+pub(super) fn oem_vendor(resource: &Value) -> Option<&'static Vendor> {
+    resource["Oem"]
+        .as_object()?
+        .keys()
+        .find_map(|key| Vendor::for_oem(key))
+}
+
 impl Conversation<'_> {
     /// The power state and the health.
     pub(super) async fn read_power(&mut self) -> Result<(PowerReading, Option<Health>), BmcError> {
@@ -47,6 +55,10 @@ impl Conversation<'_> {
         };
         let (reading, health) =
             decode::power_and_health(&body).map_err(|reason| self.garbled(&reason))?;
+        self.link.chassis.on_reading(reading);
+        self.link
+            .pushed_at
+            .take_if(|_| reading != PowerReading::Off);
         Ok((self.settled(reading), health))
     }
 
@@ -83,6 +95,14 @@ impl Conversation<'_> {
         {
             self.link.vendor = vendor;
         }
+        // OpenBMC runs on the boards of makers that also have firmware of their own.
+        let manager = decode::link_at(&system, "/Links/ManagedBy/0");
+        if let (Some(id), Some(manager)) = (system["Id"].as_str(), manager)
+            && let Some(vendor) = Vendor::for_ids([id, last_segment(manager.path())])
+        {
+            self.link.vendor = vendor;
+        }
+        self.link.chassis.on_system(&system);
         if let Some(action) = decode::reset_action(&system) {
             self.link.reset = Some(Box::new(action));
         }
@@ -140,6 +160,9 @@ impl Conversation<'_> {
                 return Err(self.unexpected(&response));
             }
             self.link.forget_paths();
+            if self.target.system_id.is_some() && !self.link.has_served_system {
+                Box::pin(self.list_hosts()).await?;
+            }
             if last || self.target.system_id.is_some() {
                 return Err(self.missing(&format!(
                     "The Redfish System \"{}\" was not found; check redfish_system_id",
@@ -167,11 +190,11 @@ impl Conversation<'_> {
 
     /// The only host in `Systems`.
     async fn only_member(&mut self) -> Result<Uri, BmcError> {
-        let systems = self.systems_path().await?;
+        self.systems_path().await?;
         if let Some(known) = self.link.known_system() {
             return Ok(known);
         }
-        let members = hosts(&self.required(&systems).await?);
+        let members = self.list_hosts().await?;
         if let [only] = members.as_slice() {
             return Ok(only.clone());
         }
@@ -182,6 +205,23 @@ impl Conversation<'_> {
             shown.join(", "),
             members.len()
         )))
+    }
+
+    /// Returns the hosts in `Systems`. No setting of the node can be the cause if there is none.
+    async fn list_hosts(&mut self) -> Result<Vec<Uri>, BmcError> {
+        let systems = self.systems_path().await?;
+        let response = self.request(&Method::GET, &systems, None).await?;
+        let members = match response.status {
+            StatusCode::NOT_FOUND => Vec::new(),
+            status if !status.is_success() => return Err(self.unexpected(&response)),
+            _ => hosts(&decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?),
+        };
+        if members.is_empty() {
+            return Err(
+                self.garbled("the BMC may be starting: System count is not exactly one, but 0")
+            );
+        }
+        Ok(members)
     }
 
     /// The `Systems` collection.
@@ -215,14 +255,8 @@ impl Conversation<'_> {
         self.link.sessions = decode::link_at(root, "/Links/Sessions");
         self.link.systems = decode::link_at(root, "/Systems");
         self.link.fingerprint = Some(super::layout::fingerprint(self.target, root));
-        let oem = root.get("Oem").and_then(Value::as_object);
         let named = decode::text(root, "Vendor").and_then(|maker| Vendor::for_maker(&maker));
-        let found = named.or_else(|| {
-            oem.into_iter()
-                .flat_map(|oem| oem.keys())
-                .find_map(|key| Vendor::for_oem(key))
-        });
-        if let Some(vendor) = found {
+        if let Some(vendor) = named.or_else(|| oem_vendor(root)) {
             self.link.vendor = vendor;
         }
     }

@@ -107,7 +107,7 @@ pub(super) fn task(resource: &Value) -> Option<Task> {
     let word = details(resource)["JobState"].as_str();
     let word = word.or(resource["TaskState"].as_str())?;
     let wants_restart = wants_restart(resource, word);
-    let percent = resource["PercentComplete"].as_u64();
+    let percent = decode::integer(&resource["PercentComplete"]);
     let (state, message) = match word {
         "Completed" | "RebootCompleted" => outcome(resource, true),
         "CompletedWithErrors"

@@ -156,10 +156,7 @@ async fn faults_have_their_errors() {
         assert!(read(&client, &target).await.is_ok(), "machine {machine}");
     }
     let stats = client.stats();
-    assert!(
-        stats.garbage + stats.unexpected + stats.forged > 0,
-        "{stats:?}"
-    );
+    assert!(stats.discarded.iter().any(|count| *count > 0), "{stats:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -232,7 +229,8 @@ async fn strangers_are_not_listened_to() {
     assert!(matches!(error, BmcError::Silent { .. }), "{error}");
     responder.join().unwrap();
     let stats = client.stats();
-    assert!(stats.garbage >= 4 && stats.unexpected >= 1, "{stats:?}");
+    let [malformed, unexpected, ..] = stats.discarded;
+    assert!(malformed >= 4 && unexpected >= 1, "{stats:?}");
     assert_eq!(read(&client, &target).await, Ok(PowerReading::On));
 }
 

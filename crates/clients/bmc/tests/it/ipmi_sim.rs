@@ -268,11 +268,8 @@ async fn power_is_read_and_changed() {
     );
     assert_eq!(sim.count("0x20 set power 0"), offs + 1, "{}", sim.log());
     let stats = client.stats();
-    assert_eq!(
-        (stats.garbage, stats.forged, stats.replayed),
-        (0, 0, 0),
-        "{stats:?}"
-    );
+    let [malformed, _late, others @ ..] = stats.discarded;
+    assert_eq!((malformed, others), (0, [0; 5]), "{stats:?}");
     assert_eq!(stats.warm_sessions, 1);
     client.close(BUDGET).await;
     assert_eq!(client.stats().warm_sessions, 0);

@@ -4,7 +4,6 @@
 
 use baton_bmc::ipmi::session::{Conversation, Io, Job, Progress, Reply};
 use baton_bmc::ipmi::wire::command::{ChassisStatus, ControlAction};
-use baton_bmc::ipmi::wire::packet::decode;
 use baton_bmc_sim::bmc::{Blueprint, Bmc, Reaction};
 use baton_bmc_sim::core::Limits;
 use baton_bmc_sim::fault::{Fault, Repeated};
@@ -120,8 +119,7 @@ impl World {
             if self.responses.first().is_some_and(|(at, _)| *at <= until) {
                 let (at, answer) = self.responses.remove(0);
                 self.now = self.now.max(at);
-                let packet = decode(&answer).unwrap();
-                let taken = self.conversation.datagram(self.now, &packet, &mut io);
+                let taken = self.conversation.datagram(self.now, &answer, &mut io);
                 // A late response is dropped.
                 progress = taken.unwrap_or(Progress::Waiting(until));
             } else {
@@ -197,6 +195,8 @@ fn the_refusal_of_a_repeated_request_is_not_its_answer() {
     assert_eq!(world.read(), Ok(PowerReading::On));
     let off = Job::Control(ControlAction::PowerDown);
     assert_eq!(world.run(off).map(drop), Ok(()));
+    // The BMC holds the power button.
+    world.now = world.now + Duration::from_secs(4);
     assert_eq!(world.read(), Ok(PowerReading::Off));
     // A hard reset must not run twice. So the client retransmits it with the same sequence number
     // until the response arrives.

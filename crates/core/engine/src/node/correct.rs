@@ -11,6 +11,7 @@ use crate::interface::{Context, Effect};
 use crate::work::safety;
 use baton_model::command::NodeChange;
 use baton_model::corrections::{Correction, Limit};
+use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
 use baton_model::machine::{Call, Sensor};
 use baton_model::node::held::{Held, HoldReason};
@@ -85,7 +86,7 @@ impl NodeCore {
     }
 
     pub(super) fn may_have_fault(&self, context: Context<'_>) -> bool {
-        context.has_safeguards() && safety::may_have_fault(&self.record, self.health)
+        context.has_safeguards() && PowerDriver::of(&self.record).has_bmc()
     }
 
     /// Asks the BMC for the faults of a held machine that should be on: once, and then for as long

@@ -18,6 +18,7 @@ use baton_model::machine::{
 };
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::kept::Kept;
+use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use std::time::Duration;
@@ -53,7 +54,14 @@ impl NodeCore {
     /// Returns the last readings, if the sensors are read periodically.
     #[must_use]
     pub fn sensor_snapshot(&self) -> Option<SensorSnapshot> {
-        self.periodic_sensors()?.readings.snapshot()
+        let mut snapshot = self.periodic_sensors()?.readings.snapshot()?;
+        // Some BMCs without a meter report 0 W.
+        if let Some(digest) = &mut snapshot.digest
+            && self.record.power_state == Some(PowerState::On)
+        {
+            digest.consumption.take_if(|watts| watts.thousandths() == 0);
+        }
+        Some(snapshot)
     }
 
     /// Returns the last readings.

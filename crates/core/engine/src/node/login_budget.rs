@@ -4,13 +4,13 @@
 //! All times are fractions of the option `auth_breaker_open`. The comments give their defaults.
 
 use super::NodeCore;
-use crate::interface::{Context, Effect};
+use crate::interface::{CallError, Context, Effect};
 use crate::login::refusals;
 use baton_model::endpoint::BmcKey;
 use baton_model::env::Mono;
-use baton_model::ids::WallMs;
+use baton_model::ids::{Ticket, WallMs};
 use baton_model::level::Feature;
-use baton_model::machine::{BmcSession, CallResponse};
+use baton_model::machine::{BmcError, BmcSession, CallResponse};
 use baton_model::node::jobs;
 use baton_model::node::logins::{Stage, age, budget_wait};
 use baton_model::node::provision::ProvisionState;
@@ -23,8 +23,8 @@ pub(super) struct Refusals {
     /// The BMC had worked, and did not respond just before it refused. Some BMCs refuse the right
     /// password while they start.
     follow_restart: bool,
-    /// The refusal whose early retry has begun.
-    retried: Option<WallMs>,
+    /// The refusal whose early retry has begun, and the last ticket before that retry.
+    retried: Option<(WallMs, Ticket)>,
     /// When the console was refused, and the BMC session that the other calls had then.
     console: Option<(WallMs, Option<BmcSession>)>,
 }
@@ -42,7 +42,12 @@ impl NodeCore {
     }
 
     fn is_retried(&self, refusal: WallMs) -> bool {
-        self.refusals.as_ref().and_then(|all| all.retried) == Some(refusal)
+        self.ticket_before_retry(refusal).is_some()
+    }
+
+    fn ticket_before_retry(&self, refusal: WallMs) -> Option<Ticket> {
+        let (retried, ticket) = self.refusals.as_ref()?.retried?;
+        (retried == refusal).then_some(ticket)
     }
 
     fn console_refusal(&self) -> Option<&(WallMs, Option<BmcSession>)> {
@@ -50,23 +55,29 @@ impl NodeCore {
     }
 
     /// Returns how long after its last refusal the node logs in again. A password that has worked
-    /// is retried after 75 s. The last login of the budget is reserved for new credentials, unless
-    /// the BMC restarts: then it follows within 5 minutes.
+    /// is retried after 75 s, or after 10 s if work waits. The last login of the budget is reserved
+    /// for new credentials, unless the BMC restarts: then it follows within 5 minutes.
     #[must_use]
     pub fn login_pause(&self, window: Duration) -> Duration {
         let node = &self.record;
         let has_job = || node.has_provision_lock() && jobs::may_be_running(node);
-        let has_worked = self.password_stage().is_none()
-            && !matches!(
-                node.provision_state,
-                ProvisionState::Enroll | ProvisionState::Verifying
-            );
+        let is_verified = !matches!(
+            node.provision_state,
+            ProvisionState::Enroll | ProvisionState::Verifying
+        );
+        let has_worked =
+            self.password_stage().is_none() && (is_verified || self.rotation.has_worked);
         let mut refused = self.logins().refused;
+        // A login has worked, and running work stores that only with its next proposal.
+        if refused.is_empty() && !refusals(node).is_empty() {
+            return Duration::ZERO;
+        }
         refused.retain(|at| {
             self.console_refusal()
                 .is_none_or(|(console, _)| console != at)
         });
         match refused[..] {
+            [_] if has_worked && node.intent.is_some() && !has_job() => window / 90,
             [_] if has_worked || has_job() => window / 12,
             [first, second] if has_worked && self.has_bmc_restarted() || has_job() => {
                 (age(first, second) * 4).clamp(window / 12, window / 3)
@@ -90,21 +101,47 @@ impl NodeCore {
             .login_retry_due(context)
             .is_some_and(|at| at <= context.now)
         {
-            self.refusals.get_or_insert_default().retried = self.logins().refused.pop();
+            let retried = self.logins().refused.pop().zip(Some(self.contact.ticket()));
+            self.refusals.get_or_insert_default().retried = retried;
             out.push(Effect::ForgetBmc);
             self.contact.forget();
             self.rotation.wants_read = true;
         }
     }
 
-    /// Whether a user's request may retry a refused login. It leaves `reserve` logins, but after a
-    /// restart of the BMC it waits for only 10 s.
+    /// Turns a refused login into a transient error if its early retry is still to come. Work then
+    /// waits as it does for a busy BMC.
+    pub(super) fn await_login_retry(
+        &self,
+        context: Context<'_>,
+        ticket: Ticket,
+        error: CallError,
+    ) -> CallError {
+        let (Some(refusal @ BmcError::Refused { bmc, reason, .. }), Some(last)) =
+            (error.bmc(), self.logins().refused.pop())
+        else {
+            return error;
+        };
+        if self.login_retry_due(context).is_none() && self.ticket_before_retry(last) < Some(ticket)
+        {
+            return error;
+        }
+        CallError::BreakerOpen {
+            last: BmcError::Busy {
+                bmc: bmc.clone(),
+                reason: reason.clone(),
+                retry_after: None,
+            },
+            message: format!("{refusal}, although the password has worked before").into(),
+        }
+    }
+
+    /// Whether a user's request may retry a refused login. It leaves `reserve` logins.
     pub(super) fn has_login_to_spare(&self, context: Context<'_>, reserve: usize) -> bool {
         let (refused, window) = (self.logins().refused, context.settings.login_window);
         match refused[..] {
             // Calls may log in already.
             [.., last] if self.is_retried(last) => false,
-            [at] if self.has_bmc_restarted() && reserve > 0 => age(at, context.wall) >= window / 90,
             _ => budget_wait(refused, reserve, context.wall, window).is_none(),
         }
     }

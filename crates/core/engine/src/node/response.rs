@@ -62,6 +62,7 @@ impl NodeCore {
             {
                 self.confirmed = Some((context.now, context.wall));
             }
+            let result = result.map_err(|error| self.await_login_retry(context, ticket, error));
             self.wake_work(context, ticket, WorkEvent::Response(result), out);
         } else if let Phase::InitialRead { deadline, .. } = &mut self.phase {
             *deadline = context.now;

@@ -22,6 +22,7 @@ mod inspection;
 mod job_lists;
 mod jobs;
 mod offers;
+mod passing_faults;
 mod patience;
 mod possible_stop;
 mod protections;
@@ -175,7 +176,7 @@ fn dead() -> Result<PowerReading, CallError> {
         operation: "power status",
         within: Duration::from_secs(2),
         attempts: 3,
-        is_first_ipmi_login: false,
+        cause: Default::default(),
     }))
 }
 

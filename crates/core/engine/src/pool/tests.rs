@@ -66,7 +66,7 @@ fn silent() -> BmcError {
         operation: "power status",
         within: secs(2),
         attempts: 4,
-        is_first_ipmi_login: false,
+        cause: Default::default(),
     }
 }
 

@@ -13,7 +13,7 @@ use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcSession, Call, CallResponse, Health, PowerRead, PowerReading};
+use baton_model::machine::{BmcSession, Call, CallResponse, PowerRead, PowerReading};
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
@@ -33,7 +33,6 @@ struct LastRead {
     at: Mono,
     /// `None` if a command has been sent since the read.
     reading: Option<PowerReading>,
-    health: Option<Health>,
     session: Option<BmcSession>,
 }
 
@@ -83,7 +82,6 @@ impl Contact {
         self.last_read = Some(LastRead {
             at: context.now,
             reading: Some(read.power),
-            health: read.health,
             session: read.session.clone(),
         });
     }
@@ -181,12 +179,9 @@ impl Contact {
         seen.reading.filter(|_| now.since(seen.at) < READING_FRESH)
     }
 
-    /// Like `reading`, with all that the BMC has reported.
+    /// Like `reading`, with the BMC session.
     pub(super) fn fresh_read(&self, now: Mono) -> Option<PowerRead> {
-        Some(PowerRead {
-            health: self.last_read.as_ref()?.health,
-            ..PowerRead::new(self.reading(now)?, self.session(now))
-        })
+        Some(PowerRead::new(self.reading(now)?, self.session(now)))
     }
 
     /// Returns the BMC session of the last read, if it is likely to be still open.

@@ -115,8 +115,7 @@ impl Power {
         Next::Done(changes)
     }
 
-    /// Whether this starts a machine that has gone off by itself, without an operator's request,
-    /// and its BMC may know a hardware fault.
+    /// Whether this starts a machine that has gone off by itself, without an operator's request.
     fn checks_faults(self, view: NodeView<'_>, response: &CallResponse) -> bool {
         let (node, CallResponse::Power(read)) = (view.node, response) else {
             return false;
@@ -126,15 +125,16 @@ impl Power {
             || node
                 .power_source
                 .is_some_and(|source| source.cause == PowerCause::Sync);
-        let is_program = matches!(
-            self.caller,
-            Some(Caller::Compute | Caller::Program | Caller::Fleet)
-        );
+        let is_program = match self.caller {
+            Some(Caller::Compute) => true,
+            // Only a leak stops these, and IPMI has no leak detectors.
+            Some(Caller::Program | Caller::Fleet) => PowerDriver::of(node) == PowerDriver::Redfish,
+            _ => false,
+        };
         (self.is_by_sync() || is_program && is_unexpected)
             && self.request.target() == PowerState::On
             && view.context.has_safeguards()
-            && read.power == PowerReading::Off
-            && safety::may_have_fault(node, read.health)
+            && matches!(read.power, PowerReading::Off | PowerReading::PoweringOff)
     }
 
     /// Starts the machine, or holds the node if a hardware fault forbids that.
@@ -146,7 +146,7 @@ impl Power {
             Some(_) => safety::leak(faults),
         };
         let Some(fault) = fault else {
-            return self.actions(view, Some(PowerState::Off));
+            return Next::Continue;
         };
         let error = self
             .caller
@@ -356,7 +356,8 @@ impl WorkKind for Power {
             return Ok(self.after_interruption(view, write, seen, is_reached));
         }
         if self.checks_faults(view, read.response) {
-            return Ok(Next::Run(vec![Action::call(Call::ReadFaults)]));
+            let start = Action::Then(self.actions(view, seen));
+            return Ok(Next::Run(vec![Action::call(Call::ReadFaults), start]));
         }
         if self.request.is_reboot() || !is_reached {
             return Ok(self.actions(view, seen));

@@ -113,13 +113,6 @@ pub(crate) fn protect_other_machine(found: Uuid) -> NodeChange {
     NodeChange::Edit(NodeEdit::Protect((ProtectionKind::Identity, Some(reason))))
 }
 
-/// Whether `Call::ReadFaults` can find anything. `health` is that of the last power state read,
-/// which over IPMI already shows every fault.
-pub(crate) fn may_have_fault(node: &NodeRecord, health: Option<Health>) -> bool {
-    PowerDriver::of(node) == PowerDriver::Redfish
-        || health.max(node.health()) == Some(Health::Critical)
-}
-
 /// Returns what forbids an automatic start, given the response to `Call::ReadFaults`. Critical
 /// health does, unless a failed part explains it. The recorded health counts too, because a machine
 /// that has overheated looks healthy once it is off.

@@ -16,6 +16,10 @@ use baton_model::state::ClusterState;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// A little more than the time for which a chassis can contradict its system.
+const POWER_OFF_MAX_S: u32 = 17;
 
 /// Enough for one machine of each model. It bounds the memory for transcripts.
 const CLAIMS_MAX: usize = 16;
@@ -164,7 +168,19 @@ impl Subject {
         }
     }
 
+    /// Reads the power state, and waits for the end of a power-off. A chassis that stays on can
+    /// look like one (ADR 69).
     pub(super) async fn power(&self) -> Result<PowerReading, Refused> {
+        for _ in 0..POWER_OFF_MAX_S {
+            match self.read_power().await? {
+                PowerReading::PoweringOff => tokio::time::sleep(Duration::from_secs(1)).await,
+                other => return Ok(other),
+            }
+        }
+        Ok(PowerReading::PoweringOff)
+    }
+
+    async fn read_power(&self) -> Result<PowerReading, Refused> {
         match self.ask(Call::ReadPower).await? {
             CallResponse::Power(read) => Ok(read.power),
             _ => Err(unexpected()),

@@ -74,7 +74,7 @@ pub enum Call {
     /// Finds out how the BMC's events can be received, and creates or checks baton's subscription.
     #[serde(serialize_with = "Since::<3>::variant")]
     WatchEvents(Box<EventRequest>),
-    /// Reads the leak detectors and, if the machine's health is critical, which parts have failed.
+    /// Reads the sensors that can forbid a start and, if the health is critical, all other parts.
     #[serde(serialize_with = "Since::<4>::unit_variant")]
     ReadFaults,
     /// Reads the UUID of the machine.

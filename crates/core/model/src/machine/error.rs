@@ -1,6 +1,6 @@
 //! The errors of BMC calls.
 
-use super::{BmcSession, BootDevice};
+use super::{BmcSession, BootDevice, Discard};
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -15,14 +15,23 @@ pub enum ErrorClass {
     Declined,
 }
 
-/// The advice for an unresponsive BMC. It begins with the message of `ipmitool`, for which
-/// operators search.
-const fn silence_advice(is_first_ipmi_login: bool) -> &'static str {
-    if is_first_ipmi_login {
+/// What is known about a missing response. The text continues the message of [`BmcError::Silent`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, thiserror::Error)]
+pub enum Silence {
+    /// Nothing has arrived.
+    #[default]
+    #[error("; check the network to the BMC, and reset the BMC if it hangs")]
+    Total,
+    /// The client knows of no earlier IPMI session. Operators search for the words of `ipmitool`.
+    #[error(
         ". Unable to establish LAN session; check the address, and that IPMI over LAN is enabled in the BMC"
-    } else {
-        "; check the network to the BMC, and reset the BMC if it hangs"
-    }
+    )]
+    FirstIpmiLogin,
+    /// The number of datagrams that the call has discarded, and the reason for the last one.
+    #[error(
+        "; baton discarded {0} of its datagrams, the last because it {1}. If a reset of the BMC does not help, report this with `baton qualify --record`"
+    )]
+    Discarded(u32, Discard),
 }
 
 /// Why a BMC call failed. The messages end up in the node's `last_error`, so they name the BMC, the
@@ -30,7 +39,7 @@ const fn silence_advice(is_first_ipmi_login: bool) -> &'static str {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BmcError {
     /// No response within the timeout.
-    #[error("BMC {bmc} did not respond to `{operation}` within {} ms ({attempts} attempts){}", within.as_millis(), silence_advice(*is_first_ipmi_login))]
+    #[error("BMC {bmc} did not respond to `{operation}` within {} ms ({attempts} attempts){cause}", within.as_millis())]
     Silent {
         /// Address and port.
         bmc: Box<str>,
@@ -40,8 +49,8 @@ pub enum BmcError {
         within: Duration,
         /// Datagrams or connections tried.
         attempts: u32,
-        /// Whether the call was an IPMI login, and the client knows of no earlier session.
-        is_first_ipmi_login: bool,
+        /// What else is known.
+        cause: Silence,
     },
     /// The connection could not be made.
     #[error("BMC {bmc} is unreachable: {reason}; check its address and the network")]

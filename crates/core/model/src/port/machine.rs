@@ -7,7 +7,7 @@ use super::BoxFuture;
 use super::console::Terminal;
 use crate::driver::BmcTarget;
 use crate::driver::console::ConsoleTarget;
-use crate::machine::{BmcError, Call, CallResponse};
+use crate::machine::{BmcError, Call, CallResponse, DiscardCounts};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -64,6 +64,21 @@ pub trait Machines: Send + Sync {
         call: &'a Call,
         budget: Duration,
     ) -> BoxFuture<'a, Result<CallResponse, BmcError>>;
+
+    /// Whether a machine that [`Call::ReadPower`] has just reported as off may still have power.
+    /// This can take a request, and ends within `budget`.
+    fn may_have_power<'a>(
+        &'a self,
+        _target: &'a BmcTarget,
+        _budget: Duration,
+    ) -> BoxFuture<'a, bool> {
+        Box::pin(async { false })
+    }
+
+    /// Returns how many datagrams were discarded since the start.
+    fn discarded(&self) -> DiscardCounts {
+        DiscardCounts::default()
+    }
 
     /// Checks within `budget` that the BMC responds to the protocol of `target`. Sends neither a
     /// user name nor a password.

@@ -3,15 +3,26 @@
 
 use super::scrape::{Scrape, on_scrape};
 use super::sensor_metrics;
+use baton_model::machine::Discard;
+use baton_model::port::machine::Machines;
 use baton_model::port::power::PowerReports;
 use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
 
-/// Registers the metrics of this conductor's nodes: the age of their power states, and their sensor
-/// readings.
-pub fn register_power_metrics(registry: &mut Registry, power: Arc<dyn PowerReports>) {
-    on_scrape(registry, move |out| write(out, &*power));
+/// Registers the metrics of this conductor's nodes: the age of their power states, their sensor
+/// readings, and the discarded responses of their BMCs.
+pub fn register_power_metrics(
+    registry: &mut Registry,
+    power: Arc<dyn PowerReports>,
+    machines: Arc<dyn Machines>,
+) {
+    on_scrape(registry, move |out| {
+        let help = "IPMI datagrams that have failed a check, or came too late";
+        let counts = Discard::NAMES.into_iter().zip(machines.discarded());
+        out.counters("baton_bmc_responses_discarded", help, "reason", counts)?;
+        write(out, &*power)
+    });
 }
 
 /// Upper bounds of the age buckets, in seconds.

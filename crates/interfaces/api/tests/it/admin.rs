@@ -326,7 +326,11 @@ fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken)
     let notifier = Arc::new(FakeNotifier(world.cluster.state.clone()));
     baton_api::register_notifier_metrics(&mut registry.lock().expect("fine"), notifier.clone());
     let power = Arc::new(Reports(world.cluster.state.clone()));
-    baton_api::register_power_metrics(&mut registry.lock().expect("fine"), power.clone());
+    baton_api::register_power_metrics(
+        &mut registry.lock().expect("fine"),
+        power.clone(),
+        Arc::new(SameBmc),
+    );
     let ports = ApiPorts {
         observer: None,
         peers: None,

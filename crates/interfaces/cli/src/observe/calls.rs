@@ -82,6 +82,8 @@ impl Seen {
                     (None, _) => {}
                 }
             }
+            // The call is repeated in a new session. baton itself may have closed the former one.
+            Err(BmcError::SessionOver { .. }) => {}
             Ok(CallResponse::Identity(identity)) => self.identity = Some(identity.clone()),
             Ok(CallResponse::Boot(state)) => self.boot = self.boot.or(Some(*state)),
             Ok(CallResponse::Firmware(found)) => {

@@ -263,7 +263,7 @@ fn chassis_status(core: &mut Core, now: Mono) -> CommandResponse {
         PowerReading::Off | PowerReading::PoweringOn => false,
         PowerReading::Unknown => return CommandResponse::code(CompletionCode::INITIALIZING),
     };
-    let broken = core.faults.broken();
+    let broken = core.summarized_fault();
     let status = ChassisStatus {
         power_on,
         restore_policy: 1,

@@ -52,8 +52,9 @@ impl IpmiService {
         exchange: &Exchange<'_>,
     ) -> Result<OpenGranted, RmcpStatus> {
         let now = exchange.now;
-        let suite =
-            CipherSuite::from_algorithms(request.algorithms).ok_or(RmcpStatus::NO_CIPHER_SUITE)?;
+        let suite = CipherSuite::from_algorithms(request.algorithms)
+            .filter(|suite| *suite == CipherSuite::Seventeen || !core.personality.is_openbmc())
+            .ok_or(RmcpStatus::NO_CIPHER_SUITE)?;
         let privilege = match request.privilege {
             0 => Privilege::Administrator.number(),
             asked => Privilege::from_number(asked)
@@ -103,9 +104,16 @@ impl IpmiService {
         let Ok(message) = Rakp1::decode(payload) else {
             return;
         };
+        let is_openbmc = core.personality.is_openbmc();
         let mut respond = |console_id, result: Result<Rakp2Granted<'_>, RmcpStatus>| {
+            // phosphor-net-ipmid fills in both only after all checks.
+            let (tag, console_id) = if is_openbmc && result.is_err() {
+                (0, 0)
+            } else {
+                (message.tag, console_id)
+            };
             let response = Rakp2 {
-                tag: message.tag,
+                tag,
                 console_id,
                 result,
             };
@@ -237,12 +245,14 @@ fn prove(
         role: message.role,
         username: message.username,
     };
+    let mut keys = exchange.session_keys(password, core.kg.as_deref());
+    keys.traffic.always_pads = core.personality.is_openbmc();
     let proof = Proof {
         suite,
         user: Arc::clone(&account.name),
         privilege: requested,
         expected: exchange.rakp3_code(password),
-        keys: exchange.session_keys(password, core.kg.as_deref()),
+        keys,
     };
     Ok((exchange.rakp2_code(password), proof))
 }

@@ -57,6 +57,13 @@ pub struct Personality {
     pub quirks: RedfishQuirks,
 }
 
+impl Personality {
+    /// Whether it imitates bmcweb, x86-power-control and phosphor-net-ipmid.
+    pub(crate) fn is_openbmc(&self) -> bool {
+        self.file == OPENBMC.file
+    }
+}
+
 /// Standard Redfish without quirks, as specified by DSP0266 and the Base message registry.
 pub const GENERIC: Personality = Personality {
     name: "generic",
@@ -287,7 +294,7 @@ pub const XCC: Personality = Personality {
 pub const OPENBMC: Personality = Personality {
     name: "openbmc",
     file: "openbmc",
-    vendor: "OpenBMC",
+    vendor: "Acme",
     model: "Simulated OpenBMC",
     firmware: "2.14.0",
     iana: 49_871,

@@ -175,6 +175,10 @@ impl Recorded {
             let mut system = resource.clone();
             system["PowerState"] = power_state(core.reported(now));
             body(&system)
+        } else if resource["ChassisType"] == "RackMount" && resource["PowerState"].is_string() {
+            let mut chassis = resource.clone();
+            chassis["PowerState"] = power_state(core.shown(now));
+            body(&chassis)
         } else {
             body(resource)
         };

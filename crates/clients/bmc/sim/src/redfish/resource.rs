@@ -31,6 +31,12 @@ pub(super) fn service_root(core: &Core, prefix: &str) -> Value {
         "UpdateService": at("/UpdateService"), "Tasks": at("/TaskService"), "Registries": at("/Registries"),
         "Links": {"Sessions": at("/SessionService/Sessions")},
     });
+    if let Some(root) = root
+        .as_object_mut()
+        .filter(|_| core.personality.is_openbmc())
+    {
+        root.retain(|key, _| key != "Vendor" && key != "Product");
+    }
     if core.personality.quirks.updates.has_job_service() {
         root["JobService"] = at("/JobService");
     }
@@ -68,6 +74,9 @@ pub(super) fn manager(core: &Core, prefix: &str) -> Value {
         "VirtualMedia": {"@odata.id": format!("{prefix}{ROOT}/Managers/{}/VirtualMedia", p.manager)},
         "Links": {"ManagerForServers": [{"@odata.id": format!("{prefix}{ROOT}/Systems/{}", p.system)}]},
     });
+    if p.is_openbmc() {
+        shown["Model"] = "OpenBmc".into();
+    }
     if p.logs_at_manager() {
         shown["LogServices"] =
             json!({"@odata.id": format!("{prefix}{ROOT}/Managers/{}/LogServices", p.manager)});

@@ -85,7 +85,11 @@ impl RedfishService {
                 None => RedfishResponse::missing_property("LocationIndicatorActive"),
             };
         }
-        let power = core.reported(now);
+        let power = if core.machine.is_button_held(now) {
+            PowerReading::On
+        } else {
+            core.shown(now)
+        };
         only_get(request, || {
             chassis(core, request.prefix, power, self.chassis_lit)
         })
@@ -134,8 +138,7 @@ impl RedfishService {
     /// Returns the system's ETag, which changes with the reported power state and the boot
     /// override.
     fn etag(&self, core: &mut Core, now: Mono) -> String {
-        let claim = core.faults.claim(now);
-        let power = claim.unwrap_or_else(|| core.machine.power(now));
+        let power = core.shown(now);
         let weak = if core.personality.etag_weak { "W/" } else { "" };
         let number = match power {
             PowerReading::On => 1,
@@ -170,7 +173,10 @@ impl RedfishService {
 
     fn show_system(&self, core: &mut Core, now: Mono, request: &Request<'_>) -> RedfishResponse {
         let etag = self.etag(core, now);
-        let power = core.reported(now);
+        let mut power = core.reported(now);
+        if core.machine.is_button_held(now) {
+            power = PowerReading::Off;
+        }
         if request.if_none_match == Some(etag.as_str()) {
             return RedfishResponse::empty(304).with_etag(etag);
         }
@@ -244,7 +250,7 @@ fn write_system(
         serial(number),
         Uuid::from_bytes(core.guid())
     )?;
-    let health = core.faults.broken().map_or("OK", |_| "Critical");
+    let health = core.summarized_fault().map_or("OK", |_| "Critical");
     write!(
         out,
         r#""Status":{{"State":"Enabled","Health":"{health}","HealthRollup":"{health}"}},"#

@@ -2,6 +2,7 @@
 
 use super::IpmiClient;
 use super::sensors::SensorCall;
+use crate::hazards;
 use crate::ipmi::session::{Job, errors::ErrorBuilder};
 use crate::ipmi::wire::boot::BootOption;
 use crate::ipmi::wire::command::ChassisStatus;
@@ -39,10 +40,7 @@ impl IpmiClient {
                     ..PowerRead::new(status.power(), ids.map(|ids| BmcSession::Ipmi(ids.bmc)))
                 }))
             }
-            Call::ReadFaults => {
-                let status = self.query(target, Job::PowerState, ChassisStatus::decode, budget);
-                Ok(CallResponse::Faults(status.await?.faults().collect()))
-            }
+            Call::ReadFaults => Box::pin(self.read_faults(target, budget)).await,
             Call::Identify => self
                 .identify(target, budget)
                 .await
@@ -112,6 +110,19 @@ impl IpmiClient {
             }
             Call::Provision(_) => Err(errors.unsupported("this is not a call to the BMC")),
         }
+    }
+
+    /// Reads the fault flags of the chassis, and the sensors, because OpenBMC never sets the flags.
+    async fn read_faults(
+        &self,
+        target: &Arc<IpmiTarget>,
+        budget: Duration,
+    ) -> Result<CallResponse, BmcError> {
+        let sensors = SensorCall::new(self, target, budget.min(hazards::READ_WITHIN));
+        let status = self.query(target, Job::PowerState, ChassisStatus::decode, budget);
+        let mut faults = Vec::from_iter(status.await?.faults());
+        faults.extend(hazards::without_summary(sensors.read_all().await?));
+        Ok(CallResponse::Faults(faults))
     }
 
     /// Sends one command, but only in the IPMI session to which the BMC has assigned the id

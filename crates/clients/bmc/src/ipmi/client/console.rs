@@ -4,8 +4,9 @@
 //! the console.
 
 use super::IpmiClient;
+use super::shard::Shard;
 use crate::ipmi::session::{
-    Conversation, Ignored, Io, Job, LastConsolePacket, Progress, Reply, errors::ErrorBuilder,
+    Conversation, Io, Job, LastConsolePacket, Progress, Reply, errors::ErrorBuilder,
 };
 use crate::ipmi::wire::DATAGRAM_MAX;
 use crate::ipmi::wire::packet::decode;
@@ -13,7 +14,7 @@ use crate::ipmi::wire::raw::RawCommand;
 use crate::reconnect::keep_connected;
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::env::Mono;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Discard};
 use baton_model::port::console::Terminal;
 use rand::rngs::StdRng;
 use std::convert::Infallible;
@@ -48,7 +49,7 @@ impl IpmiClient {
             let address = self
                 .address(target, console_errors(target), &mut { BUDGET })
                 .await?;
-            let mut console = Console::open(target, address, self.rng()).await?;
+            let mut console = Console::open(self, target, address).await?;
             console.activate(terminal).await?;
             terminal.connected(Ok(()));
             console.relay(terminal).await
@@ -69,6 +70,8 @@ const fn console_errors(target: &IpmiTarget) -> ErrorBuilder<'_> {
 struct Console {
     conversation: Conversation,
     socket: UdpSocket,
+    /// For its counters.
+    shard: Option<Arc<Shard>>,
     rng: StdRng,
     epoch: Instant,
     out: Vec<u8>,
@@ -79,9 +82,9 @@ struct Console {
 
 impl Console {
     async fn open(
+        client: &IpmiClient,
         target: &Arc<IpmiTarget>,
         address: SocketAddr,
-        rng: StdRng,
     ) -> Result<Self, BmcError> {
         let local: SocketAddr = if address.is_ipv4() {
             (Ipv4Addr::UNSPECIFIED, 0).into()
@@ -98,7 +101,8 @@ impl Console {
             socket: socket
                 .await
                 .map_err(|error| console_errors(target).unreachable(error))?,
-            rng,
+            rng: client.rng(),
+            shard: client.shard(address).cloned(),
             epoch: Instant::now(),
             out: Vec::new(),
             clear: Vec::new(),
@@ -172,13 +176,18 @@ impl Console {
     fn take(&mut self, length: usize) -> Option<&[u8]> {
         let mut last = self.last;
         let new = self.drive(|conversation, now, datagram, io| {
-            let packet = decode(&datagram[..length]).ok()?;
-            conversation
-                .receive_console(now, &packet, &mut last, io)
-                .ok()
-        })?;
+            conversation.receive_console(now, &decode(&datagram[..length])?, &mut last, io)
+        });
+        let new = self.count_discard(new)?;
         self.last = last;
         Some(&self.clear[self.clear.len() - new..])
+    }
+
+    fn count_discard<T>(&self, result: Result<T, Discard>) -> Option<T> {
+        if let (Err(reason), Some(shard)) = (&result, &self.shard) {
+            shard.counters.discard(*reason);
+        }
+        result.ok()
     }
 
     fn now(&self) -> Mono {
@@ -217,11 +226,15 @@ impl Console {
             };
             let at = self.epoch + Duration::from_millis(until.0);
             progress = match timeout_at(at, self.socket.recv(&mut self.datagram)).await {
-                Ok(Ok(length)) => self.drive(|conversation, now, datagram, io| {
-                    let packet = decode(&datagram[..length]).map_err(Ignored::from);
-                    let taken = packet.and_then(|packet| conversation.datagram(now, &packet, io));
-                    taken.unwrap_or(Progress::Waiting(until))
-                }),
+                // Console output is discarded without an acknowledgement, so the BMC repeats it.
+                // Commands run only at the start, and after `KEEPALIVE_INTERVAL` without output.
+                Ok(Ok(length)) => {
+                    let taken = self.drive(|conversation, now, datagram, io| {
+                        conversation.datagram(now, &datagram[..length], io)
+                    });
+                    self.count_discard(taken)
+                        .unwrap_or(Progress::Waiting(until))
+                }
                 // An ICMP error, or a timeout.
                 Ok(Err(_)) | Err(_) => {
                     self.drive(|conversation, now, _, io| conversation.timer(now, io))

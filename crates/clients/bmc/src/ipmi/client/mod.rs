@@ -27,7 +27,8 @@ use baton_config::sections::IpmiSection;
 use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget};
 use baton_model::env::Entropy;
 use baton_model::machine::{
-    BmcError, BmcIdentity, BootDevice, BootMode, BootOrder, BootState, PowerAction, PowerReading,
+    BmcError, BmcIdentity, BootDevice, BootMode, BootOrder, BootState, DiscardCounts, PowerAction,
+    PowerReading,
 };
 use futures_util::StreamExt;
 use rand::SeedableRng;
@@ -97,15 +98,8 @@ pub struct IpmiStats {
     pub sent: u64,
     /// Datagrams received.
     pub received: u64,
-    /// Datagrams dropped because they were malformed or truncated.
-    pub garbage: u64,
-    /// Datagrams dropped because they came from an unknown address, came late, or matched no
-    /// pending request.
-    pub unexpected: u64,
-    /// Datagrams dropped because their sequence number was used before.
-    pub replayed: u64,
-    /// Datagrams dropped because their integrity code was wrong.
-    pub forged: u64,
+    /// Datagrams discarded, including those of consoles.
+    pub discarded: DiscardCounts,
     /// Idle sessions that are open now.
     pub warm_sessions: u64,
 }
@@ -390,10 +384,9 @@ impl IpmiClient {
             let counters = &shard.counters;
             stats.sent += counters.sent.load(Ordering::Relaxed);
             stats.received += counters.received.load(Ordering::Relaxed);
-            stats.garbage += counters.garbage.load(Ordering::Relaxed);
-            stats.unexpected += counters.unexpected.load(Ordering::Relaxed);
-            stats.replayed += counters.replayed.load(Ordering::Relaxed);
-            stats.forged += counters.forged.load(Ordering::Relaxed);
+            for (sum, count) in stats.discarded.iter_mut().zip(&counters.discarded) {
+                *sum += count.load(Ordering::Relaxed);
+            }
             stats.warm_sessions += shard.warm_sessions() as u64;
         }
         stats

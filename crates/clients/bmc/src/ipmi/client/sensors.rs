@@ -1,6 +1,7 @@
 //! Sensors over IPMI: one call fetches one sensor data record, or reads one sensor.
 
 use super::IpmiClient;
+use crate::hazards;
 use crate::ipmi::session::{Job, Reply, errors::ErrorBuilder};
 use crate::ipmi::wire::message::{BMC_ADDRESS, NetFn};
 use crate::ipmi::wire::raw::RawCommand;
@@ -9,7 +10,7 @@ use crate::ipmi::wire::sensor::{
     SensorRecord,
 };
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::{BmcError, SensorPart, SensorSource};
+use baton_model::machine::{BmcError, Sensor, SensorPart, SensorSource};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -68,6 +69,34 @@ impl<'a> SensorCall<'a> {
         Ok(part)
     }
 
+    /// Reads all sensors that respond in time. Many BMCs fail to read some while the machine is
+    /// off, and some have no sensors at all.
+    pub(super) async fn read_all(&self) -> Result<Vec<Sensor>, BmcError> {
+        let (mut sources, mut sensors) = (vec![SensorSource::All], Vec::new());
+        for index in 0..hazards::SOURCES_MAX {
+            let Some(source) = sources
+                .get(index)
+                .filter(|_| Instant::now() < self.deadline)
+            else {
+                break;
+            };
+            let mut part = match self.read(source).await {
+                Err(error @ BmcError::Refused { .. }) => return Err(error),
+                // All later records would be missing.
+                Err(error @ BmcError::Busy { .. })
+                    if !matches!(source, SensorSource::Described(_)) =>
+                {
+                    return Err(error);
+                }
+                result => result.unwrap_or_default(),
+            };
+            part.more.retain(|more| !sources.contains(more));
+            sources.append(&mut part.more);
+            sensors.append(&mut part.sensors);
+        }
+        Ok(sensors)
+    }
+
     /// Returns the address of the controller that gets the requests: the target of IPMI bridging if
     /// that is configured, otherwise the BMC.
     pub(super) fn controller(&self) -> u8 {
@@ -102,18 +131,17 @@ impl<'a> SensorCall<'a> {
                 [r0, r1, id0, id1, offset, count],
             );
             let reply = self.request(job).await?;
-            let (Some(next), Some(piece)) =
-                (reply.first_chunk(), reply.get(2..2 + usize::from(count)))
-            else {
+            let Some((next, piece)) = reply.split_first_chunk() else {
                 return Err(ErrorBuilder::new(self.target, job)
                     .garbled(format!("record {id} is cut short")));
             };
-            record.extend_from_slice(piece);
+            record.extend(piece.iter().take(count.into()));
             offset += count;
             if let [_, _, _, FULL | COMPACT, rest] = *record {
                 length = HEADER_BYTES.saturating_add(rest).min(RECORD_BYTES_MAX);
             }
-            if offset >= length {
+            // An HP DL585 G7 has a record that is shorter than its header says.
+            if offset >= length || piece.len() < count.into() {
                 return Ok((record, u16::from_le_bytes(*next)));
             }
         }

@@ -3,11 +3,10 @@
 //! the timers and reads the responses, many datagrams per wake-up.
 
 use super::table::{CallId, Effects, Outgoing, Table};
-use crate::ipmi::session::{Ignored, Job, Reply, SessionIds};
-use crate::ipmi::wire::packet::decode;
+use crate::ipmi::session::{Job, Reply, SessionIds};
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::env::Mono;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Discard};
 use rand::rngs::StdRng;
 use std::cell::Cell;
 use std::io;
@@ -33,21 +32,12 @@ const BUFFER: usize = crate::ipmi::wire::DATAGRAM_MAX + 1;
 pub(super) struct Counters {
     pub(super) sent: AtomicU64,
     pub(super) received: AtomicU64,
-    pub(super) garbage: AtomicU64,
-    pub(super) unexpected: AtomicU64,
-    pub(super) replayed: AtomicU64,
-    pub(super) forged: AtomicU64,
+    pub(super) discarded: [AtomicU64; Discard::NAMES.len()],
 }
 
 impl Counters {
-    fn ignored(&self, reason: Ignored) {
-        match reason {
-            Ignored::Garbage => &self.garbage,
-            Ignored::Unexpected => &self.unexpected,
-            Ignored::Replayed => &self.replayed,
-            Ignored::Forged => &self.forged,
-        }
-        .fetch_add(1, Ordering::Relaxed);
+    pub(super) fn discard(&self, reason: Discard) {
+        self.discarded[reason as usize].fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -286,12 +276,10 @@ impl Shard {
                 Err(_) => continue,
             };
             self.counters.received.fetch_add(1, Ordering::Relaxed);
-            let taken = decode(&buffer[..length])
-                .map_err(Ignored::from)
-                .and_then(|packet| self.table().datagram(from, &packet, now, fx));
+            let taken = self.table().datagram(from, &buffer[..length], now, fx);
             match taken {
                 Ok(()) => self.carry_out(fx, now),
-                Err(reason) => self.counters.ignored(reason),
+                Err(reason) => self.counters.discard(reason),
             }
         }
         true

@@ -9,12 +9,11 @@
 
 use super::lru::Lru;
 use crate::ipmi::session::{
-    Conversation, IDLE_MAX, Ignored, Io, Job, Progress, Reply, SessionIds, errors::ErrorBuilder,
+    Conversation, IDLE_MAX, Io, Job, Progress, Reply, SessionIds, errors::ErrorBuilder,
 };
-use crate::ipmi::wire::packet::Packet;
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::env::Mono;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Discard};
 use rand::rngs::StdRng;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, VecDeque};
@@ -256,13 +255,13 @@ impl Table {
     pub(super) fn datagram(
         &mut self,
         from: SocketAddr,
-        packet: &Packet<'_>,
+        bytes: &[u8],
         now: Mono,
         fx: &mut Effects,
-    ) -> Result<(), Ignored> {
-        let slot = *self.by_address.get(&from).ok_or(Ignored::Unexpected)?;
+    ) -> Result<(), Discard> {
+        let slot = *self.by_address.get(&from).ok_or(Discard::Unexpected)?;
         let Some(Some(peer)) = self.peers.get_mut(slot as usize) else {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         };
         self.out.clear();
         let mut io = Io {
@@ -270,7 +269,7 @@ impl Table {
             clear: &mut self.clear,
             rng: &mut self.rng,
         };
-        let progress = peer.conversation.datagram(now, packet, &mut io)?;
+        let progress = peer.conversation.datagram(now, bytes, &mut io)?;
         self.handle_progress(slot, progress, now, fx);
         Ok(())
     }

@@ -5,7 +5,7 @@ use super::bridge;
 use super::errors::ErrorBuilder;
 use super::link::Link;
 use super::{
-    CHECK_AFTER, Conversation, Ignored, Io, Job, JobStage, Phase, Progress, Reply, Running,
+    CHECK_AFTER, Conversation, Discard, Io, Job, JobStage, Phase, Progress, Reply, Running,
 };
 use crate::ipmi::wire::bridge::is_confirmation;
 use crate::ipmi::wire::code::CompletionCode;
@@ -86,9 +86,9 @@ impl Conversation {
         now: Mono,
         packet: &Packet20<'_>,
         io: &mut Io<'_>,
-    ) -> Result<Progress, Ignored> {
+    ) -> Result<Progress, Discard> {
         let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) else {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         };
         let command = Self::stage_command(&self.target, link, running);
         let route = bridge::for_command(&self.target, &command);

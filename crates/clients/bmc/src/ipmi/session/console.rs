@@ -1,7 +1,7 @@
 //! Serial over LAN in an open IPMI session: acknowledges each console packet from the BMC, and
 //! filters out retransmitted characters.
 
-use super::{Conversation, Ignored, Io, Phase};
+use super::{Conversation, Discard, Io, Phase};
 use crate::ipmi::wire::console::ConsolePacket;
 use crate::ipmi::wire::packet::{Packet, PayloadType};
 use baton_model::env::Mono;
@@ -44,9 +44,9 @@ impl Conversation {
         packet: &Packet<'_>,
         last: &mut LastConsolePacket,
         io: &mut Io<'_>,
-    ) -> Result<usize, Ignored> {
+    ) -> Result<usize, Discard> {
         let (Packet::V20(packet), Phase::Open(link)) = (packet, &mut self.phase) else {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         };
         link.open(packet, PayloadType::Console, io.clear)?;
         link.received_at = now;

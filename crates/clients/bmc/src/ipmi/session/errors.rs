@@ -4,7 +4,7 @@
 use super::job::Job;
 use crate::ipmi::wire::code::{CompletionCode, RmcpStatus};
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Silence};
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -47,13 +47,13 @@ impl<'a> ErrorBuilder<'a> {
         }
     }
 
-    pub(crate) fn silent(&self, within: Duration, attempts: u32, is_first_login: bool) -> BmcError {
+    pub(crate) fn silent(&self, within: Duration, attempts: u32, cause: Silence) -> BmcError {
         BmcError::Silent {
             bmc: self.bmc(),
             operation: self.operation,
             within,
             attempts,
-            is_first_ipmi_login: is_first_login,
+            cause,
         }
     }
 

@@ -6,7 +6,7 @@
 //! machine for one BMC, decides when to send that message and when to start over.
 
 use super::errors::{ErrorBuilder, RAKP2_HMAC, RAKP4_CHECK};
-use super::{Ignored, Io};
+use super::{Discard, Io};
 use crate::ipmi::capabilities;
 use crate::ipmi::wire::code::RmcpStatus;
 use crate::ipmi::wire::command::PrivilegeNumber;
@@ -48,11 +48,14 @@ enum Stage {
 pub(super) struct Handshake {
     stage: Stage,
     suite: CipherSuite,
-    /// Whether `suite` is the only cipher suite to try. That is the case if the suite is configured
-    /// for the node, or has worked with this BMC before.
-    settled: bool,
-    /// The BMC has already refused the other of the two cipher suites (3 and 17).
-    refused: bool,
+    /// Whether `suite` is configured, or has worked with this BMC before. A missing response is
+    /// then a lost packet, and no reason to try the other suite.
+    is_known: bool,
+    /// Whether `suite` is configured, or the BMC has refused the other one.
+    is_last: bool,
+    /// A refusal without our ids, as OpenBMC sends it for an unknown or locked user. It could also
+    /// be late or forged, so it counts only if no valid response follows.
+    unmatched_refusal: Option<RmcpStatus>,
     /// Whether RAKP 3 waits for further RAKP 2 messages, because requests arrive twice.
     expects_duplicates: bool,
     /// The BMC has sent a second RAKP 2, with another random number.
@@ -97,10 +100,10 @@ impl Handshake {
         io: &mut Io<'_>,
     ) -> Self {
         // Choose a random first tag, so that attackers cannot predict it. It must also differ from
-        // the first tag of the previous handshake.
+        // the first tag of the previous handshake, and from the 0 of a refusal without a tag.
         let [random, ..] = io.rng.next_u32().to_le_bytes();
         let mut tag = random & !(TAGS - 1);
-        if tag == last_tag {
+        while tag == last_tag || tag == 0 {
             tag = tag.wrapping_add(TAGS);
         }
         let suite = target.cipher_suite.or(learned);
@@ -109,8 +112,9 @@ impl Handshake {
         Self {
             stage: Stage::Capabilities,
             suite: suite.unwrap_or(CipherSuite::Seventeen),
-            settled: suite.is_some(),
-            refused: false,
+            is_known: suite.is_some(),
+            is_last: target.cipher_suite.is_some(),
+            unmatched_refusal: None,
             expects_duplicates,
             has_duplicates: false,
             tag,
@@ -131,6 +135,21 @@ impl Handshake {
     /// The suite in use.
     pub(super) const fn suite(&self) -> CipherSuite {
         self.suite
+    }
+
+    /// Whether the BMC has responded, but not to the offer of a cipher suite.
+    pub(super) const fn is_negotiating(&self) -> bool {
+        matches!(self.stage, Stage::Open)
+    }
+
+    /// Returns the name of the current message.
+    pub(super) const fn message(&self) -> &'static str {
+        match self.stage {
+            Stage::Capabilities => "Get Channel Authentication Capabilities",
+            Stage::Open => "Open Session Request",
+            Stage::Rakp1 => "RAKP 1",
+            Stage::Rakp3(_) => "RAKP 3",
+        }
     }
 
     /// Whether the key exchange has begun.
@@ -173,8 +192,8 @@ impl Handshake {
         match &self.stage {
             Stage::Capabilities => capabilities::encode_request(io.out, target),
             Stage::Open => {
-                if !self.settled
-                    && !self.refused
+                if !self.is_known
+                    && !self.is_last
                     && sent > 0
                     && sent.is_multiple_of(SENDS_PER_SUITE)
                 {
@@ -232,26 +251,77 @@ impl Handshake {
         packet: &Packet<'_>,
         errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
-    ) -> Result<Advance, Ignored> {
+    ) -> Result<Advance, Discard> {
         if matches!(self.stage, Stage::Capabilities) && capabilities::is_response(packet, target) {
             self.stage = Stage::Open;
             self.send(target, 0, io);
             return Ok(Advance::Sent);
         }
         let Packet::V20(packet) = packet else {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         };
         if packet.session != 0 || packet.encrypted || packet.authenticated {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         }
-        match (&self.stage, packet.kind) {
+        let advance = match (&self.stage, packet.kind) {
             (Stage::Open, PayloadType::OpenResponse) => self.opened(target, packet, errors, io),
             (Stage::Rakp1 | Stage::Rakp3(_), PayloadType::Rakp2) => {
                 self.rakp2(target, packet, errors, io)
             }
             (Stage::Rakp3(_), PayloadType::Rakp4) => self.rakp4(packet, errors),
-            _ => Err(Ignored::Unexpected),
+            _ => Err(Discard::Unexpected),
+        };
+        advance.inspect(|_| self.unmatched_refusal = None)
+    }
+
+    /// Offers the other cipher suite, because the BMC does not work with `failed`.
+    fn offer_other(
+        &mut self,
+        failed: CipherSuite,
+        target: &IpmiTarget,
+        io: &mut Io<'_>,
+    ) -> Advance {
+        (self.stage, self.suite, self.is_last) = (Stage::Open, other(failed), true);
+        self.send(target, 0, io);
+        Advance::Sent
+    }
+
+    /// Discards a response that lacks our ids, but keeps its refusal if that can be for us.
+    fn unmatched(&mut self, console_id: u32, refusal: Option<RmcpStatus>) -> Discard {
+        let refusal = refusal
+            .filter(|status| [0, self.console_id].contains(&console_id) && !is_lost(*status));
+        self.unmatched_refusal = refusal.or(self.unmatched_refusal);
+        Discard::Unexpected
+    }
+
+    /// Acts on a refusal without our ids, now that no valid response has come in time.
+    pub(super) fn on_timeout(
+        &mut self,
+        errors: ErrorBuilder<'_>,
+        io: &mut Io<'_>,
+    ) -> Option<Advance> {
+        let status = self.unmatched_refusal.take()?;
+        Some(match self.stage {
+            Stage::Capabilities | Stage::Open => {
+                self.on_suite_refused(self.suite, status, errors, io)
+            }
+            Stage::Rakp1 => rejected("RAKP 2", status, errors),
+            Stage::Rakp3(_) => rejected("RAKP 4", status, errors),
+        })
+    }
+
+    /// BMCs refuse a suite with all kinds of status; a Supermicro X8 blames the role.
+    fn on_suite_refused(
+        &mut self,
+        suite: CipherSuite,
+        status: RmcpStatus,
+        errors: ErrorBuilder<'_>,
+        io: &mut Io<'_>,
+    ) -> Advance {
+        if status.is_busy() || self.is_last {
+            return Advance::Failed(errors.status("open session response", status));
         }
+        self.offer_other(suite, errors.target, io)
     }
 
     fn opened(
@@ -260,19 +330,20 @@ impl Handshake {
         packet: &Packet20<'_>,
         errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
-    ) -> Result<Advance, Ignored> {
+    ) -> Result<Advance, Discard> {
         let response = OpenResponse::decode(packet.payload)?;
         let is_refusal_without_id = response.console_id == 0 && response.result.is_err();
         if response.console_id != self.console_id && !is_refusal_without_id {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         }
         let suite = match response.tag.wrapping_sub(self.tag) {
             TAG_SUITE_17 => CipherSuite::Seventeen,
             TAG_SUITE_3 => CipherSuite::Three,
-            _ => return Err(Ignored::Unexpected),
+            _ if response.tag == 0 && response.result.is_err() => self.suite,
+            _ => return Err(Discard::Unexpected),
         };
         match response.result {
-            Ok(granted) if granted.bmc_id == 0 => Err(Ignored::Unexpected),
+            Ok(granted) if granted.bmc_id == 0 => Err(Discard::Unexpected),
             Ok(granted) if granted.algorithms == suite.algorithms() => {
                 self.suite = suite;
                 self.bmc_id = granted.bmc_id;
@@ -283,20 +354,13 @@ impl Handshake {
             Ok(_) => Ok(Advance::Failed(errors.garbled(
                 "the BMC selected different algorithms than the requested cipher suite",
             ))),
-            Err(status) if status.is_cipher_refusal() && !self.settled && !self.refused => {
-                self.refused = true;
-                self.suite = other(suite);
-                self.send(target, 0, io);
-                Ok(Advance::Sent)
-            }
             // The BMC has refused a cipher suite a second time, and this handshake has already
             // moved on to the other suite. Ignore the duplicate.
-            Err(status) if status.is_cipher_refusal() && self.refused && suite != self.suite => {
-                Err(Ignored::Unexpected)
+            Err(_) if self.is_last && suite != self.suite => Err(Discard::Unexpected),
+            Err(status) if response.tag == 0 => {
+                Err(self.unmatched(response.console_id, Some(status)))
             }
-            Err(status) => Ok(Advance::Failed(
-                errors.status("open session response", status),
-            )),
+            Err(status) => Ok(self.on_suite_refused(suite, status, errors, io)),
         }
     }
 
@@ -306,22 +370,27 @@ impl Handshake {
         packet: &Packet20<'_>,
         errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
-    ) -> Result<Advance, Ignored> {
+    ) -> Result<Advance, Discard> {
         let response = Rakp2::decode(packet.payload)?;
         if response.console_id != self.console_id
             || response.tag != self.tag.wrapping_add(TAG_RAKP1)
         {
-            return Err(Ignored::Unexpected);
+            return Err(self.unmatched(response.console_id, response.result.err()));
         }
         let is_repeated = matches!(self.stage, Stage::Rakp3(_));
         let granted = match response.result {
             Ok(granted) if is_repeated && granted.bmc_random == self.bmc_random => {
-                return Err(Ignored::Unexpected);
+                return Err(Discard::Unexpected);
             }
-            Err(_) if is_repeated => return Err(Ignored::Unexpected),
+            Err(_) if is_repeated => return Err(Discard::Unexpected),
             Ok(granted) => granted,
             Err(status) => return Ok(rejected("RAKP 2", status, errors)),
         };
+        // Some firmware grants suite 17, and cannot compute its codes (xcat-core issue 7512).
+        if !self.is_last && granted.code.iter().all(|byte| *byte == 0) {
+            self.console_id = io.rng.next_u32().max(1);
+            return Ok(self.offer_other(self.suite, target, io));
+        }
         self.bmc_random = granted.bmc_random;
         self.guid = granted.guid;
         let password = target.password.expose().as_bytes();
@@ -346,15 +415,15 @@ impl Handshake {
         &mut self,
         packet: &Packet20<'_>,
         errors: ErrorBuilder<'_>,
-    ) -> Result<Advance, Ignored> {
+    ) -> Result<Advance, Discard> {
         let response = Rakp4::decode(packet.payload)?;
         if response.console_id != self.console_id
             || response.tag != self.tag.wrapping_add(TAG_RAKP3)
         {
-            return Err(Ignored::Unexpected);
+            return Err(self.unmatched(response.console_id, response.result.err()));
         }
         let Stage::Rakp3(keys) = &self.stage else {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         };
         match response.result {
             Ok(code) if keys.check.matches(code) => Ok(Advance::Open(Box::new(Opened {
@@ -385,9 +454,19 @@ impl Handshake {
 fn rejected(message: &'static str, status: RmcpStatus, errors: ErrorBuilder<'_>) -> Advance {
     let error = errors.status(message, status);
     match status {
-        RmcpStatus::INVALID_SESSION_ID | RmcpStatus::INACTIVE_SESSION_ID => Advance::Lost(error),
-        _ => Advance::Failed(error),
+        _ if is_lost(status) => Advance::Lost(error),
+        _ if status.is_busy() || status == RmcpStatus::INVALID_ROLE => Advance::Failed(error),
+        // The BMC knows the user by now, and may count any other refusal against the account.
+        _ => Advance::Failed(errors.refused(format!("Error in {message} message : {status}"))),
     }
+}
+
+/// Whether the BMC no longer knows the half-open session.
+const fn is_lost(status: RmcpStatus) -> bool {
+    matches!(
+        status,
+        RmcpStatus::INVALID_SESSION_ID | RmcpStatus::INACTIVE_SESSION_ID
+    )
 }
 
 const fn other(suite: CipherSuite) -> CipherSuite {

@@ -6,7 +6,7 @@
 
 use super::handshake::Opened;
 use super::job::SessionIds;
-use super::{Ignored, Io};
+use super::{Discard, Io};
 use crate::ipmi::wire::Encode;
 use crate::ipmi::wire::bridge::{Bridged, innermost, is_confirmation};
 use crate::ipmi::wire::code::CompletionCode;
@@ -151,14 +151,14 @@ impl Link {
         packet: &Packet20<'_>,
         kind: PayloadType,
         clear: &mut Vec<u8>,
-    ) -> Result<(), Ignored> {
+    ) -> Result<(), Discard> {
         if packet.session != self.console_id || packet.kind != kind {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         }
         if !self.window.is_fresh(packet.sequence) {
-            return Err(Ignored::Replayed);
+            return Err(Discard::Replayed);
         }
-        self.keys.open(packet, clear).map_err(|_| Ignored::Forged)?;
+        self.keys.open(packet, clear)?;
         self.window.accept(packet.sequence);
         Ok(())
     }
@@ -172,7 +172,7 @@ impl Link {
         command: &Command,
         bridge: Option<Bridge>,
         clear: &'a mut Vec<u8>,
-    ) -> Result<Response<'a>, Ignored> {
+    ) -> Result<Response<'a>, Discard> {
         self.open(packet, PayloadType::Ipmi, clear)?;
         let response = match bridge {
             Some(bridge) => innermost(bridge, clear)?,
@@ -181,7 +181,7 @@ impl Link {
         let fits = (response.netfn, response.command) == (command.netfn(), command.number())
             || bridge.is_some() && is_confirmation(&response);
         if !self.is_current(response.sequence) || !fits {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         }
         if !is_confirmation(&response) && response.code != CompletionCode::TIMEOUT {
             self.pending &= !(1 << response.sequence);

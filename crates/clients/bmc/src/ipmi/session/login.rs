@@ -21,7 +21,7 @@ impl Conversation {
     /// Starts a new login, and discards any current session or handshake.
     pub(super) fn log_in(&mut self, now: Mono, io: &mut Io<'_>) -> Progress {
         if let Some(running) = &mut self.running {
-            running.sends_here = 0;
+            (running.sends_here, running.recorded) = (0, None);
             running.logins = running.logins.saturating_add(1);
         }
         let handshake = Handshake::new(
@@ -60,7 +60,7 @@ impl Conversation {
                 }
                 self.phase = Phase::Open(Box::new(Link::new(*opened, self.target.privilege, now)));
                 if let Some(running) = &mut self.running {
-                    running.opened_here = true;
+                    (running.opened_here, running.recorded) = (true, None);
                 }
                 self.proceed(now, io)
             }
@@ -72,14 +72,10 @@ impl Conversation {
                 if lost < LOST_MAX {
                     self.log_in(now, io)
                 } else {
-                    self.phase = Phase::Closed;
-                    self.finish(Err(error))
+                    self.fail(error)
                 }
             }
-            Advance::Failed(error) => {
-                self.phase = Phase::Closed;
-                self.finish(Err(error))
-            }
+            Advance::Failed(error) => self.fail(error),
         }
     }
 }

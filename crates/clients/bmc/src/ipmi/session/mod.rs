@@ -23,13 +23,14 @@ mod timing;
 pub use console::LastConsolePacket;
 pub use job::{Job, Reply, SessionIds};
 
-use super::wire::WireError;
+use super::capabilities;
 use super::wire::command::Command;
 use super::wire::crypto::CipherSuite;
-use super::wire::packet::Packet;
+use super::wire::packet::{Packet, decode};
+use crate::transcript::{self, Pending};
 use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::env::Mono;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Discard, Silence};
 use errors::ErrorBuilder;
 use handshake::Handshake;
 use link::Link;
@@ -64,25 +65,6 @@ pub struct Io<'a> {
     /// The source of session ids, random numbers for the key exchange, and initialisation vectors.
     /// It must be unpredictable.
     pub rng: &'a mut StdRng,
-}
-
-/// The reason why a datagram was ignored. Each reason has a counter; none ends a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Ignored {
-    /// Not a packet at all, or cut short.
-    Garbage,
-    /// Well-formed, but its ids, tag or type match no pending request.
-    Unexpected,
-    /// Its sequence number was seen before or is too old.
-    Replayed,
-    /// Its integrity code is wrong.
-    Forged,
-}
-
-impl From<WireError> for Ignored {
-    fn from(_: WireError) -> Self {
-        Self::Garbage
-    }
 }
 
 /// The state of a job after an input was handled.
@@ -123,7 +105,9 @@ struct Running {
     /// The exact datagram of a command that must not run twice, kept for retransmission.
     frozen: Option<Box<[u8]>>,
     /// The current request in a transcript.
-    recorded: Option<Box<crate::transcript::Pending>>,
+    recorded: Option<Box<Pending>>,
+    /// The number of discarded datagrams, and the reason for the last one.
+    discarded: Option<(u32, Discard)>,
     /// Datagrams sent for the job in all.
     sends: u32,
     /// Datagrams sent for the message that is currently waiting for its response.
@@ -249,6 +233,7 @@ impl Conversation {
             raised: false,
             frozen: None,
             recorded: None,
+            discarded: None,
             sends: 0,
             sends_here: 0,
             logins: 0,
@@ -281,18 +266,57 @@ impl Conversation {
     /// Handles a datagram from the BMC's address.
     ///
     /// # Errors
-    /// The reason why the datagram was ignored. The state is unchanged in that case.
+    /// The reason why the datagram was discarded. The job goes on in that case.
     pub fn datagram(
+        &mut self,
+        now: Mono,
+        bytes: &[u8],
+        io: &mut Io<'_>,
+    ) -> Result<Progress, Discard> {
+        let packet = decode(bytes).map_err(Discard::from);
+        let result = packet.and_then(|packet| self.packet(now, &packet, io));
+        if let (Err(reason), Some(running)) = (&result, &mut self.running) {
+            let count = running.discarded.map_or(0, |(count, _)| count);
+            running.discarded = Some((count.saturating_add(1), *reason));
+            if let Some(recorded) = self.recorded() {
+                recorded.discard(*reason);
+            }
+        }
+        result
+    }
+
+    /// Returns the current request in a transcript. A login gets its entry only now.
+    fn recorded(&mut self) -> Option<&Pending> {
+        let recorded = &mut self.running.as_mut()?.recorded;
+        if recorded.is_none() && matches!(self.phase, Phase::Opening(_)) {
+            *recorded = transcript::ipmi(&self.target, &capabilities::command(&self.target));
+        }
+        recorded.as_deref()
+    }
+
+    /// Ends the job and its session with `error`.
+    fn fail(&mut self, error: BmcError) -> Progress {
+        if let Phase::Opening(handshake) = &self.phase {
+            let (message, suite) = (handshake.message(), handshake.suite());
+            if let Some(recorded) = self.recorded() {
+                recorded.fail_login(message, suite, &error);
+            }
+        }
+        self.phase = Phase::Closed;
+        self.finish(Err(error))
+    }
+
+    fn packet(
         &mut self,
         now: Mono,
         packet: &Packet<'_>,
         io: &mut Io<'_>,
-    ) -> Result<Progress, Ignored> {
+    ) -> Result<Progress, Discard> {
         let Some(running) = &self.running else {
-            return Err(Ignored::Unexpected);
+            return Err(Discard::Unexpected);
         };
         match &mut self.phase {
-            Phase::Closed => Err(Ignored::Unexpected),
+            Phase::Closed => Err(Discard::Unexpected),
             Phase::Opening(handshake) => {
                 let errors = ErrorBuilder::new(&self.target, running.job);
                 let is_exchange = handshake.is_exchanging_keys();
@@ -302,7 +326,7 @@ impl Conversation {
             }
             Phase::Open(_) => match packet {
                 Packet::V20(packet) => self.response(now, packet, io),
-                Packet::V15(_) | Packet::Asf(_) => Err(Ignored::Unexpected),
+                Packet::V15(_) | Packet::Asf(_) => Err(Discard::Unexpected),
             },
         }
     }
@@ -312,6 +336,13 @@ impl Conversation {
         let Some(running) = &self.running else {
             return Progress::Waiting(Mono(u64::MAX));
         };
+        if let Phase::Opening(handshake) = &mut self.phase
+            && now >= running.repeat_at.min(running.deadline)
+            && let Some(advance) =
+                handshake.on_timeout(ErrorBuilder::new(&self.target, running.job), io)
+        {
+            return self.advance(advance, now, io);
+        }
         let is_bridged = running.stage == JobStage::Command
             && matches!(&self.phase, Phase::Open(link) if bridge::is_needed(&self.target, running.job, link));
         if now >= running.deadline {
@@ -321,10 +352,18 @@ impl Conversation {
             }
             let within = running.deadline.since(running.started);
             let errors = ErrorBuilder::new(&self.target, running.job);
-            let error = errors.silent(within, running.sends, self.learned.is_none());
+            let cause = match running.discarded {
+                Some((count, last)) => Silence::Discarded(count, last),
+                None if self.learned.is_none() => Silence::FirstIpmiLogin,
+                None => Silence::Total,
+            };
+            let error = errors.silent(within, running.sends, cause);
+            // Some BMCs ignore the offer of a suite that they no longer have.
+            self.learned.take_if(
+                |_| matches!(&self.phase, Phase::Opening(login) if login.is_negotiating()),
+            );
             // A BMC that has not responded by the job's deadline has probably lost the session too.
-            self.phase = Phase::Closed;
-            return self.finish(Err(error));
+            return self.fail(error);
         }
         // A bridged command is one that the BMC forwards to another controller. Do not retransmit
         // such a command if it must not run twice. The BMC could forward the copy, so that the
@@ -382,8 +421,7 @@ impl Conversation {
             return Progress::Waiting(Mono(u64::MAX));
         };
         let error = ErrorBuilder::new(&self.target, running.job).unreachable(reason);
-        self.phase = Phase::Closed;
-        self.finish(Err(error))
+        self.fail(error)
     }
 
     fn finish(&mut self, result: Result<Reply, BmcError>) -> Progress {

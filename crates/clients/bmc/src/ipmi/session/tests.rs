@@ -2,6 +2,7 @@
 //! clock.
 
 mod blades;
+mod firmware;
 mod hour;
 
 use super::*;
@@ -352,6 +353,8 @@ struct World {
     rng: StdRng,
     /// Decides whether the next datagram, in either direction, is lost.
     lose: Box<dyn FnMut() -> bool>,
+    /// Changes each response on its way.
+    distort: fn(&mut Vec<u8>),
     responses: Vec<Vec<u8>>,
 }
 
@@ -368,6 +371,7 @@ impl World {
             now: Mono(1_000),
             rng: StdRng::seed_from_u64(1),
             lose: Box::new(|| false),
+            distort: |_| {},
             responses: Vec::new(),
         }
     }
@@ -399,17 +403,14 @@ impl World {
                 Progress::Done(result) => return result,
                 Progress::Waiting(at) => {
                     assert!(at <= deadline, "a job ends within its budget");
-                    if let Some(answer) = answer {
+                    if let Some(mut answer) = answer {
                         self.now = self.now + Duration::from_millis(3);
-                        let packet = decode(&answer).unwrap();
-                        progress = self
-                            .conversation
-                            .datagram(
-                                self.now,
-                                &packet,
-                                &mut fresh(&mut out, &mut clear, &mut self.rng),
-                            )
-                            .unwrap();
+                        let sent = answer.clone();
+                        (self.distort)(&mut answer);
+                        let mut io = fresh(&mut out, &mut clear, &mut self.rng);
+                        let taken = self.conversation.datagram(self.now, &answer, &mut io);
+                        assert!(taken.is_ok() || answer != sent, "{taken:?}");
+                        progress = taken.unwrap_or(Progress::Waiting(at));
                         self.responses.push(answer);
                     } else {
                         self.now = self.now.max(at);
@@ -708,28 +709,18 @@ fn foreign_datagrams_change_nothing() {
         let mut forged = answer.clone();
         let last = forged.len() - 1;
         forged[last] ^= 1;
-        seen.extend(
-            world
-                .conversation
-                .datagram(world.now, &packet, &mut io)
-                .err(),
-        );
+        seen.extend(world.conversation.packet(world.now, &packet, &mut io).err());
         // Change the sequence number to an unused one. The packet then passes the replay check, but
         // fails the integrity check.
         if packet_sequence(&packet) > 0 {
             forged[10] = 200;
             let packet = decode(&forged).unwrap();
-            seen.extend(
-                world
-                    .conversation
-                    .datagram(world.now, &packet, &mut io)
-                    .err(),
-            );
+            seen.extend(world.conversation.packet(world.now, &packet, &mut io).err());
         }
     }
     assert_eq!(
         seen.into_iter().collect::<Vec<_>>(),
-        [Ignored::Unexpected, Ignored::Replayed, Ignored::Forged]
+        [Discard::Unexpected, Discard::Replayed, Discard::Integrity]
     );
     let deadline_kept = matches!(
         world.conversation.timer(world.now, &mut io),
@@ -785,7 +776,7 @@ proptest! {
             bytes.extend_from_slice(&u16::try_from(payload.len()).unwrap().to_le_bytes());
             bytes.extend_from_slice(&payload);
             let packet = decode(&bytes);
-            if let Ok(packet) = packet && let Ok(next) = conversation.datagram(now, &packet, &mut io) {
+            if let Ok(packet) = packet && let Ok(next) = conversation.packet(now, &packet, &mut io) {
                 progress = next;
             }
         }

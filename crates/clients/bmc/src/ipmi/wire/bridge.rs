@@ -57,6 +57,8 @@ pub fn is_confirmation(response: &Response<'_>) -> bool {
 pub fn innermost(bridge: Bridge, mut bytes: &[u8]) -> Result<Response<'_>, WireError> {
     let sequence = Response::decode(bytes)?.sequence;
     loop {
+        // Only the checksums protect a message on the bus behind the BMC.
+        super::message::verify(bytes)?;
         let response = Response::decode(bytes)?;
         // Accept any address on the route as the sender, because some bridges put their own address
         // in place of the target's.

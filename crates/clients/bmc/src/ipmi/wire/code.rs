@@ -147,7 +147,7 @@ impl RmcpStatus {
     /// Illegal or unrecognized parameter.
     pub const ILLEGAL_PARAMETER: Self = Self(0x12);
 
-    /// Whether a login could succeed with a different cipher suite. `invalid role` is included
+    /// Whether the status names the cipher suite as the cause. `invalid role` is included
     /// because some BMCs return it for a suite that is not allowed at the requested privilege
     /// level. Ironic also tries another suite after that status.
     #[must_use]

@@ -153,10 +153,12 @@ impl Code {
         self.bytes.get(..self.length).unwrap_or(&self.bytes)
     }
 
-    /// Whether the received bytes `wire` equal this code. The comparison takes constant time.
+    /// Whether the received bytes `wire` begin with this code. The comparison takes constant time.
+    /// Sun's BMCs and old OpenBMCs send RAKP codes that are too long.
     #[must_use]
     pub fn matches(&self, wire: &[u8]) -> bool {
-        bool::from(self.as_bytes().ct_eq(wire))
+        wire.get(..self.length)
+            .is_some_and(|start| self.as_bytes().ct_eq(start).into())
     }
 }
 
@@ -249,6 +251,7 @@ impl Exchange<'_> {
                 suite: self.suite,
                 integrity: Keyed::new(self.suite, k1.as_bytes()),
                 confidentiality: Aes128::new(&Array::from(*aes_key)),
+                always_pads: false,
             },
         }
     }
@@ -277,6 +280,8 @@ pub struct TrafficKeys {
     suite: CipherSuite,
     integrity: Keyed,
     confidentiality: Aes128,
+    /// Whether [`Self::seal`] pads like OpenBMC. Only the simulator sets this.
+    pub always_pads: bool,
 }
 
 impl TrafficKeys {
@@ -306,7 +311,8 @@ impl TrafficKeys {
         // Confidentiality trailer: 01, 02, 03 … up to a full block, then the pad length (§13.29,
         // table 13-20).
         let clear = out.len().saturating_sub(clear_at);
-        let pad = BLOCK.wrapping_sub(clear.wrapping_add(1) % BLOCK) % BLOCK;
+        let pad = BLOCK.wrapping_sub(clear.wrapping_add(1) % BLOCK);
+        let pad = if self.always_pads { pad } else { pad % BLOCK };
         let pad = u8::try_from(pad).unwrap_or(0);
         out.extend(1..=pad);
         out.push(pad);
@@ -381,13 +387,12 @@ impl TrafficKeys {
 }
 
 /// Takes the confidentiality trailer away after checking it (§13.29: the receiver should check the
-/// pad bytes).
+/// pad bytes). OpenBMC adds a whole block where no padding is needed.
 fn strip_pad(clear: &mut Vec<u8>) -> Result<(), WireError> {
     let pad = clear.pop().ok_or(WireError::Padding)?;
     let keep = clear
         .len()
         .checked_sub(usize::from(pad))
-        .filter(|_| usize::from(pad) < BLOCK)
         .ok_or(WireError::Padding)?;
     let good = clear
         .get(keep..)

@@ -83,18 +83,24 @@ fn frame(out: &mut Vec<u8>, head: [u8; 2], body: &[u8], data: &[u8]) {
     out.push(checksum(body).wrapping_add(checksum(data)));
 }
 
-/// Checks both checksums and takes them away.
+/// Checks both checksums of a message.
+pub(super) fn verify(bytes: &[u8]) -> Result<(), WireError> {
+    let (head, body) = bytes
+        .split_at_checked(3)
+        .ok_or(WireError::Truncated("IPMI message"))?;
+    (checksum(head) == 0 && checksum(body) == 0)
+        .then_some(())
+        .ok_or(WireError::Checksum)
+}
+
+/// Takes both checksums away.
 fn unframe(bytes: &[u8]) -> Result<([u8; 2], &[u8]), WireError> {
     let mut reader = Reader::new(bytes, "IPMI message");
-    let head: [u8; 2] = reader.array()?;
-    let head_sum = reader.u8()?;
-    let rest = reader.rest();
-    let (body_sum, body) = rest
+    let [head @ .., _]: [u8; 3] = reader.array()?;
+    let (_, body) = reader
+        .rest()
         .split_last()
         .ok_or(WireError::Truncated("IPMI message"))?;
-    if checksum(&head) != head_sum || checksum(body) != *body_sum {
-        return Err(WireError::Checksum);
-    }
     Ok((head, body))
 }
 
@@ -124,6 +130,7 @@ impl<'a> Request<'a> {
     /// # Errors
     /// Too short, wrong checksums, or an odd network function.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, WireError> {
+        verify(bytes)?;
         let ([_address, netfn_lun], body) = unframe(bytes)?;
         let netfn = netfn_lun >> 2;
         if netfn & 1 == 1 {
@@ -173,10 +180,11 @@ impl Encode for Response<'_> {
 }
 
 impl<'a> Response<'a> {
-    /// Decodes a response on the client side.
+    /// Decodes a response on the client side. The checksums are ignored: Supermicro's X9 sends
+    /// wrong ones, and the integrity code of the session covers the message.
     ///
     /// # Errors
-    /// Too short, wrong checksums, or an even network function.
+    /// Too short, or an even network function.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, WireError> {
         let ([requester, netfn_lun], body) = unframe(bytes)?;
         let netfn = netfn_lun >> 2;

@@ -62,6 +62,18 @@ pub enum WireError {
     Padding,
 }
 
+impl From<WireError> for baton_model::machine::Discard {
+    fn from(error: WireError) -> Self {
+        match error {
+            WireError::Truncated(_) | WireError::Malformed(_) => Self::Malformed,
+            WireError::Checksum => Self::Checksum,
+            WireError::Integrity => Self::Integrity,
+            WireError::Unprotected => Self::Unprotected,
+            WireError::Padding => Self::Padding,
+        }
+    }
+}
+
 /// Something that can be a packet's payload.
 pub trait Encode {
     /// Appends the bytes.

@@ -227,7 +227,11 @@ fn decode_v20(covered: &[u8]) -> Result<Packet20<'_>, WireError> {
     let session = reader.u32()?;
     let sequence = reader.u32()?;
     let length = reader.u16()?;
-    let payload = reader.take(usize::from(length))?;
+    let payload = match reader.take(usize::from(length)) {
+        // A Supermicro H8QME overstates the length in a login, where nothing follows the payload.
+        Err(_) if kind & AUTHENTICATED == 0 => reader.rest(),
+        payload => payload?,
+    };
     Ok(Packet20 {
         kind: PayloadType::from_number(type_number),
         encrypted: kind & ENCRYPTED != 0,

@@ -134,23 +134,33 @@ impl Encode for OpenResponse {
     }
 }
 
+/// Returns the tag, the console's session id and the status of a refusal. Missing fields are zero:
+/// OpenIPMI's simulator ends after the status, and some Supermicros send nothing but the status.
+fn refusal(payload: &[u8]) -> Option<(u8, u32, RmcpStatus)> {
+    let (tag, id, status) = match *payload {
+        [] => return None,
+        [status] => (0, 0, status),
+        [tag, status, _, _, a, b, c, d, ..] => (tag, u32::from_le_bytes([a, b, c, d]), status),
+        [tag, status, ..] => (tag, 0, status),
+    };
+    (RmcpStatus(status) != RmcpStatus::OK).then_some((tag, id, RmcpStatus(status)))
+}
+
 impl OpenResponse {
-    /// Decodes the response on the client side. A refusal that ends right after the status byte is
-    /// accepted, because OpenIPMI's simulator sends such refusals.
+    /// Decodes the response on the client side.
     ///
     /// # Errors
     /// Too short, or algorithm payloads out of order.
     pub fn decode(payload: &[u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(payload, "Open Session Response");
-        let [tag, status] = reader.array()?;
-        if RmcpStatus(status) != RmcpStatus::OK {
-            let console_id = reader.take(2).and_then(|_| reader.u32());
+        if let Some((tag, console_id, status)) = refusal(payload) {
             return Ok(Self {
                 tag,
-                console_id: console_id.unwrap_or(0),
-                result: Err(RmcpStatus(status)),
+                console_id,
+                result: Err(status),
             });
         }
+        let [tag, _] = reader.array()?;
         let [privilege, _] = reader.array()?;
         Ok(Self {
             tag,
@@ -258,20 +268,22 @@ impl<'a> Rakp2<'a> {
     /// Too short.
     pub fn decode(payload: &'a [u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(payload, "RAKP 2");
-        let [tag, status, _, _] = reader.array()?;
-        let console_id = reader.u32()?;
-        let result = match RmcpStatus(status) {
-            RmcpStatus::OK => Ok(Rakp2Granted {
+        if let Some((tag, console_id, status)) = refusal(payload) {
+            return Ok(Self {
+                tag,
+                console_id,
+                result: Err(status),
+            });
+        }
+        let [tag, _, _, _] = reader.array()?;
+        Ok(Self {
+            tag,
+            console_id: reader.u32()?,
+            result: Ok(Rakp2Granted {
                 bmc_random: reader.array()?,
                 guid: reader.array()?,
                 code: reader.rest(),
             }),
-            refusal => Err(refusal),
-        };
-        Ok(Self {
-            tag,
-            console_id,
-            result,
         })
     }
 }
@@ -345,16 +357,18 @@ impl<'a> Rakp4<'a> {
     /// Too short.
     pub fn decode(payload: &'a [u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(payload, "RAKP 4");
-        let [tag, status, _, _] = reader.array()?;
-        let console_id = reader.u32()?;
-        let result = match RmcpStatus(status) {
-            RmcpStatus::OK => Ok(reader.rest()),
-            refusal => Err(refusal),
-        };
+        if let Some((tag, console_id, status)) = refusal(payload) {
+            return Ok(Self {
+                tag,
+                console_id,
+                result: Err(status),
+            });
+        }
+        let [tag, _, _, _] = reader.array()?;
         Ok(Self {
             tag,
-            console_id,
-            result,
+            console_id: reader.u32()?,
+            result: Ok(reader.rest()),
         })
     }
 }

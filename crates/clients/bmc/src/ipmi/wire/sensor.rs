@@ -29,6 +29,9 @@ pub const SPECIFIC: u8 = 0x6F;
 /// Whether a sensor belongs to LUN 0 of `controller`. `owner` and `lun` are the address and LUN
 /// that the BMC reports for the sensor. The standard BMC address is accepted too, because some
 /// blades report that address instead of their own address in the chassis.
+///
+/// Sensor numbers repeat in each LUN and controller, and baton sends its reads to LUN 0. For any
+/// other sensor, such as OpenBMC's beyond the first 255, it would get the value of the wrong one.
 pub(super) const fn is_own([owner, lun]: [u8; 2], controller: u8) -> bool {
     (owner == controller || owner == BMC_ADDRESS) && lun & 3 == 0
 }

@@ -433,3 +433,25 @@ fn exercise(bytes: &[u8]) {
     discard(DeviceId::decode(bytes));
     discard(decode_privilege(bytes));
 }
+
+#[test]
+fn responses_of_another_encoder_are_decoded() {
+    let keys = exchange(CipherSuite::Seventeen)
+        .session_keys(PASSWORD, None)
+        .traffic;
+    let lines = include_str!("foreign_responses.txt").lines();
+    for line in lines.filter(|line| !line.starts_with('#')) {
+        let (digits, expected) = line.split_once(' ').unwrap();
+        let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+        let datagram = Vec::from_iter((0..digits.len()).step_by(2).map(byte));
+        let Ok(Packet::V20(packet)) = decode(&datagram) else {
+            panic!("{line}")
+        };
+        let mut clear = Vec::new();
+        let found = match keys.open(&packet, &mut clear) {
+            Ok(()) => hex(Response::decode(&clear).unwrap().data),
+            Err(error) => format!("{error:?}"),
+        };
+        assert_eq!(found, expected);
+    }
+}

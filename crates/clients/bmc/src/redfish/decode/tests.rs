@@ -266,3 +266,10 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn an_integer_can_be_a_float_or_a_string() {
+    let values = serde_json::json!([7, 2.2e14, " 64", "64.0", -1, 1e30, "NaN", "many", null]);
+    let found = Vec::from_iter(items(&values).filter_map(integer));
+    assert_eq!(found, [7, 220_000_000_000_000, 64, 64]);
+}

@@ -65,7 +65,7 @@ proptest! {
 
     #[test]
     fn names_are_short_lines_and_links_stay_on_the_bmc(resource in damaged(any_resource())) {
-        for part in [of_resource(&resource, SYSTEM), of_system(&resource)] {
+        for part in [of_resource(&resource, SYSTEM), of_system(&resource, Scope::All)] {
             for Sensor { name, .. } in part.sensors {
                 prop_assert!(!name.is_empty() && !name.contains(char::is_control), "{:?}", name);
                 prop_assert!(name.chars().count() < 3 * decode::TEXT_CHARS_MAX);

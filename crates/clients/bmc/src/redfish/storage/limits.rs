@@ -110,7 +110,7 @@ pub(super) fn of(
         let property = capabilities.unknown_requirement().map(decode::printable);
         property.map(|name| format!("requires {name}, which baton does not send").into())
     };
-    let volumes_max = collection.body[COLLECTION_CAPABILITIES]["MaxMembers"].as_u64();
+    let volumes_max = decode::integer(&collection.body[COLLECTION_CAPABILITIES]["MaxMembers"]);
     VolumeLimits {
         refusal,
         is_preconfigured,

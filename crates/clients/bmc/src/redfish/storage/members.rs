@@ -32,7 +32,7 @@ fn oem_states(drive: &Value) -> String {
 /// Parses a disk. `volumes` are those of its controller.
 pub(super) fn drive(member: &Member, volumes: &[Volume]) -> Drive {
     let (path, found) = (plain(&member.path), &member.body);
-    let bytes = found["CapacityBytes"].as_u64().unwrap_or_default();
+    let bytes = decode::integer(&found["CapacityBytes"]).unwrap_or_default();
     let state = found["Status"]["State"].as_str().unwrap_or_default();
     let states = oem_states(found);
     let says = |words: &[&str]| words.iter().any(|word| states.contains(word));
@@ -108,7 +108,7 @@ pub(super) fn volume(member: &Member) -> Volume {
         path: plain(&member.path),
         name: decode::text(found, "DisplayName").unwrap_or_else(|| word(found, "Name")),
         raid_type: raid_type(found),
-        bytes: found["CapacityBytes"].as_u64().unwrap_or_default(),
+        bytes: decode::integer(&found["CapacityBytes"]).unwrap_or_default(),
         drives,
         wwn: wwn.filter(|wwn| {
             matches!(wwn.len(), 16 | 32) && wwn.bytes().all(|byte| byte.is_ascii_hexdigit())

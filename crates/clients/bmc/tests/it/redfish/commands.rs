@@ -33,6 +33,15 @@ impl World {
                 .power_action(&machine.target, action, BUDGET)
                 .await;
             assert_eq!(result, Ok(()), "{action}");
+            let is_on = || {
+                self.farm
+                    .with(machine.number, |bmc, now| bmc.core.machine.is_on(now))
+                    .expect("a machine")
+            };
+            super::until("the power", || async {
+                is_on() == (action == PowerAction::On)
+            })
+            .await;
         }
     }
 

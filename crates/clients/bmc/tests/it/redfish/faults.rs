@@ -141,3 +141,17 @@ async fn an_unreadable_part_does_not_hide_a_failed_fan() {
         ["System", "Fan 1"]
     );
 }
+
+#[tokio::test]
+async fn a_critical_temperature_is_found_although_the_system_is_healthy() {
+    let chassis = json!({"@odata.type": "#Chassis.v1_22_0.Chassis", "Sensors": link("/Sensors")});
+    let inlet = json!({"@odata.type": "#Sensor.v1_11_1.Sensor", "Name": "Inlet", "ReadingUnits": "Cel", "Status": {"Health": "Critical"}});
+    let resources = json!({"/Sensors": members(&["/inlet"]), "/inlet": inlet});
+    for health in ["OK", "Warning", ""] {
+        assert!(
+            faults(health, chassis.clone(), resources.clone())
+                .await
+                .contains(&"Inlet".into())
+        );
+    }
+}

@@ -703,7 +703,6 @@ async fn a_missing_system_is_a_passing_fault_of_a_bmc_that_has_had_it() {
         let path = bmc.state().system_path;
         for expected in [ErrorClass::NeedsOperator, ErrorClass::Transient] {
             bmc.state().system_path = "/none";
-            bmc.state().members.clear();
             let error = client.power_state(&target, BUDGET).await.err();
             assert_eq!(
                 error.as_ref().map(BmcError::class),
@@ -711,7 +710,6 @@ async fn a_missing_system_is_a_passing_fault_of_a_bmc_that_has_had_it() {
                 "{error:?}"
             );
             bmc.state().system_path = path;
-            bmc.state().members.push(path);
             assert!(client.power_state(&target, BUDGET).await.is_ok());
         }
     }

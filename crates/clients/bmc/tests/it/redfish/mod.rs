@@ -13,6 +13,7 @@ mod event_log;
 mod events;
 mod fake;
 mod faults;
+mod firmware;
 mod jobs;
 mod layout;
 mod login;

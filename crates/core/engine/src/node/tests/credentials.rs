@@ -7,7 +7,7 @@ use baton_model::endpoint::{BlockPrefix, Endpoint};
 use baton_model::json::Json;
 use baton_model::settings::RandomDelay;
 
-fn refused() -> BmcError {
+pub(super) fn refused() -> BmcError {
     BmcError::Refused {
         bmc: "10.0.0.1:623".into(),
         username: "admin".into(),

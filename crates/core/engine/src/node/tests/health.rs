@@ -19,6 +19,7 @@ pub(super) struct Hardware {
     /// The parts that have failed.
     pub(super) failed: Vec<SensorKind>,
     pub(super) uuid: Option<uuid::Uuid>,
+    watts: Option<f64>,
     has_no_end: bool,
     error: Option<CallError>,
     calls: usize,
@@ -63,6 +64,10 @@ impl Hardware {
                 measure: Measure::new(4200.0, Unit::Rpm),
                 ..Sensor::of_part(SensorKind::Fan, "Fan", self.fan)
             });
+            part.sensors.extend(self.watts.map(|watts| Sensor {
+                measure: Measure::new(watts, Unit::Watts),
+                ..Sensor::of_part(SensorKind::Power, "Consumption", None)
+            }));
         }
         part.more.push(SensorSource::Record(next));
         Ok(CallResponse::SensorPart(part))
@@ -321,4 +326,28 @@ fn an_old_entry_that_moves_among_the_newest_is_not_new() {
         (alarm(&world), world.hardware.counts.entries),
         (None, [0; 3])
     );
+}
+
+#[test]
+fn a_running_machine_that_reports_no_watts_has_no_meter() {
+    let mut world = world();
+    world.settings.sensor_interval = Some(MINUTE);
+    for (request, watts, has_meter) in [
+        (PowerRequest::On, 200.0, true),
+        (PowerRequest::On, 0.0, false),
+        (PowerRequest::Off, 0.0, true),
+    ] {
+        world.hardware.watts = Some(watts);
+        world.power(1, request);
+        world.advance(MINUTE * 5);
+        assert_eq!(
+            world
+                .core
+                .sensor_snapshot()
+                .unwrap()
+                .consumption()
+                .is_some(),
+            has_meter
+        );
+    }
 }

@@ -239,7 +239,7 @@ fn a_raw_command_without_a_response_is_not_sent_again() {
         operation: "raw",
         within: Duration::from_secs(2),
         attempts: 3,
-        is_first_ipmi_login: false,
+        cause: Default::default(),
     });
     let raw = NodeRequest::Command(BmcCommand::SendRaw("0x06 0x01".into()));
     world.command_results.push_back(Err(silent));

@@ -1,6 +1,7 @@
 //! Makes the calls of a piece of work (an operation that holds a node's lock), polls the power
 //! state, and handles the responses.
 
+use super::send::START;
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::CallError;
 use crate::work::{Action, ActionResponse};
@@ -259,6 +260,20 @@ impl Work {
             Ok(CallResponse::Power(read)) => Some(read.power),
             _ => None,
         };
+        // A machine that was not off all the time may have started and stopped by itself.
+        let is_off = matches!(reading, Some(PowerReading::Off | PowerReading::PoweringOff));
+        self.repeat_start_at
+            .take_if(|_| !is_off && !matches!(result, Err(CallError::QueueFull(_))));
+        if self
+            .repeat_start_at
+            .take_if(|at| *at <= now && reading == Some(PowerReading::Off))
+            .is_some()
+        {
+            let limit = poll.deadline.since(now);
+            self.actions.push_front(Action::AwaitPower { state, limit });
+            self.actions.push_front(Action::TrySend(START));
+            return self.advance(ctx);
+        }
         match result {
             Ok(_) if reading.is_some_and(|reading| state.is_reached(reading)) => {
                 return self.advance(ctx);

@@ -206,6 +206,8 @@ pub(crate) struct Work {
     session_attempts: u8,
     /// Whether the last check of the lease has failed.
     awaits_lease: bool,
+    /// When an accepted power-on is sent once more, unless the machine has reacted by then.
+    repeat_start_at: Option<Mono>,
     /// Set while the current action is retried after a transient error.
     retry: Option<RetryWindow>,
     /// The last response to a call, or to a command that starts a job on the BMC.
@@ -279,6 +281,7 @@ impl Work {
             last_event: Mono(0),
             session_attempts: 0,
             awaits_lease: false,
+            repeat_start_at: None,
             retry: None,
             last_response: None,
             warnings: Vec::new(),

@@ -12,7 +12,7 @@ use crate::work::{CommandFailure, Next, Remedy, safety};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcCommand, BmcError, Call};
+use baton_model::machine::{BmcCommand, BmcError, Call, PowerAction};
 use baton_model::node::boot;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::possible_stop;
@@ -24,6 +24,12 @@ use std::time::Duration;
 /// session is common (the BMC has restarted); three mean that something closes sessions as fast as
 /// baton opens them.
 const SESSIONS_MAX: u8 = 3;
+
+/// OpenBMC confirms and drops a power-on while it holds the power button, for up to this time. A
+/// machine that does start shows that much sooner.
+const START_SHOWS_WITHIN: Duration = Duration::from_secs(15);
+
+pub(super) const START: BmcCommand = BmcCommand::Power(PowerAction::On);
 
 /// A command that the BMC has not accepted yet.
 #[derive(Clone, Debug)]
@@ -267,6 +273,12 @@ impl Work {
     ) -> Transition {
         let Err(error) = result else {
             self.session_attempts = 0;
+            // Power sync has its own retries, each with a check for faults. The repetition is
+            // optional, and so is not repeated itself.
+            let is_requested = ctx.node.lock_caller().is_some() || ctx.node.has_provision_lock();
+            self.repeat_start_at =
+                (pending.command == START && is_requested && !pending.is_optional)
+                    .then(|| ctx.now() + START_SHOWS_WITHIN);
             if pending.command.is_repeatable() || self.actions.is_empty() {
                 return self.advance(ctx);
             }

@@ -1,0 +1,66 @@
+//! Judges the sensors of a machine that is off, if the BMC's summary does not confirm a fault.
+//! OpenBMC never shows one there.
+
+use baton_model::machine::{Health, Sensor, SensorKind};
+use std::time::Duration;
+
+/// How long the sensors are read before a start. One more request of 60 s then still ends within
+/// the time limit of the call.
+pub(crate) const READ_WITHIN: Duration = Duration::from_secs(45);
+
+/// The maximum number of resources or records in one search, as in a read of all sensors.
+pub(crate) const SOURCES_MAX: usize = 1024;
+
+/// Returns the critical sensors, without those that a sound machine can have while it is off, or
+/// that it can run with.
+pub(crate) fn without_summary(mut sensors: Vec<Sensor>) -> Vec<Sensor> {
+    let of = |kind| {
+        sensors
+            .iter()
+            .filter(move |one| one.kind == kind && one.health.is_some())
+    };
+    let fans = || of(SensorKind::Fan).filter_map(|fan| fan.measure);
+    let are_fans_off = fans().count() > 1 && fans().all(|speed| speed.thousandths() == 0);
+    let has_supply = of(SensorKind::Power).any(|one| one.health == Some(Health::Ok));
+    sensors.retain(|sensor| {
+        sensor.health == Some(Health::Critical)
+            && match sensor.kind {
+                SensorKind::Temperature | SensorKind::Leak | SensorKind::System => true,
+                SensorKind::Fan => !are_fans_off,
+                SensorKind::Power => !has_supply,
+                // Most voltages are zero while the machine is off.
+                SensorKind::Voltage | SensorKind::Disk | SensorKind::Memory => false,
+            }
+    });
+    sensors
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::machine::Health::{Critical, Ok};
+    use baton_model::machine::Measure;
+    use baton_model::machine::Unit::{Celsius, Rpm, Volts, Watts};
+
+    #[test]
+    fn stopped_fans_dead_rails_and_a_redundant_supply_are_no_hazards() {
+        for (readings, hazards) in [
+            (&[(Celsius, 61, Critical), (Celsius, 22, Ok)][..], 1),
+            (&[(Rpm, 0, Critical), (Rpm, 1200, Ok)], 1),
+            (&[(Rpm, 0, Critical), (Rpm, 0, Critical)], 0),
+            (&[(Watts, 0, Critical), (Watts, 9, Ok)], 0),
+            (&[(Watts, 0, Critical), (Watts, 0, Critical)], 2),
+            (&[(Volts, 0, Critical)], 0),
+        ] {
+            let sensors = readings.iter().map(|&(unit, value, health)| Sensor {
+                measure: Measure::new(f64::from(value), unit),
+                ..Sensor::of_part(unit.kind(), "a sensor", Some(health))
+            });
+            assert_eq!(
+                without_summary(sensors.collect()).len(),
+                hazards,
+                "{readings:?}"
+            );
+        }
+    }
+}

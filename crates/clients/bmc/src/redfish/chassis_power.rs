@@ -1,0 +1,83 @@
+//! Decides for how long a chassis that is on contradicts a system that is off (ADR 69).
+
+use super::decode;
+use baton_model::machine::{PowerAction, PowerReading};
+use hyper::Uri;
+use serde_json::Value;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long the chassis can contradict the system. x86-power-control holds the button for at most
+/// this time.
+const LAG_MAX: Duration = Duration::from_secs(15);
+
+/// The result of one read of the chassis.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum ChassisRead {
+    /// It is on, or the read has failed.
+    MayBeOn,
+    /// It is off, or shows no power state.
+    Off,
+    /// It has power without this machine.
+    Shared,
+}
+
+/// What the power of the chassis says about the machine.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+enum Relation {
+    #[default]
+    Follows,
+    /// It has stayed on or unreadable after a power-off, and has not been off since.
+    StaysOn,
+    /// It is shared, and is not read again.
+    Shared,
+}
+
+/// What the client knows about the first chassis of a system.
+#[derive(Default)]
+pub(super) struct ChassisPower {
+    path: Option<Box<str>>,
+    relation: Relation,
+    /// Since when only the system has been off.
+    lags_since: Option<Instant>,
+    /// Whether the last command was a power-off. After a start, the chassis is on first.
+    is_stopping: bool,
+}
+
+impl ChassisPower {
+    pub(super) fn on_system(&mut self, system: &Value) {
+        self.path = decode::link_at(system, "/Links/Chassis/0").map(|path| path.to_string().into());
+    }
+
+    pub(super) fn on_reading(&mut self, reading: PowerReading) {
+        self.lags_since.take_if(|_| reading != PowerReading::Off);
+    }
+
+    pub(super) fn on_command(&mut self, action: PowerAction) {
+        self.lags_since = None;
+        self.is_stopping = action.leads_to() == Some(PowerReading::Off);
+    }
+
+    /// Returns the path of the chassis, if it is worth a read.
+    pub(super) fn path(&self) -> Option<Uri> {
+        decode::link(self.path.as_deref()?).filter(|_| self.relation != Relation::Shared)
+    }
+
+    /// Returns whether the machine may have power.
+    pub(super) fn judge(&mut self, read: ChassisRead, now: Instant) -> bool {
+        if read != ChassisRead::MayBeOn {
+            self.relation = if read == ChassisRead::Shared {
+                Relation::Shared
+            } else {
+                Relation::Follows
+            };
+            (self.lags_since, self.is_stopping) = (None, false);
+            return false;
+        }
+        let is_overdue = now >= *self.lags_since.get_or_insert(now) + LAG_MAX;
+        if is_overdue && self.is_stopping {
+            self.relation = Relation::StaysOn;
+        }
+        self.relation == Relation::Follows && !is_overdue
+    }
+}
