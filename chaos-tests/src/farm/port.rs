@@ -7,7 +7,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::ids::{Epoch, NodeId};
 use baton_model::machine::{
     BmcCommand, BmcError, BmcIdentity, BmcSession, Call, CallResponse as Heard, PowerAction,
-    PowerRead,
+    PowerRead, Sensor, SensorKind,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::machine::Machines;
@@ -227,7 +227,14 @@ impl Machines for FarmPort {
             let address = address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
-                Call::ReadFaults => Ok(Heard::Faults(Vec::new())),
+                Call::ReadFaults => match self.read(target, budget).await? {
+                    Heard::Power(read) => Ok(Heard::Faults(vec![Sensor::of_part(
+                        SensorKind::Fan,
+                        "Cooling",
+                        read.health,
+                    )])),
+                    other => Ok(other),
+                },
                 Call::Identify => Ok(Heard::Identity(BmcIdentity::default())),
                 Call::Send {
                     command: BmcCommand::Power(action),

@@ -37,6 +37,11 @@ impl NodeCore {
         }
     }
 
+    /// Work does not wait for such credentials, and leaves the next login for their correction.
+    fn may_be_mistyped(&self) -> bool {
+        self.rotation.has_worked == Some(false)
+    }
+
     fn has_bmc_restarted(&self) -> bool {
         self.refusals.as_ref().is_some_and(|all| all.follow_restart)
     }
@@ -65,8 +70,9 @@ impl NodeCore {
             node.provision_state,
             ProvisionState::Enroll | ProvisionState::Verifying
         );
-        let has_worked =
-            self.password_stage().is_none() && (is_verified || self.rotation.has_worked);
+        let has_worked = self.password_stage().is_none()
+            && (is_verified || self.rotation.has_worked == Some(true));
+        let is_awaited = node.intent.is_some() && !self.may_be_mistyped();
         let mut refused = self.logins().refused;
         // A login has worked, and running work stores that only with its next proposal.
         if refused.is_empty() && !refusals(node).is_empty() {
@@ -77,7 +83,7 @@ impl NodeCore {
                 .is_none_or(|(console, _)| console != at)
         });
         match refused[..] {
-            [_] if has_worked && node.intent.is_some() && !has_job() => window / 90,
+            [_] if has_worked && is_awaited && !has_job() => window / 90,
             [_] if has_worked || has_job() => window / 12,
             [first, second] if has_worked && self.has_bmc_restarted() || has_job() => {
                 (age(first, second) * 4).clamp(window / 12, window / 3)
@@ -122,8 +128,9 @@ impl NodeCore {
         else {
             return error;
         };
-        if self.login_retry_due(context).is_none() && self.ticket_before_retry(last) < Some(ticket)
-        {
+        let is_retried_later = self.login_retry_due(context).is_some()
+            || self.ticket_before_retry(last) >= Some(ticket);
+        if !is_retried_later || self.may_be_mistyped() {
             return error;
         }
         CallError::BreakerOpen {

@@ -42,8 +42,9 @@ pub(super) struct Rotation {
     /// this state.
     report: Option<Box<LoginReport>>,
     uses_previous: bool,
-    /// Whether the BMC has accepted the current `driver_info` from this conductor.
-    pub(super) has_worked: bool,
+    /// Whether the BMC has accepted the current `driver_info`; `None` if this conductor has seen
+    /// neither a login nor a change.
+    pub(super) has_worked: Option<bool>,
     /// When the core switched to the other password; `None` after the BMC has accepted or refused
     /// that password.
     switched_at: Option<Mono>,
@@ -123,7 +124,7 @@ impl NodeCore {
             (report.index, report.stage) = (recorded.index, recorded.stage);
         }
         if is_reconfigured {
-            self.rotation.has_worked = false;
+            self.rotation.has_worked = Some(false);
             self.rotation.switched_at = None;
             self.rotation.outdated = self.contact.ticket();
             self.rotation.check_at = now + CHECK_EVERY;
@@ -208,7 +209,7 @@ impl NodeCore {
 
     /// Records that the BMC has accepted the password in use.
     fn on_login_accepted(&mut self, context: Context<'_>, is_expired: bool, out: &mut Vec<Effect>) {
-        (self.refusals, self.rotation.has_worked) = (None, true);
+        (self.refusals, self.rotation.has_worked) = (None, Some(true));
         if self.record.logins.is_none() && self.rotation.report.is_none() && !is_expired {
             return;
         }
