@@ -46,6 +46,7 @@ fn slow_disks_repeat_nothing_and_prevent_no_election_or_stop() {
 #[ignore = "slow"]
 fn disks_beyond_the_limit_undo_no_stop_and_cause_no_false_refusal() {
     survives(&[
+        (395, "Disk, scope: All, delay_ms: 7097, is_lasting: true"),
         (738, "Disk, scope: All, delay_ms: 6882, is_lasting: true"),
         (745, "Disk, scope: All, delay_ms: 16211, is_lasting: true"),
     ]);
