@@ -126,8 +126,8 @@ impl NodeCore {
             && old.target_power_state != Some(PowerState::Off)
             && context.has(Feature::Protections)
             && self.may_have_fault(context)
-// IPMI has no leak detectors.
-&& PowerDriver::of(node) == PowerDriver::Redfish
+            // IPMI has no leak detectors.
+            && PowerDriver::of(node) == PowerDriver::Redfish
             && !node.is_protected_by(Leak)
         {
             self.start_side_read(None, Call::ReadFaults, out);
