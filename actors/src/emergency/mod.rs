@@ -17,11 +17,12 @@ use baton_config::Config;
 use baton_engine::emergency::obstacle;
 use baton_engine::relatives::dependents;
 use baton_model::deadlines;
-use baton_model::ids::NodeId;
+use baton_model::ids::{ConductorId, NodeId};
 use baton_model::level::Feature;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ClusterStatus, MemberRole};
 use baton_model::port::emergency::{LocalPowerOff, PendingOff, PowerOffResult};
+use baton_model::port::lease::OwnLease as _;
 use baton_model::port::vital::Vitals;
 use baton_model::state::ClusterState;
 use futures_util::future::join_all;
@@ -31,6 +32,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, RwLock, oneshot};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 /// The shortest wait for a majority: several elections with the default timers.
 const MAJORITY_TIMEOUT_MIN: Duration = Duration::from_secs(5);
@@ -152,6 +155,9 @@ impl LocalPowerOff for Emergency {
     }
 }
 
+/// For each other conductor, the task that sends it the power-offs.
+type Deliveries = BTreeMap<ConductorId, JoinHandle<()>>;
+
 /// One request.
 struct Run {
     shared: Arc<Shared>,
@@ -167,30 +173,47 @@ impl Run {
         let of = |id: &NodeId| Some(PendingOff::new(self.records.node(*id)?, now));
         let offs = Vec::from_iter(self.machines.keys().filter_map(of));
         self.shared.lease.pending_offs.add(offs.clone());
-        let (stored, ()) = tokio::join!(self.store(), self.send_to_peers(&offs));
-        let (run, warning) = (&self, &stored.err());
+        let (stored, sent) = tokio::join!(self.store(), self.send_to_peers(&offs));
+        let (run, sent, unstored) = (&self, &sent, &stored.err());
         stream::iter(selected)
             .for_each_concurrent(AT_ONCE_MAX, |(id, sender)| async move {
                 // A child that fails goes off with its parent, so the result does not wait for it.
                 let children: Vec<NodeId> = dependents(&run.records, id).collect();
                 let children = join_all(children.into_iter().map(|child| run.one(child)));
-                let own = run.one(id).map(|result| result.map(|()| warning.clone()));
+                let warning = |()| unstored.clone().or_else(|| run.owner_warning(id, sent));
+                let own = run.one(id).map(|result| result.map(warning));
                 tokio::join!(children, own.map(|result| drop(sender.send(result))));
             })
             .await;
     }
 
     /// With slow disks, the other conductors keep their leases, and their running work would start
-    /// the machines. One that does not respond has probably lost its lease too.
-    async fn send_to_peers(&self, offs: &[PendingOff]) {
-        let peers = self.shared.peers.get();
-        let Some(peers) = peers.filter(|_| self.records.has(Feature::SlowClusters)) else {
-            return;
-        };
-        let all = self.records.conductors().keys();
-        let others = all.filter(|id| **id != self.shared.lease.me());
-        let limit = deadlines::MAJORITY_SEARCH;
-        join_all(others.map(|id| peers.add_pending_offs(*id, offs.to_vec(), limit))).await;
+    /// the machines. Returns the deliveries, which go on in the background.
+    async fn send_to_peers(&self, offs: &[PendingOff]) -> Deliveries {
+        let all = self.records.conductors().keys().copied();
+        let deliver = |id| tokio::spawn(recovery::deliver(self.shared.clone(), id, offs.to_vec()));
+        let mut sent: Deliveries = all
+            .filter(|id| *id != self.shared.lease.me() && self.records.has(Feature::SlowClusters))
+            .map(|id| (id, deliver(id)))
+            .collect();
+        drop(timeout(deadlines::MAJORITY_SEARCH, join_all(sent.values_mut())).await);
+        sent
+    }
+
+    /// Warns if the node's conductor may still send commands. If this conductor has lost its
+    /// lease, the other one has probably lost its own too.
+    fn owner_warning(&self, id: NodeId, sent: &Deliveries) -> Option<String> {
+        let (lease, owner) = (
+            &self.shared.lease,
+            self.records.owner(self.records.node(id)?)?,
+        );
+        let is_informed =
+            owner == lease.me() || sent.get(&owner).is_some_and(JoinHandle::is_finished);
+        (!is_informed && !lease.remaining().is_zero()).then(|| {
+            "its conductor has not confirmed this, so running work may start it; repeat the \
+             command when the cluster responds again"
+                .to_owned()
+        })
     }
 
     /// Stores the pending power-offs. The error says why the machines might not stay off.

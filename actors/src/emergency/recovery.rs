@@ -25,6 +25,19 @@ const PROPOSALS_MAX: usize = 512;
 /// must not stop the others for good.
 const SUSPENSION_MAX: Duration = Duration::from_secs(30);
 
+/// Sends power-offs to another conductor until it confirms them, or they are no longer pending.
+pub(crate) async fn deliver(shared: Arc<Shared>, to: ConductorId, mut offs: Vec<PendingOff>) {
+    while let Some(peers) = shared.peers.get().filter(|_| !offs.is_empty()) {
+        let sent = peers.add_pending_offs(to, offs.clone(), deadlines::OWNER_RESPONSE);
+        if sent.await.is_ok() {
+            return;
+        }
+        sleep(deadlines::MAJORITY_SEARCH).await;
+        let pending = shared.lease.pending_offs.lock();
+        offs.retain(|off| pending.get(&off.node) == Some(off));
+    }
+}
+
 /// Commits the pending power-offs whenever there are any and a majority responds.
 pub(super) async fn commit_pending(shared: Arc<Shared>, file: Arc<PendingFile>) {
     let pending = &shared.lease.pending_offs;

@@ -105,8 +105,8 @@ impl RunningCall {
             Ok(result) => guard.finish(result.map_err(Failure::Bmc)),
             // Dropping the guard reports the call as lost.
             Err(_) => {
-                tracing::error!(%node, operation, "cancelled a BMC call that exceeded its timeout; please report \
-                this as a bug")
+                tracing::error!(%node, operation, "cancelled a BMC call that exceeded its timeout; this host \
+                may be overloaded")
             }
         }
     }

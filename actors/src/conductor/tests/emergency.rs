@@ -1,8 +1,9 @@
 //! A conductor that returns waits for the commit of a power-off that another one made without it.
 
 use super::*;
-use crate::emergency::recovery::resume_lease;
+use crate::emergency::recovery::{deliver, resume_lease};
 use baton_model::port::BoxFuture;
+use baton_model::port::emergency::PendingOff;
 use baton_model::port::peer::{Forwarded, PeerCallError, PeerHandler, Peers};
 use baton_model::port::power::{PowerReport, PowerReportResult};
 use std::sync::Mutex;
@@ -41,10 +42,12 @@ impl Peers for Others {
     fn add_pending_offs(
         &self,
         _: ConductorId,
-        _: Vec<baton_model::port::emergency::PendingOff>,
+        _: Vec<PendingOff>,
         _: Duration,
     ) -> BoxFuture<'_, Result<(), PeerCallError>> {
-        unreachable!("nobody acts without a majority")
+        let received = self.0.lock().unwrap()[0].as_mut().map(|has| *has = true);
+        let reason = "it is down".into();
+        Box::pin(async move { received.ok_or(PeerCallError::NotSent { reason }) })
     }
 
     fn set_handler(&self, _: Arc<dyn PeerHandler>) {}
@@ -77,6 +80,32 @@ async fn no_command_is_sent_until_a_majority_has_nothing_to_commit_or_the_limit_
             *others.0.lock().unwrap() = then;
             tokio::time::sleep(Duration::from_secs(seconds)).await;
             assert_eq!(commands(), 1, "{then:?}");
+        };
+        LocalSet::new().run_until(test).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_conductor_that_responds_late_gets_the_power_offs_that_are_still_pending() {
+    for is_pending in [true, false] {
+        let test = async {
+            let world = World::new();
+            let (node, conductor) = (world.node(1), world.conductor(1));
+            let (shared, others) = (&conductor.shared, Arc::new(Others([None; 2].into())));
+            shared.peers.get_or_init(|| others.clone());
+            let off = PendingOff::new(
+                shared.state.read().node(node).unwrap(),
+                shared.env.clock.wall(),
+            );
+            shared
+                .lease
+                .pending_offs
+                .add(Vec::from_iter(is_pending.then_some(off)));
+            let delivery = tokio::spawn(deliver(shared.clone(), ConductorId(2), vec![off]));
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            others.0.lock().unwrap()[0] = Some(false);
+            delivery.await.unwrap();
+            assert_eq!(others.0.lock().unwrap()[0], Some(is_pending));
         };
         LocalSet::new().run_until(test).await;
     }
