@@ -489,7 +489,7 @@ impl Machines for TestBmc {
             let address = Self::address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
-                Call::ReadFaults => Ok(CallResponse::Faults(Vec::new())),
+                Call::ReadFaults => Ok(CallResponse::Faults(Vec::new().into())),
                 Call::Identify => Ok(CallResponse::Identity(BmcIdentity::default())),
                 Call::Send { command, session } => {
                     self.send(address, command, session, budget).await

@@ -228,11 +228,9 @@ impl Machines for FarmPort {
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
                 Call::ReadFaults => match self.read(target, budget).await? {
-                    Heard::Power(read) => Ok(Heard::Faults(vec![Sensor::of_part(
-                        SensorKind::Fan,
-                        "Cooling",
-                        read.health,
-                    )])),
+                    Heard::Power(read) => Ok(Heard::Faults(
+                        vec![Sensor::of_part(SensorKind::Fan, "Cooling", read.health)].into(),
+                    )),
                     other => Ok(other),
                 },
                 Call::Identify => Ok(Heard::Identity(BmcIdentity::default())),

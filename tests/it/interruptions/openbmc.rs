@@ -156,3 +156,13 @@ fn one_refused_login_fails_neither_a_power_request_nor_a_deployment() {
         assert_eq!(node.refusals(), 2);
     });
 }
+
+#[test]
+#[ignore = "slow"]
+fn one_refused_login_does_not_fail_an_inspection() {
+    with_each_protocol(|node| {
+        node.go("manage", "manageable");
+        node.refuse_one_login(|| node.provision("inspect"));
+        assert!(node.reaches("manageable")["inspection_finished_at"].is_string());
+    });
+}

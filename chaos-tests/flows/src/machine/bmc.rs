@@ -82,7 +82,7 @@ impl Machine {
                     ..FirmwareInventory::default()
                 }))
             }
-            Call::ReadFaults => CallResponse::Faults(self.faults()),
+            Call::ReadFaults => CallResponse::Faults(self.faults().into()),
             Call::ReadStorage => CallResponse::Storage(self.jobs.controllers(self.is_on)),
             _ => {
                 return Err(BmcError::Unsupported {

@@ -1,7 +1,7 @@
 //! Judges the sensors of a machine that is off, if the BMC's summary does not confirm a fault.
 //! OpenBMC never shows one there.
 
-use baton_model::machine::{Health, Sensor, SensorKind};
+use baton_model::machine::{Health, Sensor, SensorId, SensorKind};
 use std::time::Duration;
 
 /// How long the sensors are read before a start. One more request of 60 s then still ends within
@@ -21,18 +21,25 @@ pub(crate) fn without_summary(mut sensors: Vec<Sensor>) -> Vec<Sensor> {
     };
     let fans = || of(SensorKind::Fan).filter_map(|fan| fan.measure);
     let are_fans_off = fans().count() > 1 && fans().all(|speed| speed.thousandths() == 0);
-    let has_supply = of(SensorKind::Power).any(|one| one.health == Some(Health::Ok));
+    let healthy = || of(SensorKind::Power).filter(|one| one.health == Some(Health::Ok));
+    let (has_power, has_supply) = (healthy().count() > 0, !healthy().all(is_meter));
     sensors.retain(|sensor| {
         sensor.health == Some(Health::Critical)
             && match sensor.kind {
                 SensorKind::Temperature | SensorKind::Leak | SensorKind::System => true,
                 SensorKind::Fan => !are_fans_off,
+                SensorKind::Power if is_meter(sensor) => !has_power,
                 SensorKind::Power => !has_supply,
                 // Most voltages are zero while the machine is off.
                 SensorKind::Voltage | SensorKind::Disk | SensorKind::Memory => false,
             }
     });
     sensors
+}
+
+/// Whether a power sensor only measures. Its health then says nothing about a supply.
+const fn is_meter(sensor: &Sensor) -> bool {
+    sensor.measure.is_some() && !matches!(sensor.id, Some(SensorId::Member(_)))
 }
 
 #[cfg(test)]
@@ -60,6 +67,18 @@ mod tests {
                 without_summary(sensors.collect()).len(),
                 hazards,
                 "{readings:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_healthy_meter_replaces_no_failed_supply() {
+        for (measure, hazards) in [(Measure::new(9.0, Watts), 1), (None, 0)] {
+            let [failed, other] = [Critical, Ok]
+                .map(|health| Sensor::of_part(SensorKind::Power, "PSU", Some(health)));
+            assert_eq!(
+                without_summary(vec![failed, Sensor { measure, ..other }]).len(),
+                hazards
             );
         }
     }

@@ -44,7 +44,7 @@ pub use job::{SizeRule, VolumeLimits};
 pub use power::{PowerAction, PowerReading};
 pub use provision::{Network, ProvisionCall, ProvisionError, Tenant, WebCall};
 pub use response::{
-    BmcIdentity, CallResponse, Findings, FirmwareInventory, FoundPort, Inventory, PowerRead,
+    BmcIdentity, CallResponse, Faults, Findings, FirmwareInventory, FoundPort, Inventory, PowerRead,
 };
 pub use sensor::{
     Measure, Peaks, Sensor, SensorCounts, SensorDigest, SensorId, SensorKind, SensorPart,

@@ -14,8 +14,8 @@ const LAG_MAX: Duration = Duration::from_secs(15);
 /// The result of one read of the chassis.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum ChassisRead {
-    /// It is on, or the read has failed.
-    MayBeOn,
+    On,
+    Failed,
     /// It is off, or shows no power state.
     Off,
     /// It has power without this machine.
@@ -27,6 +27,8 @@ pub(super) enum ChassisRead {
 enum Relation {
     #[default]
     Follows,
+    /// It has gone off later than the system, so the system alone proves no power-off.
+    Lags,
     /// It has stayed on or unreadable after a power-off, and has not been off since.
     StaysOn,
     /// It is shared, and is not read again.
@@ -40,6 +42,8 @@ pub(super) struct ChassisPower {
     relation: Relation,
     /// Since when only the system has been off.
     lags_since: Option<Instant>,
+    /// Whether the chassis was read as on since the last command.
+    was_on: bool,
     /// Whether the last command was a power-off. After a start, the chassis is on first.
     is_stopping: bool,
 }
@@ -54,7 +58,7 @@ impl ChassisPower {
     }
 
     pub(super) fn on_command(&mut self, action: PowerAction) {
-        self.lags_since = None;
+        (self.lags_since, self.was_on) = (None, false);
         self.is_stopping = action.leads_to() == Some(PowerReading::Off);
     }
 
@@ -65,19 +69,24 @@ impl ChassisPower {
 
     /// Returns whether the machine may have power.
     pub(super) fn judge(&mut self, read: ChassisRead, now: Instant) -> bool {
-        if read != ChassisRead::MayBeOn {
-            self.relation = if read == ChassisRead::Shared {
-                Relation::Shared
-            } else {
-                Relation::Follows
+        self.was_on |= read == ChassisRead::On;
+        if let ChassisRead::Off | ChassisRead::Shared = read {
+            self.relation = match self.relation {
+                _ if read == ChassisRead::Shared => Relation::Shared,
+                Relation::Follows if self.is_stopping && self.was_on => Relation::Lags,
+                Relation::Lags => Relation::Lags,
+                _ => Relation::Follows,
             };
             (self.lags_since, self.is_stopping) = (None, false);
             return false;
+        }
+        if self.relation == Relation::Lags && self.is_stopping {
+            return true;
         }
         let is_overdue = now >= *self.lags_since.get_or_insert(now) + LAG_MAX;
         if is_overdue && self.is_stopping {
             self.relation = Relation::StaysOn;
         }
-        self.relation == Relation::Follows && !is_overdue
+        self.relation != Relation::StaysOn && !is_overdue
     }
 }

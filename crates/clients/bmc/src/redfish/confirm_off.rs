@@ -20,7 +20,7 @@ const SHARED_TYPES: [&str; 6] = ["Enclosure", "Rack", "RackGroup", "Row", "Pod",
 /// `chassis` is `None` if its read has failed.
 fn classify(chassis: Option<&Value>, system: &str) -> ChassisRead {
     let Some(chassis) = chassis else {
-        return ChassisRead::MayBeOn;
+        return ChassisRead::Failed;
     };
     let is_shared = matches!(Owners::of(chassis, system), Owners::Shared | Owners::Other)
         || SHARED_TYPES
@@ -28,7 +28,7 @@ fn classify(chassis: Option<&Value>, system: &str) -> ChassisRead {
             .any(|one| chassis["ChassisType"] == *one);
     match chassis["PowerState"].as_str() {
         _ if is_shared => ChassisRead::Shared,
-        Some("On" | "PoweringOff") => ChassisRead::MayBeOn,
+        Some("On" | "PoweringOff") => ChassisRead::On,
         _ => ChassisRead::Off,
     }
 }
@@ -114,5 +114,16 @@ mod tests {
         assert_eq!(delay(&mut known, PowerAction::Off, Some(&on)), 15);
         assert_eq!(delay(&mut known, PowerAction::On, Some(&off)), 0);
         assert_eq!(delay(&mut known, PowerAction::Off, Some(&on)), 15);
+    }
+
+    #[test]
+    fn a_chassis_that_has_lagged_before_is_awaited_without_a_limit() {
+        let mut known = ChassisPower::default();
+        known.on_command(PowerAction::Off);
+        assert!(known.judge(ChassisRead::On, Instant::now()));
+        assert!(!known.judge(ChassisRead::Off, Instant::now()));
+        for chassis in [Some(&json!({"PowerState": "On"})), None] {
+            assert_eq!(delay(&mut known, PowerAction::Off, chassis), 60);
+        }
     }
 }

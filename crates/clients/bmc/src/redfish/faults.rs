@@ -6,14 +6,14 @@
 use super::conversation::Conversation;
 use super::fault_search::{Scope, Search};
 use crate::hazards;
-use baton_model::machine::{BmcError, Health, Sensor, SensorKind};
+use baton_model::machine::{BmcError, Faults, Health, Sensor, SensorKind};
 use tokio::time::Instant;
 
 impl Conversation<'_> {
-    /// Returns the sensors that are not healthy.
-    pub(super) async fn read_faults(&mut self) -> Result<Vec<Sensor>, BmcError> {
+    pub(super) async fn read_faults(&mut self) -> Result<Faults, BmcError> {
         let (_, health) = self.read_power().await?;
-        let mut sensors = self.read_leak_detectors().await?;
+        let mut faults = self.read_leak_detectors().await?;
+        let sensors = &mut faults.sensors;
         let has_leak = sensors.iter().any(|one| one.health > Some(Health::Ok));
         let overall = Sensor::of_part(SensorKind::System, Sensor::OVERALL, health);
         sensors.push(overall.clone());
@@ -22,7 +22,7 @@ impl Conversation<'_> {
         let deadline = Instant::now() + hazards::READ_WITHIN.min(left / 2);
         if health == Some(Health::Critical) && !has_leak {
             let all = self.search(Scope::All, Some(deadline)).await?;
-            sensors = all.sensors;
+            (*sensors, faults.has_gaps) = (all.sensors, all.has_gaps);
             // A part that was not read can have failed too, so a disk then explains nothing.
             if all.has_gaps {
                 sensors.retain(|one| !matches!(one.kind, SensorKind::Disk | SensorKind::Memory));
@@ -30,27 +30,31 @@ impl Conversation<'_> {
             }
         } else if !has_leak {
             let found = self.search(Scope::Hazards, Some(deadline)).await?;
+            faults.has_gaps = found.has_gaps;
             sensors.extend(hazards::without_summary(found.sensors));
         }
         sensors.retain(|sensor| sensor.health > Some(Health::Ok));
-        Ok(sensors)
+        Ok(faults)
     }
 
     /// The search for the four detectors of an NVIDIA GB200 reads over 40 chassis, so their
     /// paths are kept. On a slow BMC it outlasts one call, and the next call continues it.
-    async fn read_leak_detectors(&mut self) -> Result<Vec<Sensor>, BmcError> {
+    async fn read_leak_detectors(&mut self) -> Result<Faults, BmcError> {
         let mut sensors = Vec::new();
         for source in self.link.leak_detectors.clone() {
             sensors.extend(self.read_sensors(&source, Scope::Leaks).await?.sensors);
         }
         if !sensors.is_empty() && sensors.len() == self.link.leak_detectors.len() {
-            return Ok(sensors);
+            return Ok(sensors.into());
         }
         let found = self.search(Scope::Leaks, None).await?;
         if !found.has_gaps {
             self.link.leak_detectors = found.detectors.into();
         }
-        Ok(found.sensors)
+        Ok(Faults {
+            may_lack_detectors: found.has_gaps && found.sensors.is_empty(),
+            ..found.sensors.into()
+        })
     }
 
     /// The progress is in the link, which outlasts a call that times out or is cancelled.

@@ -13,7 +13,7 @@ use baton_model::command::NodeChange;
 use baton_model::corrections::{Correction, Limit};
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
-use baton_model::machine::{Call, Sensor};
+use baton_model::machine::{Call, Faults};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
@@ -107,13 +107,22 @@ impl NodeCore {
     pub(super) fn on_faults(
         &mut self,
         context: Context<'_>,
-        found: &[Sensor],
+        found: &Faults,
         is_idle: bool,
         out: &mut Vec<Effect>,
     ) {
-        let report = safety::leak(found).map_or(LeakReport::Dry, LeakReport::Wet);
-        self.leak = Some(Box::new(report));
-        self.faults = self.record.held.is_some().then(|| found.into());
+        let dry = (!found.may_lack_detectors).then_some(LeakReport::Dry);
+        let report = safety::leak(&found.sensors).map(LeakReport::Wet).or(dry);
+        // The sensor of a known fault can be among the unread ones.
+        let is_whole = if self.record.is_protected_by(ProtectionKind::Leak) {
+            report.is_some()
+        } else {
+            !found.has_gaps
+        };
+        self.leak = report.map(Box::new);
+        let held = self.record.held.as_ref();
+        let held = held.filter(|held| is_whole || held.fault.is_none());
+        self.faults = held.map(|_| found.sensors.clone().into());
         if is_idle && let Some(change) = self.update_fault(context) {
             self.propose_if_unchanged(vec![change], out);
         }

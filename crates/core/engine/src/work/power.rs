@@ -336,7 +336,7 @@ impl WorkKind for Power {
 
     fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
         match read.response {
-            CallResponse::Faults(faults) => return Ok(self.on_faults(view, faults)),
+            CallResponse::Faults(faults) => return Ok(self.on_faults(view, &faults.sensors)),
             CallResponse::SystemUuid(Some(found))
                 if view.node.identity.is_some_and(|own| own != *found) =>
             {

@@ -97,9 +97,9 @@ pub enum CallResponse {
     /// Response to `WatchEvents`.
     #[serde(serialize_with = "Since::<3>::variant")]
     Events(EventSource),
-    /// Response to `ReadFaults`: the sensors and parts that are not healthy.
+    /// Response to `ReadFaults`.
     #[serde(serialize_with = "Since::<4>::variant")]
-    Faults(Vec<Sensor>),
+    Faults(Faults),
     /// Response to `ReadSystemUuid`: `None` if the machine has none.
     #[serde(serialize_with = "Since::<4>::variant")]
     SystemUuid(Option<Uuid>),
@@ -118,6 +118,29 @@ impl CallResponse {
     #[must_use]
     pub const fn proves_login(&self) -> bool {
         matches!(self, Self::Power(_) | Self::Tasks(_))
+    }
+}
+
+/// The result of a search for hardware faults. Only the node's conductor needs it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Faults {
+    /// The sensors and parts that are not healthy.
+    pub sensors: Vec<Sensor>,
+    /// Whether a sensor that can forbid a start may be unread.
+    #[serde(skip)]
+    pub has_gaps: bool,
+    /// Whether a part was unreadable, and the others have no leak detector.
+    #[serde(skip)]
+    pub may_lack_detectors: bool,
+}
+
+impl From<Vec<Sensor>> for Faults {
+    fn from(sensors: Vec<Sensor>) -> Self {
+        Self {
+            sensors,
+            ..Self::default()
+        }
     }
 }
 

@@ -120,8 +120,9 @@ impl IpmiClient {
     ) -> Result<CallResponse, BmcError> {
         let sensors = SensorCall::new(self, target, budget.min(hazards::READ_WITHIN));
         let status = self.query(target, Job::PowerState, ChassisStatus::decode, budget);
-        let mut faults = Vec::from_iter(status.await?.faults());
-        faults.extend(hazards::without_summary(sensors.read_all().await?));
+        let status = status.await?;
+        let mut faults = sensors.read_hazards().await?;
+        faults.sensors.splice(..0, status.faults());
         Ok(CallResponse::Faults(faults))
     }
 

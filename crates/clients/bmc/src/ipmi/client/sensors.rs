@@ -10,7 +10,7 @@ use crate::ipmi::wire::sensor::{
     SensorRecord,
 };
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::{BmcError, Sensor, SensorPart, SensorSource};
+use baton_model::machine::{BmcError, ErrorClass, Faults, SensorPart, SensorSource};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,6 +18,9 @@ use tokio::time::Instant;
 /// Number of bytes of a record that are requested at once. A piece of this size fits into the
 /// smallest message that a BMC must handle (IPMI 2.0 §6.14).
 const PIECE_BYTES: u8 = 16;
+
+/// How often a sensor is tried before a start. A BMC is often busy for one request.
+const ATTEMPTS_MAX: usize = 3;
 
 /// The context of one BMC call that reads sensors or accesses the event log. All IPMI requests of
 /// the call share one deadline.
@@ -71,16 +74,20 @@ impl<'a> SensorCall<'a> {
 
     /// Reads all sensors that respond in time. Many BMCs fail to read some while the machine is
     /// off, and some have no sensors at all.
-    pub(super) async fn read_all(&self) -> Result<Vec<Sensor>, BmcError> {
-        let (mut sources, mut sensors) = (vec![SensorSource::All], Vec::new());
-        for index in 0..hazards::SOURCES_MAX {
-            let Some(source) = sources
-                .get(index)
-                .filter(|_| Instant::now() < self.deadline)
-            else {
-                break;
-            };
-            let mut part = match self.read(source).await {
+    pub(super) async fn read_hazards(&self) -> Result<Faults, BmcError> {
+        let (mut sources, mut faults) = (vec![SensorSource::All], Faults::default());
+        let mut done = 0;
+        while let Some(source) = sources.get(done).cloned()
+            && done < hazards::SOURCES_MAX
+            && Instant::now() < self.deadline
+        {
+            done += 1;
+            match self.read(&source).await {
+                Ok(mut part) => {
+                    part.more.retain(|more| !sources.contains(more));
+                    sources.append(&mut part.more);
+                    faults.sensors.append(&mut part.sensors);
+                }
                 Err(error @ BmcError::Refused { .. }) => return Err(error),
                 // All later records would be missing.
                 Err(error @ BmcError::Busy { .. })
@@ -88,13 +95,16 @@ impl<'a> SensorCall<'a> {
                 {
                     return Err(error);
                 }
-                result => result.unwrap_or_default(),
-            };
-            part.more.retain(|more| !sources.contains(more));
-            sources.append(&mut part.more);
-            sensors.append(&mut part.sensors);
+                Err(error) if error.class() != ErrorClass::Transient => {}
+                Err(_) if sources.iter().filter(|one| **one == source).count() < ATTEMPTS_MAX => {
+                    sources.push(source);
+                }
+                Err(_) => faults.has_gaps = true,
+            }
         }
-        Ok(sensors)
+        faults.has_gaps |= done < sources.len();
+        faults.sensors = hazards::without_summary(faults.sensors);
+        Ok(faults)
     }
 
     /// Returns the address of the controller that gets the requests: the target of IPMI bridging if

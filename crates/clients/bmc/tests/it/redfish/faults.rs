@@ -41,7 +41,11 @@ async fn faults(health: &str, chassis: Value, resources: Value) -> Vec<String> {
     let Ok(CallResponse::Faults(found)) = result else {
         panic!("{result:?}")
     };
-    found.into_iter().map(|one| one.name.into()).collect()
+    found
+        .sensors
+        .into_iter()
+        .map(|one| one.name.into())
+        .collect()
 }
 
 #[tokio::test]
@@ -126,7 +130,10 @@ async fn an_interrupted_search_continues_and_reads_its_detectors_again() {
     let Ok(CallResponse::Faults(found)) = client.call_once(&target, Call::ReadFaults).await else {
         panic!("the search does not end");
     };
-    assert_eq!(Vec::from_iter(found.iter().map(|one| &*one.name)), ["Hose"]);
+    assert_eq!(
+        Vec::from_iter(found.sensors.iter().map(|one| &*one.name)),
+        ["Hose"]
+    );
     let paths = Vec::from_iter(server.take_requests().into_iter().map(|seen| seen.path));
     assert_eq!(paths, [system, "/LeakDetectors/2", "/LeakDetectors/1"]);
 }
@@ -152,6 +159,17 @@ async fn a_critical_temperature_is_found_although_the_system_is_healthy() {
             faults(health, chassis.clone(), resources.clone())
                 .await
                 .contains(&"Inlet".into())
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_unreadable_sensor_is_reported_as_a_gap() {
+    let chassis = json!({"@odata.type": "#Chassis.v1_0_0.Chassis", "Thermal": link("/Thermal")});
+    for thermal in [Value::Null, json!({})] {
+        let result = read("OK", chassis.clone(), json!({"/Thermal": thermal})).await;
+        assert!(
+            matches!(result, Ok(CallResponse::Faults(found)) if found.has_gaps == thermal.is_null())
         );
     }
 }

@@ -150,3 +150,19 @@ fn neither_a_tenant_nor_a_child_starts_a_leaking_machine_that_is_not_held_yet() 
         assert_eq!(world.commands, []);
     }
 }
+
+#[test]
+fn a_fault_lasts_while_its_sensor_may_be_unread() {
+    for kind in [Fan, Leak] {
+        let mut world = running_with_redfish();
+        world.commit(Command::RaiseLevel(5));
+        world.hardware.failed = vec![kind];
+        world.is_switched_off();
+        world.interval();
+        for (has_gaps, status) in [(true, 409), (false, 202)] {
+            (world.hardware.failed, world.hardware.has_gaps) = (vec![], has_gaps);
+            world.advance(SECOND * 600);
+            assert_eq!(world.nova_requests(PowerRequest::On), status, "{kind:?}");
+        }
+    }
+}

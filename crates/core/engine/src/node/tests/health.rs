@@ -19,6 +19,7 @@ pub(super) struct Hardware {
     /// The parts that have failed.
     pub(super) failed: Vec<SensorKind>,
     pub(super) uuid: Option<uuid::Uuid>,
+    pub(super) has_gaps: bool,
     watts: Option<f64>,
     has_no_end: bool,
     error: Option<CallError>,
@@ -31,7 +32,11 @@ impl Hardware {
     pub(super) fn faults(&self) -> CallResponse {
         let part = |kind: &SensorKind| Sensor::of_part(*kind, "Part 1", Some(Health::Critical));
         let overall = Sensor::of_part(SensorKind::System, Sensor::OVERALL, self.health);
-        CallResponse::Faults(self.failed.iter().map(part).chain([overall]).collect())
+        CallResponse::Faults(baton_model::machine::Faults {
+            sensors: self.failed.iter().map(part).chain([overall]).collect(),
+            has_gaps: self.has_gaps,
+            may_lack_detectors: self.has_gaps,
+        })
     }
 
     pub(super) fn log(&self) -> CallResponse {

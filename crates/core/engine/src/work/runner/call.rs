@@ -1,7 +1,7 @@
 //! Makes the calls of a piece of work (an operation that holds a node's lock), polls the power
 //! state, and handles the responses.
 
-use super::send::START;
+use super::send::{START, START_SHOWS_WITHIN};
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::CallError;
 use crate::work::{Action, ActionResponse};
@@ -269,7 +269,7 @@ impl Work {
             .take_if(|at| *at <= now && reading == Some(PowerReading::Off))
             .is_some()
         {
-            let limit = poll.deadline.since(now);
+            let limit = poll.deadline.since(now).max(START_SHOWS_WITHIN);
             self.actions.push_front(Action::AwaitPower { state, limit });
             self.actions.push_front(Action::TrySend(START));
             return self.advance(ctx);

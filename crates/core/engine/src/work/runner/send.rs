@@ -27,7 +27,7 @@ const SESSIONS_MAX: u8 = 3;
 
 /// OpenBMC confirms and drops a power-on while it holds the power button, for up to this time. A
 /// machine that does start shows that much sooner.
-const START_SHOWS_WITHIN: Duration = Duration::from_secs(15);
+pub(super) const START_SHOWS_WITHIN: Duration = Duration::from_secs(15);
 
 pub(super) const START: BmcCommand = BmcCommand::Power(PowerAction::On);
 
