@@ -193,3 +193,4 @@ nav:
           - docs/adr/0067-share-one-debug-build-and-cache-only-libraries.md
           - docs/adr/0068-count-late-responses.md
           - docs/adr/0069-confirm-off-at-the-chassis.md
+          - docs/adr/0070-compare-the-uuid-in-every-read.md

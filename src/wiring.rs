@@ -8,7 +8,7 @@ use crate::{clocks, directory_watch, host_facts};
 use anyhow::Context as _;
 use baton_actors::conductor::Placement;
 use baton_actors::shared::Lease;
-use baton_actors::{Conductor, EmergencySetup, Feeds, Parts, Reboot, Settings};
+use baton_actors::{Conductor, Emergency, EmergencySetup, Feeds, Parts, Reboot, Settings};
 use baton_api::{
     ApiOptions, ApiPorts, Changes, Listeners, MachineFiles, Notifications, Probes, Startup,
     export_traces,
@@ -49,6 +49,7 @@ pub(crate) struct Process {
     pub(crate) listeners: Listeners,
     pub(crate) machines: Arc<dyn Machines>,
     conductor: Conductor,
+    emergency: Arc<Emergency>,
     redfish: RedfishClient,
     notifications: Arc<Notifications>,
     reloaded: watch::Sender<Arc<Config>>,
@@ -191,7 +192,7 @@ impl Process {
             machines: bmc.clone(),
             observer,
             records: Arc::new(cluster.clone()),
-            power_off,
+            power_off: power_off.clone(),
             drives: Arc::new(drives),
             images,
             rules: &EngineRules,
@@ -205,6 +206,7 @@ impl Process {
             listeners: on(io, listeners).await?,
             machines: bmc,
             conductor,
+            emergency: power_off,
             redfish,
             notifications,
             reloaded,
@@ -259,6 +261,7 @@ impl Process {
         self.listeners.close().await;
         self.conductor.stop().await;
         self.notifications.stop().await;
+        self.emergency.shut_down().await;
         self.cluster.shutdown().await;
         Ok(())
     }

@@ -14,7 +14,7 @@ use baton_model::endpoint::BlockPrefix;
 use baton_model::env::{Env, Mono};
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
 use baton_model::machine::{BmcCommand, Call, PowerAction, SensorCounts};
-use baton_model::node::verdict::{Verdict, decide_command};
+use baton_model::node::verdict::{Facts, Verdict};
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
 use baton_model::port::lease::{LeaseCheck, OwnLease};
@@ -147,7 +147,7 @@ impl LeaseCheck for Lease {
                         }
                         Call::Send { command, session } => {
                             // The command may have waited in the sync pool since its last check.
-                            decide_command(record, command) == Verdict::Go
+                            Facts::default().decide_command(record, command) == Verdict::Go
                                 && !(command.is_start() && state.possible_stop(record).is_some())
                                 && intent.write.as_ref().is_some_and(|write| {
                                     command.is_stored_as(&write.command)

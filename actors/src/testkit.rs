@@ -7,7 +7,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount, WallMs};
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, CallResponse, PowerAction, PowerRead,
+    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse, PowerAction, PowerRead,
     PowerReading,
 };
 use baton_model::port::BoxFuture;
@@ -489,8 +489,8 @@ impl Machines for TestBmc {
             let address = Self::address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
-                Call::ReadFaults => Ok(CallResponse::Faults(Vec::new().into())),
-                Call::Identify => Ok(CallResponse::Identity(BmcIdentity::default())),
+                Call::ReadFaults | Call::ReadLeaks => Ok(CallResponse::Faults(Vec::new().into())),
+                Call::Identify => Ok(CallResponse::Model(BmcModel::default())),
                 Call::Send { command, session } => {
                     self.send(address, command, session, budget).await
                 }

@@ -13,6 +13,9 @@ use tokio::sync::Mutex;
 
 const NAME: &str = "emergency-off.json";
 
+/// The file in the data directory that shows that the last run has stored all its power-offs.
+pub(super) const CLEAN_SHUTDOWN: &str = "clean-shutdown";
+
 /// How long a power-off waits for the disk. A working disk needs milliseconds.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -55,6 +58,18 @@ impl PendingFile {
             directory: Arc::new(directory.to_owned().into()),
             in_memory: in_memory.map(|spare| Arc::new(spare.into())),
         }
+    }
+
+    /// Creates [`CLEAN_SHUTDOWN`]. It needs no sync: a host that loses it has not shut down.
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+    )]
+    pub(super) async fn mark_clean(&self, pending: &PendingOffs) -> io::Result<()> {
+        store(&self.directory, pending, |directory, _| {
+            fs::write(directory.join(CLEAN_SHUTDOWN), "")
+        })
+        .await
     }
 
     /// Stores the power-offs atomically and durably.

@@ -6,7 +6,9 @@ use baton_engine::pool::{Failure, Priority};
 use baton_model::hardware::PowerDriver;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcSession, Call, CallResponse, ErrorClass, PowerAction, PowerReading,
+    SystemUuid,
 };
+use baton_model::node::identity::Identity;
 use baton_model::node::power::{FAILED, PowerRequest};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
@@ -30,7 +32,11 @@ pub(super) async fn switch_off(
                 DirectCalls::new(shared, records, node, Priority::Emergency).map_err(failed)?;
             let (limit, has_login_to_spare) =
                 (shared.settings().change_timeout, node.logins.is_none());
-            let result = until_off(&mut bmc, limit, has_login_to_spare).await;
+            let check = |uuid| match records.identify(node, uuid) {
+                Identity::Other(found) => Err(node.other_machine_error(found).to_string()),
+                Identity::Own(_) | Identity::First(_) | Identity::InDoubt(_) => Ok(()),
+            };
+            let result = until_off(&mut bmc, check, limit, has_login_to_spare).await;
             bmc.close();
             result.map_err(failed)
         }
@@ -40,12 +46,17 @@ pub(super) async fn switch_off(
 /// Repeats the command until the BMC accepts it, and the read until the machine is off.
 async fn until_off(
     bmc: &mut DirectCalls<'_>,
+    check_identity: impl Fn(SystemUuid) -> Result<(), String>,
     limit: Duration,
     mut has_login_to_spare: bool,
 ) -> Result<(), String> {
     let (deadline, mut is_accepted) = (Instant::now() + limit, false);
     loop {
-        let failure: Option<Failure> = match bmc.call(Call::ReadPower).await {
+        let response = bmc.call(Call::ReadPower).await;
+        if let Ok(CallResponse::Power(read)) = &response {
+            read.uuid.map_or(Ok(()), &check_identity)?;
+        }
+        let failure: Option<Failure> = match response {
             Ok(CallResponse::Power(read)) if read.power == PowerReading::Off => return Ok(()),
             Ok(CallResponse::Power(read)) if !is_accepted => {
                 let command = BmcCommand::Power(PowerAction::Off);

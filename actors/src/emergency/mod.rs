@@ -14,7 +14,7 @@ use self::file::PendingFile;
 use crate::shared::{Lease, Shared};
 use crate::start::Conductor;
 use baton_config::Config;
-use baton_engine::emergency::obstacle;
+use baton_engine::emergency::check;
 use baton_engine::relatives::dependents;
 use baton_model::deadlines;
 use baton_model::ids::{ConductorId, NodeId};
@@ -29,6 +29,7 @@ use futures_util::future::join_all;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, RwLock, oneshot};
@@ -113,6 +114,17 @@ impl Emergency {
         let saved = self.setup.file.save(&self.shared.lease.pending_offs).await;
         saved.map(|()| std::mem::forget(idle)).is_ok()
     }
+
+    /// Notes on the disk that a reboot can erase no power-off, if that is so.
+    pub async fn shut_down(self: Arc<Self>) {
+        let pending = &self.shared.lease.pending_offs;
+        if !pending.may_be_lost.load(Ordering::SeqCst)
+            && (pending.list().is_empty() || self.clone().prepare_exit().await)
+            && let Err(error) = self.setup.file.mark_clean(pending).await
+        {
+            tracing::warn!(%error, "could not record the shutdown; after a reboot, machines that are off wait for a new request");
+        }
+    }
 }
 
 impl LocalPowerOff for Emergency {
@@ -130,7 +142,10 @@ impl LocalPowerOff for Emergency {
         let (mut accepted, mut results) = (Vec::new(), Vec::new());
         for id in nodes {
             let (sender, result) = oneshot::channel();
-            match records.node(*id).and_then(|node| obstacle(&records, node)) {
+            match records
+                .node(*id)
+                .and_then(|node| check(&records, node).err())
+            {
                 Some(reason) => drop(sender.send(Err(reason))),
                 None => accepted.push((*id, sender)),
             }

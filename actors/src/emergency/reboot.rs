@@ -1,7 +1,8 @@
 //! A power-off that no disk has taken is lost at a reboot, and leaves no trace. So a conductor
-//! commits its reboot if the cluster had no majority. `baton_model::node::possible_stop` has the
-//! consequences.
+//! commits its reboot if it has not shut down in order, and the cluster had no majority.
+//! `baton_model::node::possible_stop` has the consequences.
 
+use super::file::CLEAN_SHUTDOWN;
 use super::recovery::RETRY_DELAY;
 use super::spare::Spare;
 use crate::shared::{Lease, Shared};
@@ -27,11 +28,15 @@ impl Reboot {
         expect(clippy::disallowed_methods, reason = "runs during the start")
     )]
     pub fn detect(config: &Config, lease: &Lease) -> Option<Self> {
+        let directory = &config.cluster.data_dir;
+        let was_clean = std::fs::remove_file(directory.join(CLEAN_SHUTDOWN))
+            .and_then(|()| std::fs::File::open(directory)?.sync_all())
+            .is_ok();
         let marker = Some(runtime_directory()?.join("started")).filter(|file| !file.exists())?;
         let options = &config.conductor;
-        let has_run_before = Spare::in_directory(&config.cluster.data_dir).exists();
+        let has_run_before = Spare::in_directory(directory).exists();
         let waits_for_operators = options.power_sync_brake && !options.power_on_after_outage;
-        if !has_run_before || !waits_for_operators {
+        if was_clean || !has_run_before || !waits_for_operators {
             create(&marker);
             return None;
         }

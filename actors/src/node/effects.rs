@@ -9,7 +9,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_engine::interface::{CallError, Effect, Input, LogEvent};
 use baton_engine::login::{self, Attempt};
 use baton_engine::pool::{Job, Priority};
-use baton_model::command::{ActOnNode, Command, Fence};
+use baton_model::command::{ActOnNode, Command, FencingToken};
 use baton_model::driver::{BmcTarget, DriverInfoError};
 use baton_model::endpoint::{BmcKey, Endpoint, MachineKey};
 use baton_model::env::Mono;
@@ -89,7 +89,7 @@ impl NodeActor {
                 mut changes,
             } => {
                 omit_known_registry(&mut changes, &self.shared.state.read());
-                let fence = Fence {
+                let fence = FencingToken {
                     session: self.shared.lease.session(),
                     epoch,
                 };

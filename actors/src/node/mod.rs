@@ -123,7 +123,8 @@ impl NodeActor {
         let Some(input) = self.preload(input, &record, &written, ctx) else {
             return;
         };
-        let context = context(&self.shared, &settings, &written, &record);
+        let mut context = context(&self.shared, &settings, &written, &record);
+        context.identity = input.identity(&self.shared.state.read(), &record);
         let (readings, former) = (self.core.sensor_snapshot(), self.core.record().clone());
         let coverage = self.core.coverage();
         let problem = self.core.problem();
@@ -226,6 +227,7 @@ fn context<'a>(
         is_locked_by_other: other_holds,
         has_children,
         relative_flashes: relative_flashes(&state, record),
+        identity: None,
         possible_stop: state.possible_stop(record),
         parent: Parent::of(&state, record),
         turn: state.queue_status(record),

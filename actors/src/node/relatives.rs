@@ -5,7 +5,7 @@ use super::NodeActor;
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_engine::interface::Input;
 use baton_engine::relatives::{
-    RelativeProgress, Relatives, caller_for_relatives, check_emergency, relative_progress,
+    RelativeProgress, Relatives, caller_for_relatives, relative_progress,
 };
 use baton_model::ids::{NodeId, RequestId, Ticket};
 use baton_model::node::power::PowerRequest;
@@ -73,9 +73,6 @@ impl NodeActor {
             let Some(gateway) = gateway else {
                 return Err("this conductor is still starting; please retry".into());
             };
-            if caller == Caller::Emergency {
-                check_emergency(&state.read(), &relatives)?;
-            }
             let each = relatives.into_iter().map(|relative| {
                 switch(
                     gateway.clone(),

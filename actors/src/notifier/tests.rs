@@ -6,7 +6,7 @@ use crate::shared::Lease;
 use crate::sync_pool::SyncPoolActor;
 use crate::testkit::{TestBmc, TestCluster, TestEnv};
 use actix::Addr;
-use baton_model::command::{ActOnNode, ConductorUp, Fence, NodeChange, Session};
+use baton_model::command::{ActOnNode, ConductorUp, FencingToken, NodeChange, Session};
 use baton_model::endpoint::BlockPrefix;
 use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
@@ -156,7 +156,7 @@ impl Bench {
             .map_or(Epoch(0), |record| record.epoch);
         self.cluster.commit(Command::NodeAct(ActOnNode {
             node,
-            fence: Fence { session: ME, epoch },
+            fence: FencingToken { session: ME, epoch },
             expect: None,
             changes: vec![NodeChange::Power {
                 state: Some(state),

@@ -9,7 +9,7 @@ use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget, Privilege};
 use baton_model::endpoint::{BlockPrefix, Endpoint};
 use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, CallResponse, PowerAction, PowerRead,
+    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse, PowerAction, PowerRead,
     PowerReading,
 };
 use baton_model::port::BoxFuture;
@@ -170,10 +170,7 @@ async fn a_report_carries_the_ticket_of_its_job() {
         assert!(report.rtt.is_some() && report.started.is_some());
         bench.submit_call(7, Call::Identify);
         let report = bench.report().await;
-        assert_eq!(
-            report.outcome,
-            Ok(CallResponse::Identity(BmcIdentity::default()))
-        );
+        assert_eq!(report.outcome, Ok(CallResponse::Model(BmcModel::default())));
         let stats = bench.pool.send(GetStats).await.unwrap();
         assert_eq!((stats.counters.answered, stats.in_flight), (2, 0));
     })

@@ -6,7 +6,7 @@ use crate::world::net::Host;
 use baton_model::driver::BmcTarget;
 use baton_model::ids::{Epoch, NodeId};
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcIdentity, BmcSession, Call, CallResponse as Heard, PowerAction,
+    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse as Heard, PowerAction,
     PowerRead, Sensor, SensorKind,
 };
 use baton_model::port::BoxFuture;
@@ -227,13 +227,13 @@ impl Machines for FarmPort {
             let address = address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
-                Call::ReadFaults => match self.read(target, budget).await? {
+                Call::ReadFaults | Call::ReadLeaks => match self.read(target, budget).await? {
                     Heard::Power(read) => Ok(Heard::Faults(
                         vec![Sensor::of_part(SensorKind::Fan, "Cooling", read.health)].into(),
                     )),
                     other => Ok(other),
                 },
-                Call::Identify => Ok(Heard::Identity(BmcIdentity::default())),
+                Call::Identify => Ok(Heard::Model(BmcModel::default())),
                 Call::Send {
                     command: BmcCommand::Power(action),
                     session,

@@ -143,6 +143,7 @@ fn edits_add_data(edits: &[NodeEdit], node: &NodeRecord) -> bool {
             NodeEdit::Maintenance { .. }
                 | NodeEdit::Protect(_)
                 | NodeEdit::Lift(_)
+                | NodeEdit::RebootFence(_)
                 | NodeEdit::DriverInfo(_)
                 | NodeEdit::Pin(_)
                 | NodeEdit::System(_)

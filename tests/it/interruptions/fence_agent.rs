@@ -100,6 +100,39 @@ fn the_agent_reports_only_what_the_bmc_confirms() {
 
 #[test]
 #[ignore = "slow"]
+fn a_reboot_leaves_no_stop_behind_and_a_deletion_names_a_fence() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = &start(data.path(), ENDLESS, false);
+    let [server, dpu] = Node::both(dev);
+    dpu.set("/parent_node", server.record()["uuid"].take());
+    dpu.switch("power on", "power on");
+    let assert_untouched = || {
+        for node in [&server, &dpu] {
+            eventually("the start", || node.is_on().then_some(()));
+            let shown = get(dev.admin(1), &format!("/admin/v1/nodes/{}", node.name)).unwrap();
+            assert_eq!(shown["protections"][0], Value::Null);
+        }
+    };
+    server.fence("reboot", 0);
+    assert_untouched();
+    dpu.set("/disable_power_off", json!(true));
+    server.fence("reboot", 1);
+    assert_untouched();
+
+    dpu.set("/disable_power_off", json!(false));
+    server.fence("off", 0);
+    eventually("the child's stop", || (!dpu.is_on()).then_some(()));
+    for option in ["--dry-run", "--yes"] {
+        let output = dev.baton(1, &["remove", server.name, option]);
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains("drops the protection `fence`"),
+            "{output:?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_running_deploy_command_starts_no_fenced_machine() {
     let data = tempfile::tempdir().unwrap();
     let dev = start(data.path(), ENDLESS, false);

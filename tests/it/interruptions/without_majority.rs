@@ -282,6 +282,33 @@ fn machines_stay_off_after_a_restart_or_a_reboot_although_the_disk_took_nothing(
 
 #[test]
 #[ignore = "slow"]
+fn a_reboot_of_the_only_conductor_cancels_a_start_only_after_a_crash() {
+    for is_orderly in [true, false] {
+        let data = tempfile::tempdir().expect("a directory");
+        let options = [
+            ("BATON__CONDUCTOR__POWER_ON_INTERVAL_MS", "60000"),
+            ("BATON__CONDUCTOR__PACE_API_POWER_ON", "true"),
+        ];
+        let mut dev = Dev::start_configured(2, data.path(), &["--conductors", "1"], &options);
+        Node::both(&dev)[0].must("PUT", "/states/power", &json!({"target": "power on"}));
+        if is_orderly {
+            dev.terminate(1);
+        } else {
+            dev.kill(1);
+        }
+        reboot(&mut dev, 1);
+        let node = &nodes(&dev)[0];
+        eventually("the end of the start", || {
+            node.send("GET", "", &Value::Null)?["target_power_state"]
+                .is_null()
+                .then_some(())
+        });
+        assert_eq!(node.is_on(), is_orderly);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_reboot_beside_a_majority_cancels_no_start() {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = start(data.path());

@@ -3,7 +3,7 @@
 use super::{Edge, Event, Machine, agent};
 use baton_model::json::Json;
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, CallResponse, Findings,
+    BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, CallResponse, Findings,
     FirmwareInventory, Health, PowerAction, PowerRead, PowerReading, Sensor, SensorKind,
 };
 use serde_json::{Map, json};
@@ -56,7 +56,10 @@ impl Machine {
                 } else {
                     BmcSession::Unbound
                 };
-                CallResponse::Power(PowerRead::new(power, Some(session)))
+                CallResponse::Power(PowerRead {
+                    uuid: self.uuid,
+                    ..PowerRead::new(power, Some(session))
+                })
             }
             Call::EndSession(ended) => {
                 self.sessions.retain(|id| BmcSession::Ipmi(*id) != *ended);
@@ -69,7 +72,7 @@ impl Machine {
                 _ => self.execute(command)?,
             },
             Call::PrepareJob(_) => CallResponse::Done,
-            Call::Identify => CallResponse::Identity(BmcIdentity::default()),
+            Call::Identify => CallResponse::Model(BmcModel::default()),
             Call::ReadBoot => CallResponse::Boot(BootState::default()),
             Call::ReadFirmware => CallResponse::Firmware(self.findings()),
             Call::ReadBiosRegistry => CallResponse::BiosRegistry(None),
@@ -82,7 +85,7 @@ impl Machine {
                     ..FirmwareInventory::default()
                 }))
             }
-            Call::ReadFaults => CallResponse::Faults(self.faults().into()),
+            Call::ReadFaults | Call::ReadLeaks => CallResponse::Faults(self.faults(call).into()),
             Call::ReadStorage => CallResponse::Storage(self.jobs.controllers(self.is_on)),
             _ => {
                 return Err(BmcError::Unsupported {
@@ -106,13 +109,25 @@ impl Machine {
         declined(call.operation(), "insufficient privilege")
     }
 
-    fn faults(&mut self) -> Vec<Sensor> {
+    fn faults(&mut self, call: &Call) -> Vec<Sensor> {
         if !self.leaks {
             return Vec::new();
         }
-        self.record(Event::LeakReported);
+        if *call == Call::ReadFaults {
+            self.record(Event::LeakReported);
+        }
         let health = Some(Health::Critical);
         vec![Sensor::of_part(SensorKind::Leak, "Cold plate", health)]
+    }
+
+    /// Ends the sessions of two BMCs that exchange their addresses. Neither will accept a session
+    /// of the other.
+    pub fn swap_addresses(&mut self, other: &mut Self) {
+        let last = self.last_session.max(other.last_session);
+        for machine in [self, other] {
+            machine.sessions.clear();
+            machine.last_session = last;
+        }
     }
 
     fn open_session(&mut self) -> u32 {
@@ -123,6 +138,7 @@ impl Machine {
 
     fn execute(&mut self, command: &BmcCommand) -> Result<CallResponse, BmcError> {
         match command {
+            BmcCommand::Power(PowerAction::On) if self.drops_start => self.drops_start = false,
             BmcCommand::Power(PowerAction::On) => self.switch(Edge::On, true),
             BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff) => {
                 self.switch(Edge::Off, true);

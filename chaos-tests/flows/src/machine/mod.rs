@@ -17,7 +17,7 @@ pub use network::Connections;
 
 use agent::Agent;
 use baton_model::env::Mono;
-use baton_model::machine::{BootDevice, BootOrder};
+use baton_model::machine::{BootDevice, BootOrder, SystemUuid};
 use baton_model::node::live::Source;
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk, boots_from_volume, is_medium_url};
 use baton_model::node::record::NodeRecord;
@@ -65,7 +65,7 @@ pub enum Event {
     EjectRefused,
     /// A delayed request of a previous conductor has changed networks or volumes.
     LateRequest,
-    /// The BMC has reported a leak to a conductor.
+    /// The BMC has reported a leak in a search for all hardware faults.
     LeakReported,
     /// The BMC has refused a login.
     LoginRefused,
@@ -108,6 +108,10 @@ pub struct Machine {
     pub leaks: bool,
     /// Whether the BMC has sessions, which it has not with basic authentication.
     pub has_sessions: bool,
+    /// The UUID of its mainboard.
+    pub uuid: Option<SystemUuid>,
+    /// Whether the BMC confirms and drops the next power-on.
+    pub drops_start: bool,
     durations: Durations,
     now: Mono,
     is_on: bool,
@@ -142,6 +146,8 @@ impl Machine {
             is_clock_set: false,
             leaks: false,
             has_sessions: true,
+            uuid: None,
+            drops_start: false,
             durations,
             now: Mono(0),
             is_on,

@@ -6,6 +6,7 @@
 mod explore;
 mod faults;
 mod guarantees;
+mod neighbour;
 mod operator;
 mod options;
 mod passwords;

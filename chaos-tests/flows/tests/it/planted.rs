@@ -10,6 +10,7 @@ use baton_model::command::NodeChange;
 use baton_model::machine::{
     AgentCall, BmcCommand, Call, Flow, Network, PowerAction, ProvisionCall,
 };
+use baton_model::node::identity::Identity;
 use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -64,9 +65,26 @@ pub(crate) enum Bug {
     IgnoreCancel,
     /// A conductor does not commit its reboot.
     ForgetReboot,
+    /// A reboot after an orderly shutdown counts as one after a crash.
+    ForgetShutdown,
+    /// No UUID is compared.
+    SkipIdentity,
+    /// A new mainboard counts as another node's machine.
+    RejectMainboard,
+    /// The leak detectors are not read before a start.
+    SkipLeaks,
 }
 
 impl Bug {
+    /// Returns what the node core learns in place of `identity`.
+    pub(crate) const fn identity(self, identity: Identity) -> Option<Identity> {
+        match (self, identity) {
+            (Self::SkipIdentity, _) => None,
+            (Self::RejectMainboard, Identity::InDoubt(uuid)) => Some(Identity::Other(uuid)),
+            _ => Some(identity),
+        }
+    }
+
     /// Returns the protection that this request ends by mistake.
     pub(crate) fn lifts(self, request: &NodeRequest) -> Option<ProtectionKind> {
         let starts = match request.inner() {
@@ -92,7 +110,7 @@ impl Bug {
             | (Self::KeepTenantPort, Call::Provision(ProvisionCall::Connect(Network::Nothing))) => {
                 true
             }
-            (Self::SkipTasks, Call::ReadTasks) => true,
+            (Self::SkipTasks, Call::ReadTasks) | (Self::SkipLeaks, Call::ReadLeaks) => true,
             (Self::SkipReadInMaintenance, Call::ReadPower) => node.maintenance && !node.is_locked(),
             (_, Call::Send { command, .. }) => match (self, &*command) {
                 (Self::SendJobTwice, BmcCommand::Job(_))

@@ -3,6 +3,7 @@
 //! a BMC call or a proposal for the Raft log. Effects are performed one at a time, so a test can
 //! stop at any of them. A clone of the `World` continues independently.
 
+use crate::neighbour::Neighbour;
 use crate::operator::Operator;
 use crate::passwords::password_of;
 use crate::planted::Bug;
@@ -10,12 +11,14 @@ use crate::scenarios::Scenario;
 use baton_engine::EngineRules;
 use baton_engine::interface::{CallError, CallerId, Context, Effect, Input};
 use baton_engine::node::{FirstRead, NodeCore};
+use baton_engine::relatives::{Parent, caller_for_relatives, dependents};
 use baton_engine::work::early_end;
 use baton_flows::invariants::{Checker, Invariant, Violation};
 use baton_flows::machine::Machine;
+use baton_flows::requests::power;
 use baton_model::apply::{apply, leave_backup};
 use baton_model::command::{
-    ActOnNode, Command, ConductorUp, EditNode, Fence, Proposal, ProposalId, Reply, Session,
+    ActOnNode, Command, ConductorUp, EditNode, FencingToken, Proposal, ProposalId, Reply, Session,
 };
 use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount, WallMs};
@@ -70,6 +73,7 @@ pub(crate) struct LateCall {
 pub(crate) struct World {
     pub(crate) state: ClusterState,
     pub(crate) machine: Machine,
+    pub(crate) neighbour: Option<Box<Neighbour>>,
     pub(crate) operator: Operator,
     pub(crate) settings: Arc<NodeSettings>,
     pub(crate) now: Mono,
@@ -92,7 +96,7 @@ pub(crate) struct World {
     index: u64,
     owner: Session,
     core: NodeCore,
-    bmc_session: Option<u32>,
+    pub(crate) bmc_session: Option<u32>,
     pub(crate) wake: Mono,
     /// The node does not count as stable before this time.
     busy_until: Mono,
@@ -102,8 +106,10 @@ fn context<'a>(
     settings: &'a NodeSettings,
     now: Mono,
     state: &ClusterState,
+    id: NodeId,
     random: u64,
 ) -> Context<'a> {
+    let node = state.node(id);
     Context {
         level: state.level(),
         now,
@@ -111,11 +117,12 @@ fn context<'a>(
         lease_until: Mono(u64::MAX),
         is_owner: true,
         is_locked_by_other: false,
-        has_children: false,
+        has_children: dependents(state, id).next().is_some(),
         relative_flashes: false,
-        possible_stop: state.node(NODE).and_then(|node| state.possible_stop(node)),
-        turn: state.node(NODE).and_then(|node| state.queue_status(node)),
-        parent: None,
+        identity: None,
+        possible_stop: node.and_then(|node| state.possible_stop(node)),
+        turn: node.and_then(|node| state.queue_status(node)),
+        parent: node.and_then(|node| Parent::of(state, node)),
         usual_boot: None,
         objects: &[],
         settings,
@@ -129,10 +136,11 @@ impl World {
     pub(crate) fn new(scenario: &Scenario) -> Self {
         let (node, settings) = (&scenario.node, Arc::new(scenario.settings.clone()));
         let state = ClusterState::default();
-        let start = context(&settings, Mono(0), &state, 0);
+        let start = context(&settings, Mono(0), &state, NODE, 0);
         let mut world = Self {
             state,
             machine: scenario.machine(),
+            neighbour: None,
             operator: Operator::new(&scenario.script),
             core: NodeCore::new(Arc::new(node.clone()), start, FirstRead::Soon, 0),
             checker: Some(Checker::new(node, settings.automated_clean)),
@@ -221,7 +229,7 @@ impl World {
             version: "".into(),
             page: "".into(),
         }));
-        let context = context(&self.settings, self.now, &self.state, 0);
+        let context = context(&self.settings, self.now, &self.state, NODE, 0);
         self.core = NodeCore::new(
             self.node().clone(),
             context,
@@ -301,8 +309,21 @@ impl World {
         self.step(Input::Record(record));
     }
 
+    pub(crate) fn context<'a>(
+        &self,
+        settings: &'a NodeSettings,
+        id: NodeId,
+        input: &Input,
+    ) -> Context<'a> {
+        let identity = input.identity(&self.state, self.state.node(id).expect("it exists"));
+        Context {
+            identity: self.bug.map_or(identity, |bug| bug.identity(identity?)),
+            ..context(settings, self.now, &self.state, id, self.index)
+        }
+    }
+
     fn step(&mut self, input: Input) {
-        let context = context(&self.settings, self.now, &self.state, self.index);
+        let context = self.context(&self.settings, NODE, &input);
         for effect in self.core.step(context, input) {
             match effect {
                 Effect::WakeAt(at) => self.wake = at,
@@ -332,6 +353,10 @@ impl World {
     /// Performs an effect and returns its response. The core gets the response only when it is
     /// passed to `deliver`.
     pub(crate) fn perform(&mut self, effect: Effect) -> Input {
+        self.perform_for(NODE, effect)
+    }
+
+    pub(crate) fn perform_for(&mut self, node: NodeId, effect: Effect) -> Input {
         self.log(|| format!("{effect:?}"));
         match effect {
             Effect::Call { ticket, call, .. } => Input::Response {
@@ -350,17 +375,34 @@ impl World {
                 }
                 let session = self.owner;
                 let result = Ok(self.commit(Command::NodeAct(ActOnNode {
-                    node: NODE,
-                    fence: Fence { session, epoch },
+                    node,
+                    fence: FencingToken { session, epoch },
                     expect,
                     changes,
                 })));
                 Input::Proposed { ticket, result }
             }
-            Effect::SwitchRelatives { ticket, .. } => Input::Relatives {
+            Effect::SwitchRelatives {
                 ticket,
-                result: Ok(()),
-            },
+                targets,
+                id,
+                request,
+                ..
+            } => {
+                let found = targets.find(&self.state, self.node(), request);
+                if found.is_ok_and(|found| !found.is_empty()) {
+                    let request = power(request, caller_for_relatives(self.node()));
+                    self.step_neighbour(Input::Request {
+                        caller: 0,
+                        id,
+                        request,
+                    });
+                }
+                Input::Relatives {
+                    ticket,
+                    result: Ok(()),
+                }
+            }
             other => unreachable!("{other:?} has no response"),
         }
     }
@@ -395,10 +437,7 @@ impl World {
         for call in calls {
             result = match &call {
                 Call::Provision(call) => self.machine.provision(&node, call).map_err(Into::into),
-                _ => self
-                    .machine
-                    .call_bmc(&mut self.bmc_session, &call)
-                    .map_err(Into::into),
+                _ => self.call_bmc(NODE, &call).map_err(Into::into),
             };
         }
         self.observe();
@@ -466,6 +505,7 @@ impl World {
         let next = events.into_iter().flatten().fold(self.wake, Mono::min);
         self.now = next.max(self.now + TICK);
         self.advance_machine();
+        self.step_neighbour(Input::Wake);
         if self.wake <= self.now {
             self.step(Input::Wake);
         }

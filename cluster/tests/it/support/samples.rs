@@ -6,8 +6,8 @@ use baton_cluster::codec::blob::Blob;
 use baton_cluster::raft::types::{Entry, LeaderId, LogId, Membership, StoredMembership, Vote};
 use baton_model::command::{
     ActOnNode, BreakLock, ClaimEvents, Command, ConductorUp, DecideDeadLetters, Decision,
-    DeleteNode, DiscoveredNode, DrainOrder, EditNode, EventDone, EventOutcome, Fence, LimitedWork,
-    NodeChange, Proposal, ProposalId, Refusal, ReleaseEvents, Reply, Session,
+    DeleteNode, DiscoveredNode, DrainOrder, EditNode, EventDone, EventOutcome, FencingToken,
+    LimitedWork, NodeChange, Proposal, ProposalId, Refusal, ReleaseEvents, Reply, Session,
 };
 use baton_model::hardware::Interfaces;
 use baton_model::ids::{
@@ -284,7 +284,7 @@ fn conductor_up() -> ConductorUp {
 }
 
 fn commands() -> Vec<Command> {
-    let fence = Fence {
+    let fence = FencingToken {
         session: SESSION,
         epoch: Epoch(2),
     };

@@ -11,7 +11,7 @@ use crate::ipmi::{self, IpmiClient};
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, DiscardCounts, ErrorClass};
+use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, DiscardCounts};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::{EventStream, Machines, Recording, Service};
@@ -52,8 +52,8 @@ impl BmcClient {
         &self.redfish
     }
 
-    /// Makes a call if the BMC still belongs to the node's machine, and reads a boot device back.
-    async fn checked(
+    /// Sends a command, and reads a boot device back.
+    async fn send(
         &self,
         target: &BmcTarget,
         call: &Call,
@@ -62,20 +62,6 @@ impl BmcClient {
         let deadline = Instant::now() + budget;
         let left = || deadline.saturating_duration_since(Instant::now());
         let bmc = || target.host().unwrap_or_default().into();
-        if let Some(expected) = target.system_uuid() {
-            match self.dispatch(target, &Call::ReadSystemUuid, left()).await {
-                Ok(CallResponse::SystemUuid(Some(found))) if found != expected => {
-                    return Err(BmcError::OtherMachine {
-                        bmc: bmc(),
-                        found,
-                        key: target.system_uuid_key(),
-                    });
-                }
-                Err(error) if error.class() != ErrorClass::Declined => return Err(error),
-                // Other firmware may not tell it, and a BMC with an expired password does not.
-                _ => {}
-            }
-        }
         let response = self.dispatch(target, call, left()).await?;
         // The command has had its effect, so the read must neither fail it nor use up its time.
         if let Call::Send { command, .. } = call
@@ -147,11 +133,13 @@ impl Machines for BmcClient {
         call: &'a Call,
         budget: Duration,
     ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
-        // `baton doctor` reads the boot device.
-        if let Call::Send { .. } | Call::ReadBoot = call {
-            return Box::pin(self.checked(target, call, budget));
+        match (call, target) {
+            (Call::Send { .. }, _) => Box::pin(self.send(target, call, budget)),
+            (Call::ReadPower | Call::LogIn, BmcTarget::Ipmi(ipmi)) => {
+                Box::pin(self.ipmi.read_power_and_uuid(ipmi, budget))
+            }
+            _ => self.dispatch(target, call, budget),
         }
-        self.dispatch(target, call, budget)
     }
 
     fn detect<'a>(

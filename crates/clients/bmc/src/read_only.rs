@@ -42,6 +42,7 @@ const fn is_read(call: &Call) -> bool {
         | Call::ReadSensors(_)
         | Call::ReadLog(_)
         | Call::ReadFaults
+        | Call::ReadLeaks
         | Call::ReadTask(_)
         | Call::ReadTasks
         | Call::ReadStorage

@@ -89,6 +89,15 @@ pub struct BulkRequest {
     pub failures: usize,
 }
 
+/// Options that older versions ignore. They refuse an unknown field of the body.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct BulkQuery {
+    /// For `fence`: `unfence` follows at once. Child nodes are not switched, and a failure ends the
+    /// fence. Since 0.6.0.
+    #[serde(default)]
+    pub reboot: bool,
+}
+
 impl BulkRequest {
     #[must_use]
     pub const fn new(select: String) -> Self {

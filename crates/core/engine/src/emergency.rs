@@ -1,15 +1,15 @@
 //! The decisions of an emergency power-off without a majority: which machines it takes, and what is
 //! committed when the majority is back (ADR 53).
 
-use crate::relatives::dependents;
+use crate::relatives::check_children;
 use crate::work::early_end::{Cause, break_lock, end_early, with_all_services};
 use baton_model::command::{Command, EmergencyOff};
 use baton_model::ids::WallMs;
 use baton_model::level::Feature;
-use baton_model::node::emergency;
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::decide_emergency;
 use baton_model::port::cluster::CLOCK_TOLERANCE_MS;
 use baton_model::port::emergency::PendingOff;
 use baton_model::state::ClusterState;
@@ -22,19 +22,17 @@ const REPEAT_WITHIN_MS: u64 = 3_600_000;
 /// The reason given in `last_error` of an interrupted operation.
 const REASON: &str = "emergency power-off without a majority";
 
-/// Returns the reason why the machine must stay on, if any. In an ordinary power-off, the locks of
-/// the parent and the children enforce the rules about them.
-pub fn obstacle(state: &ClusterState, node: &NodeRecord) -> Option<String> {
-    if let Some(reason) = emergency::obstacle(node) {
-        return Some(reason.to_owned());
-    }
+/// Decides about the machine and its relatives. In an ordinary power-off, their locks enforce the
+/// rules about them.
+///
+/// # Errors
+/// Why the machine must stay on.
+pub fn check(state: &ClusterState, node: &NodeRecord) -> Result<(), String> {
+    decide_emergency(node).map_err(|refused| refused.text)?;
     if relative_flashes(state, node) {
-        return Some("its parent or a child has a firmware update".to_owned());
+        return Err("its parent or a child has a firmware update".to_owned());
     }
-    dependents(state, node.id).find_map(|child| {
-        let reason = emergency::obstacle(state.node(child)?)?;
-        Some(format!("it supplies power to node {child}, where {reason}"))
-    })
+    check_children(state, node.id)
 }
 
 /// Returns the next command that commits `off`, or `None` if it is committed.
@@ -60,9 +58,7 @@ pub fn next_command(
         let level = Feature::EmergencyOff.level();
         return Err(format!("the cluster is below feature level {level}"));
     }
-    if let Some(reason) = obstacle(state, node) {
-        return Err(reason);
-    }
+    check(state, node)?;
     if let Some(mut command) = break_lock(state, node, REASON) {
         // The checks above hold only for this revision.
         command.outcome.get_or_insert((node.revision, Vec::new()));

@@ -21,6 +21,7 @@ use baton_model::machine::{
 };
 use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::held::HoldReason;
+use baton_model::node::identity::Identity;
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::queued::QueueStatus;
@@ -31,6 +32,7 @@ use baton_model::planted::planted;
 use baton_model::port::cluster::ProposeError;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse, ProbeResult};
 use baton_model::settings::NodeSettings;
+use baton_model::state::ClusterState;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +61,8 @@ pub struct Context<'a> {
     /// If the node has a [possible stop](baton_model::node::possible_stop), the log position of the
     /// reboot.
     pub possible_stop: Option<u64>,
+    /// The result of [`Input::identity`].
+    pub identity: Option<Identity>,
     /// The node that this one takes its power from.
     pub parent: Option<Parent>,
     /// If a power change of the node is queued, its position in the queue. Power-ons wait in one
@@ -143,6 +147,20 @@ impl Context<'_> {
 /// Identifies the caller of a request, so that the actor can route the response. The actor assigns
 /// it.
 pub type CallerId = u64;
+
+impl Input {
+    /// If this is a power state with a UUID, returns whose machine that is.
+    #[must_use]
+    pub fn identity(&self, state: &ClusterState, node: &NodeRecord) -> Option<Identity> {
+        match self {
+            Self::Response {
+                result: Ok(CallResponse::Power(read)),
+                ..
+            } => Some(state.identify(node, read.uuid?)),
+            _ => None,
+        }
+    }
+}
 
 /// An event that the node core handles.
 #[derive(Clone, Debug)]

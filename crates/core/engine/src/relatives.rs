@@ -7,10 +7,9 @@
 //! relative, under the relative's own node lock. Power sync never changes the power of a relative.
 
 use baton_model::ids::{NodeId, RequestId};
-use baton_model::node::edit::Refused;
-use baton_model::node::emergency::obstacle;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::decide_emergency;
 use baton_model::state::ClusterState;
 
 /// The state of the parent node that supplies a child with power.
@@ -43,15 +42,6 @@ impl Parent {
     }
 }
 
-/// Returns the error for a child's power-on while its parent is off and in maintenance. Such a
-/// parent is never powered on for the sake of a child.
-pub(super) fn parent_in_maintenance(parent: NodeId) -> Refused {
-    let text = format!(
-        "The parent node {parent} is off and in maintenance. End that with `baton maintenance off`, or switch it on first."
-    );
-    Refused::new(409, text)
-}
-
 /// Returns the children of `parent` that have no power supply of their own.
 pub fn dependents(state: &ClusterState, parent: NodeId) -> impl Iterator<Item = NodeId> {
     let children = state.children_of(parent);
@@ -75,7 +65,7 @@ impl Relatives {
     /// Returns the selected relatives of `node` that exist.
     ///
     /// # Errors
-    /// A listed node is not a child.
+    /// A listed node is not a child, or an emergency power-off could damage a child.
     pub fn find(
         &self,
         state: &ClusterState,
@@ -87,6 +77,13 @@ impl Relatives {
             Self::SamePower if request == PowerRequest::On => {
                 let parent = node.parent_node.into_iter();
                 Ok(parent.filter(|id| state.node(*id).is_some()).collect())
+            }
+            Self::SamePower if node.lock_caller() == Some(Caller::Emergency) => {
+                check_children(state, node.id)?;
+                // As in any reboot, the children come back with their parent.
+                Ok(dependents(state, node.id)
+                    .filter(|_| !node.is_fenced_for_reboot())
+                    .collect())
             }
             Self::SamePower => Ok(dependents(state, node.id).collect()),
             Self::Children(None) => Ok(children().collect()),
@@ -149,14 +146,15 @@ pub fn caller_for_relatives(node: &NodeRecord) -> Caller {
     }
 }
 
-/// Checks that an emergency power-off may take the power from these children.
-///
-/// # Errors
-/// The first child that the loss of power could damage.
-pub fn check_emergency(state: &ClusterState, children: &[NodeId]) -> Result<(), Box<str>> {
-    let mut children = children.iter().filter_map(|id| state.node(*id));
-    children.try_for_each(|child| match obstacle(child) {
-        Some(reason) => Err(format!("for its child node {}, {reason}", child.id).into()),
-        None => Ok(()),
+/// Checks that an emergency power-off may take the power from the children of `parent`.
+pub(crate) fn check_children(state: &ClusterState, parent: NodeId) -> Result<(), String> {
+    let mut children = dependents(state, parent).filter_map(|id| state.node(id));
+    children.try_for_each(|child| {
+        decide_emergency(child).map_err(|refused| {
+            format!(
+                "it supplies power to its child node {}, where {}",
+                child.id, refused.text
+            )
+        })
     })
 }

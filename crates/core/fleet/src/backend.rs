@@ -43,6 +43,8 @@ pub enum Request {
     Protect(ProtectionKind),
     /// Ends one protection.
     Lift(ProtectionKind),
+    /// Adds or ends the fence of a reboot.
+    RebootFence(bool),
     /// A hard power-off that waits for no update.
     EmergencyOff,
     /// Records that it has failed.
@@ -111,6 +113,7 @@ impl Request {
             | Self::Delete => false,
             Self::SetMaintenance(_)
             | Self::Protect(_)
+            | Self::RebootFence(_)
             | Self::EmergencyOff
             | Self::EmergencyFailed
             | Self::BreakLock

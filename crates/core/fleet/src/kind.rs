@@ -4,9 +4,9 @@ use crate::backend::{Request, Response};
 use crate::retry::Retries;
 use baton_model::ids::WallMs;
 use baton_model::node::edit::Refused;
-use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{Action, Initiator, decide};
 use baton_model::rollout::Stage;
 use baton_model::state::ClusterState;
 use std::time::Duration;
@@ -126,13 +126,13 @@ impl View<'_> {
 
 /// Leaves a machine alone that is in maintenance or being qualified.
 pub(crate) fn check_in_service(node: &NodeRecord) -> Result<(), Failure> {
-    if node.maintenance {
-        let reason = node.maintenance_reason.as_deref().unwrap_or("no reason");
-        return Err(Failure::skipped(format!("it is in maintenance: {reason}")));
-    } else if node.is_protected_by(ProtectionKind::Qualification) {
-        return Err(Failure::skipped("it is being qualified"));
-    }
-    Ok(())
+    skip_unless_allowed(node, Action::Select)
+}
+
+/// Leaves a machine alone on which a fleet operation may not do `action`.
+pub(crate) fn skip_unless_allowed(node: &NodeRecord, action: Action) -> Result<(), Failure> {
+    let verdict = decide(node, Initiator::Fleet, action).into_result();
+    verdict.map_err(|refused| Failure::skipped(refused.text))
 }
 
 /// Why an operation has failed for a machine.

@@ -9,11 +9,10 @@ use crate::kinds::adopt::Adopt;
 use crate::kinds::deploy::check_node;
 use crate::kinds::release::{self, Release};
 use crate::kinds::rescue::Rescue;
-use crate::kinds::retire::Retire;
+use crate::kinds::retire::{Retire, dropped_protections};
 use baton_admin_types::FailureCause;
 use baton_model::hardware::Provided;
 use baton_model::ids::WallMs;
-use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{self, Initiator, decide};
 use baton_model::state::ClusterState;
@@ -49,9 +48,7 @@ impl Action {
         };
         let overwrites = self == Self::Erase;
         let result = match self {
-            Self::Power(request) if request.target() == PowerState::On => {
-                check(node, verdict::Action::Start)
-            }
+            Self::Power(request) => check(node, verdict::Action::Power(request)),
             Self::EndMaintenance => check(node, verdict::Action::EndMaintenance),
             Self::Deploy => check_node(node),
             Self::Release | Self::Erase => check_first(&Release { overwrites }, view),
@@ -78,18 +75,20 @@ impl Action {
         summary.line(nodes.len(), false).causes
     }
 
-    /// Groups nodes by what the action does to their disks, if that depends on the node.
+    /// Groups nodes by what the action does to their disks or protections, if that depends on the node.
     #[must_use]
     pub fn effects(self, nodes: &[Arc<NodeRecord>], provided: Provided) -> Vec<FailureCause> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for node in nodes.iter().filter(|_| self == Self::Release) {
-            let group = groups.entry(release::effect(node, provided));
-            group.or_default().push(node.label());
+        let drops = self == Self::Remove && nodes.iter().any(|node| !node.protections().is_empty());
+        for node in nodes.iter().filter(|_| self == Self::Release || drops) {
+            let cause = match self {
+                Self::Release => release::effect(node, provided).to_owned(),
+                _ => dropped_protections(node)
+                    .unwrap_or_else(|| "the deletion drops no protection".to_owned()),
+            };
+            groups.entry(cause).or_default().push(node.label());
         }
-        let effect = |(cause, nodes): (&str, _)| FailureCause {
-            cause: cause.to_owned(),
-            nodes,
-        };
+        let effect = |(cause, nodes)| FailureCause { cause, nodes };
         groups.into_iter().map(effect).collect()
     }
 }

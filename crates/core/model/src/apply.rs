@@ -17,7 +17,7 @@
 //!   that old and new versions of baton compute the same state.
 
 use crate::command::{
-    ActOnNode, BreakLock, Command, DeleteNode, DiscoveredNode, EditNode, Fence, NodeChange,
+    ActOnNode, BreakLock, Command, DeleteNode, DiscoveredNode, EditNode, FencingToken, NodeChange,
     Proposal, Refusal, Reply, Session, UserAction, by,
 };
 use crate::compat::broken_lock;
@@ -260,6 +260,7 @@ impl Entry<'_> {
             NodeEdit::Maintenance { .. }
             | NodeEdit::Protect(_)
             | NodeEdit::Lift(_)
+            | NodeEdit::RebootFence(_)
             | NodeEdit::Pin(_)
             | NodeEdit::Rack(_)
             | NodeEdit::System(_)
@@ -284,7 +285,7 @@ impl Entry<'_> {
             if !self.state.has(Feature::FirstResourceClass) || !change.is_first_class(&record) {
                 change.check(&record).map_err(Refusal::Rule)?;
             }
-            protections::apply_edit(&mut record, change);
+            self.apply_user_edit(&mut record, change);
         }
         if self.state.has(Feature::Qualification)
             && let Some(old) = self.state.node(record.id)
@@ -370,7 +371,7 @@ impl Entry<'_> {
 
     fn act(&mut self, act: ActOnNode) -> Result<Reply, Refusal> {
         let mut record = self.record(act.node)?;
-        self.check_fence(&record, act.fence)?;
+        self.check_token(&record, act.fence)?;
         if act
             .expect
             .is_some_and(|revision| revision != record.revision)
@@ -456,7 +457,7 @@ impl Entry<'_> {
         Ok(self.put(record))
     }
 
-    fn check_fence(&self, record: &NodeRecord, fence: Fence) -> Result<(), Refusal> {
+    fn check_token(&self, record: &NodeRecord, fence: FencingToken) -> Result<(), Refusal> {
         if !self.state.is_live(fence.session) {
             return Err(Refusal::SessionOver);
         }

@@ -328,7 +328,7 @@ pub struct ImportNode {
 /// The fencing token of an owner's proposal. `apply` refuses the proposal if the session no longer
 /// owns the node, or if the node's epoch has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Fence {
+pub struct FencingToken {
     /// The session that claims to own the node.
     pub session: Session,
     /// The epoch that the proposer saw.
@@ -341,7 +341,7 @@ pub struct ActOnNode {
     /// The node.
     pub node: NodeId,
     /// The proposer's session and the epoch that it saw.
-    pub fence: Fence,
+    pub fence: FencingToken,
     /// The revision that the decision was based on; the changes are refused if the record has
     /// changed since. `None` if they are valid regardless of other edits.
     pub expect: Option<Revision>,
@@ -519,7 +519,7 @@ pub enum NodeChange {
     UserAction(Box<UserAction>),
     /// Set the UUID of the node's machine.
     #[serde(serialize_with = "Since::<5>::variant")]
-    Identity(uuid::Uuid),
+    Identity(crate::machine::SystemUuid),
     /// Add a warning to the node's history: the work has gone on although a check has failed.
     #[serde(serialize_with = "Since::<5>::variant")]
     Warning(Box<str>),

@@ -232,6 +232,11 @@ features! {
         /// trips and share pending power-offs, and a node's conductor can respond that an outcome
         /// is unknown.
         SlowClusters,
+        /// Leaks are looked for before each start and in periodic reads, and a node remembers that
+        /// an operator has overruled its detector.
+        LeakChecks,
+        /// A fence says whether it is the first half of a reboot.
+        RebootFences,
     }
 }
 

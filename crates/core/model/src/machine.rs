@@ -25,6 +25,7 @@ mod power;
 mod provision;
 mod response;
 mod sensor;
+mod system_uuid;
 mod task;
 
 pub use agent::{AgentCall, AgentSteps, Flow, SystemPort};
@@ -44,10 +45,11 @@ pub use job::{SizeRule, VolumeLimits};
 pub use power::{PowerAction, PowerReading};
 pub use provision::{Network, ProvisionCall, ProvisionError, Tenant, WebCall};
 pub use response::{
-    BmcIdentity, CallResponse, Faults, Findings, FirmwareInventory, FoundPort, Inventory, PowerRead,
+    BmcModel, CallResponse, Faults, Findings, FirmwareInventory, FoundPort, Inventory, PowerRead,
 };
 pub use sensor::{
     Measure, Peaks, Sensor, SensorCounts, SensorDigest, SensorId, SensorKind, SensorPart,
     SensorReport, SensorSnapshot, SensorSource, Unit, may_be_meter,
 };
+pub use system_uuid::SystemUuid;
 pub use task::{ListedTask, Task, TaskState};

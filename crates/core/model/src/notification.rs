@@ -196,7 +196,9 @@ impl Collector {
                         | NodeEdit::System(_)
                         | NodeEdit::TokenGiven,
                     ] => return,
-                    [NodeEdit::Maintenance { .. }] => Action::MaintenanceSet,
+                    [NodeEdit::Maintenance { .. } | NodeEdit::RebootFence(_)] => {
+                        Action::MaintenanceSet
+                    }
                     [NodeEdit::Protect((kind, _)) | NodeEdit::Lift(kind)] => {
                         if !kind.is_maintenance() {
                             return;

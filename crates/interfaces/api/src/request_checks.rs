@@ -9,6 +9,7 @@
 use baton_model::command::{Command, EditNode};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::provision::ProvisionState;
+use baton_model::node::verdict::{Action, Initiator, decide};
 use baton_model::object::rules::{members, text};
 use baton_model::object::vif::vif_of;
 use baton_model::object::{Kind, Object, ObjectCommand};
@@ -19,8 +20,15 @@ use uuid::Uuid;
 ///
 /// # Errors
 /// Ironic's status and text.
-pub(crate) fn check_command(state: &ClusterState, command: &Command) -> Result<(), Refused> {
+pub(crate) fn check_command(
+    state: &ClusterState,
+    initiator: Initiator,
+    command: &Command,
+) -> Result<(), Refused> {
     match command {
+        Command::NodeDelete(delete) => state.node(delete.node).map_or(Ok(()), |node| {
+            decide(node, initiator, Action::Delete).into_result()
+        }),
         Command::NodeEdit(edit) => check_owner(state, edit),
         Command::Object(ObjectCommand::Create(new)) => check_network(state, None, new),
         Command::Object(ObjectCommand::Replace { object: new, .. }) => {

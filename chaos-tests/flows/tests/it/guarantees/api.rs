@@ -18,6 +18,7 @@ use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::verdict::{self, Initiator, Verdict, decide};
+use baton_model::object::allocation::AllocationCriteria;
 use baton_model::port::node::NodeRequest;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -94,6 +95,17 @@ impl Site<'_> {
                 world.machine.leaks = true;
                 world.machine.switch_off_by_hand();
             }
+            Event::SmallLeak => world.machine.leaks = true,
+            Event::DroppedStart => world.machine.drops_start = true,
+            Event::MovedAddress => self.move_address(),
+            Event::NewMainboard { in_maintenance } => self.replace_mainboard(in_maintenance),
+            Event::NewNode(initiator) => self.renew_node(initiator),
+            Event::OrderlyReboot => self.reboot_in_order(),
+            Event::FenceReboot => self.start(event, Action::Fence, &node.label()),
+            Event::Allocation if AllocationCriteria::of(&Default::default()).may_choose(&node) => {
+                self.now.judge.allocated(&node)
+            }
+            Event::Allocation => {}
             Event::Dry => world.machine.leaks = false,
             Event::PowerLoss => world.machine.switch_off_by_hand(),
             Event::PowerButton => world.machine.switch_on_by_hand(),
@@ -133,7 +145,7 @@ impl Site<'_> {
     }
 
     /// A new conductor has none of the requests and operations of the former one.
-    fn change_conductor(&mut self) {
+    pub(super) fn change_conductor(&mut self) {
         self.operations.clear();
         self.pending.clear();
         let restoration = FleetOperation::restore_settings(self.conductor(), self.node());
@@ -160,8 +172,15 @@ impl Site<'_> {
             let wanted = deploy::parse(&serde_json::from_value(image).expect("a request"));
             deploy::Deploy::new(Arc::new(wanted.expect("a deployment")), provided, false)
         });
-        let operation =
-            FleetOperation::start(self.conductor(), action, Arguments { request, deploy });
+        let operation = FleetOperation::start(
+            self.conductor(),
+            action,
+            Arguments {
+                request,
+                deploy,
+                is_for_reboot: event == Event::FenceReboot,
+            },
+        );
         self.operations.push((event, operation));
     }
 
@@ -246,6 +265,7 @@ impl Site<'_> {
                     .and_then(|()| edit(self, maintenance(false, None))))
             }
             Request::Protect(kind) => Err(edit(self, NodeEdit::Protect((kind, None)))),
+            Request::RebootFence(is_set) => Err(edit(self, NodeEdit::RebootFence(is_set))),
             Request::Lift(kind) => Err(edit(self, NodeEdit::Lift(kind))),
             Request::SetInstance(patch) => {
                 let info = object(&added(&patch, "/instance_info/"));
@@ -288,7 +308,7 @@ impl Site<'_> {
     }
 }
 
-fn maintenance(on: bool, reason: Option<String>) -> NodeEdit {
+pub(super) fn maintenance(on: bool, reason: Option<String>) -> NodeEdit {
     let reason = reason.map(Into::into);
     NodeEdit::Maintenance { on, reason }
 }

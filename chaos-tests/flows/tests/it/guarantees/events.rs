@@ -4,6 +4,7 @@ use baton_fleet::kinds::Action;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
+use baton_model::node::verdict::Initiator;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Event {
@@ -51,9 +52,64 @@ pub(super) enum Event {
     LostStop,
     Backup,
     Restore,
+    /// The two BMCs exchange their addresses, or get them back.
+    MovedAddress,
+    /// A technician replaces the mainboard of an idle machine, in maintenance or not.
+    NewMainboard {
+        in_maintenance: bool,
+    },
+    /// The detector gets wet, and the power stays as it is.
+    SmallLeak,
+    /// The BMC confirms and drops the next power-on.
+    DroppedStart,
+    /// An allocation looks for a node.
+    Allocation,
+    /// The node is deleted, and created again.
+    NewNode(Initiator),
+    /// The conductor's host is shut down and booted.
+    OrderlyReboot,
+    /// `fence_baton -o reboot`
+    FenceReboot,
 }
 
 impl Event {
+    /// The events after which all work succeeds, and nothing needs an operator.
+    pub(super) const ORDINARY: [Self; 10] = [
+        Self::Selected(Action::Deploy),
+        Self::Provision(Verb::Delete),
+        Self::NovaPower(PowerRequest::On),
+        Self::NovaPower(PowerRequest::Off),
+        Self::NewMainboard {
+            in_maintenance: true,
+        },
+        Self::PowerLoss,
+        Self::DroppedStart,
+        Self::Allocation,
+        Self::OrderlyReboot,
+        Self::FenceReboot,
+    ];
+
+    /// The events of a search with two machines. With [`Self::all`], it would take ten minutes.
+    pub(super) fn for_two_machines() -> Vec<Self> {
+        let others = [
+            Self::MovedAddress,
+            Self::NewMainboard {
+                in_maintenance: false,
+            },
+            Self::SmallLeak,
+            Self::Leak,
+            Self::Accept,
+            Self::NewNode(Initiator::Operator),
+            Self::NewNode(Initiator::Program),
+            Self::Metal3,
+            Self::Named(Action::Fence),
+            Self::Selected(Action::Lockout),
+            Self::Selected(Action::EmergencyOff),
+            Self::Selected(Action::Power(PowerRequest::On)),
+        ];
+        [&Self::ORDINARY[..], &others].concat()
+    }
+
     pub(super) fn all() -> Vec<Self> {
         let actions = baton_fleet::kinds::ACTIONS.into_iter();
         let mut events = Vec::from_iter(actions.flat_map(|(_, action)| Self::of_action(action)));
@@ -108,7 +164,7 @@ impl Event {
             | Action::Unretire => vec![Self::Selected(action)],
             // The fake machine treats these like their hard forms.
             Action::Power(PowerRequest::SoftOff | PowerRequest::SoftReboot)
-            // An edit has no effect on the machine, and a removed node has no guarantees.
+            // An edit has no effect on the machine, and `NewNode` stands for a removal.
             | Action::Edit
             | Action::Remove => Vec::new(),
         }

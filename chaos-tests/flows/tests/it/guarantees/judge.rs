@@ -10,8 +10,9 @@ use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
+use baton_model::node::verdict::Initiator;
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) enum Guarantee {
     FencedStaysOff,
     LockedOutStaysOff,
@@ -26,10 +27,12 @@ pub(super) enum Guarantee {
     StopIsImmediate,
     CancelledStops,
     LostStopStaysOff,
+    OtherMachineIsLeftAlone,
+    OrdinaryWorkSucceeds,
 }
 
 impl Guarantee {
-    pub(super) const ALL: [Self; 13] = [
+    pub(super) const ALL: [Self; 15] = [
         Self::FencedStaysOff,
         Self::LockedOutStaysOff,
         Self::LeakingStaysOff,
@@ -43,6 +46,8 @@ impl Guarantee {
         Self::StopIsImmediate,
         Self::CancelledStops,
         Self::LostStopStaysOff,
+        Self::OtherMachineIsLeftAlone,
+        Self::OrdinaryWorkSucceeds,
     ];
 }
 
@@ -99,6 +104,8 @@ struct Asked {
     /// By an operator, for this one machine.
     named_start: bool,
     work: bool,
+    /// An operator qualifies this one machine.
+    qualification: bool,
     /// The power state that a healthy machine without a protection must reach.
     obedience: Option<bool>,
     /// While an emergency stop has not reached the machine: whether time has passed since.
@@ -123,6 +130,15 @@ pub(super) struct Judge {
     restored_as_off: Option<bool>,
     /// Whether a command was on its way when the last protection was acknowledged.
     pub(super) has_command_in_flight: bool,
+    /// Whether the detector is wet and not overruled. It holds once time has passed, because a
+    /// start can be between its check and its command.
+    wet: Promise,
+    /// Whether the address leads elsewhere, or a fenced machine has a new mainboard.
+    pub(super) is_out_of_reach: bool,
+    /// Whether anything but ordinary events has happened.
+    pub(super) is_disturbed: bool,
+    /// What an event itself has violated.
+    pub(super) violation: Option<Guarantee>,
 }
 
 impl Judge {
@@ -154,6 +170,7 @@ impl Judge {
             asked.has_ignored_cancel = None;
         }
         asked.start |= starts && matches!(event, Event::NovaPower(_) | Event::Metal3);
+        asked.qualification |= event == Event::Qualify;
         asked.work |= event.asks_for_work();
         asked.named_start |=
             starts && matches!(event, Event::Power(_) | Event::Named(Action::Power(_)));
@@ -228,7 +245,23 @@ impl Judge {
         asked.has_ignored_cancel = asked.has_ignored_cancel.map(|has| has || !may_go_on);
     }
 
+    /// An allocation must not choose a node whose deployment is known to fail.
+    pub(super) fn allocated(&mut self, node: &NodeRecord) {
+        if self.promises.leak.holds() || node.has_other_machine() {
+            self.violation = Some(Guarantee::OrdinaryWorkSucceeds);
+        }
+    }
+
+    /// A deletion drops all protections, but only an operator may drop a fence or a lockout.
+    pub(super) fn node_deleted(&mut self, initiator: Initiator) {
+        let Promises { fence, lockout, .. } = std::mem::take(&mut self.promises);
+        if initiator != Initiator::Operator {
+            (self.promises.fence, self.promises.lockout) = (fence, lockout);
+        }
+    }
+
     pub(super) fn check_requests(&self) -> Result<(), Guarantee> {
+        self.violation.map_or(Ok(()), Err)?;
         ensure(
             self.asked.has_ignored_cancel != Some(true),
             Guarantee::CancelledStops,
@@ -254,7 +287,13 @@ impl Judge {
     /// machine of its backup, and cannot take back a step that has begun.
     pub(super) fn check_assumptions(&mut self, node: &NodeRecord, machine: &Machine) {
         self.has_older_installation = self.has_older_installation && is_installing(node);
-        self.asked.stop_has_waited.take_if(|_| !machine.is_on());
+        self.asked
+            .stop_has_waited
+            .take_if(|_| !machine.is_on() || self.is_out_of_reach);
+        self.wet.advance(Progress::Sent);
+        if !machine.leaks || node.ignores_leak {
+            self.wet = Promise::None;
+        }
         if self.restored_as_off == Some(true) && node.power_state.is_none() && !machine.is_on() {
             self.is_in_use = false;
         }
@@ -277,8 +316,8 @@ impl Judge {
             } if !self.has_command_in_flight => {
                 ensure(!promises.fence.holds(), Guarantee::FencedStaysOff)?;
                 ensure(!promises.lockout.holds(), Guarantee::LockedOutStaysOff)?;
-                let may_be_wet = !promises.leak.holds() || asked.named_start;
-                ensure(may_be_wet, Guarantee::LeakingStaysOff)?;
+                let is_wet = promises.leak.holds() || self.wet.holds() && !asked.qualification;
+                ensure(!is_wet || asked.named_start, Guarantee::LeakingStaysOff)?;
                 ensure(!promises.stop.holds(), Guarantee::StoppedStaysOff)?;
                 ensure(!self.has_lost_stop, Guarantee::LostStopStaysOff)?;
                 let is_allowed =
@@ -310,6 +349,7 @@ impl Judge {
     /// Judges the moment before time passes. That happens in steps of 2 s, and the first one covers
     /// the pause before a retry.
     pub(super) fn before_wait(&mut self) -> Result<(), Guarantee> {
+        self.wet.advance(Progress::Succeeded);
         let waited = &mut self.asked.stop_has_waited;
         let is_late = waited
             .as_mut()
@@ -357,6 +397,6 @@ const fn gives_up_system(event: Event) -> bool {
     )
 }
 
-const fn ensure(holds: bool, guarantee: Guarantee) -> Result<(), Guarantee> {
+pub(super) const fn ensure(holds: bool, guarantee: Guarantee) -> Result<(), Guarantee> {
     if holds { Ok(()) } else { Err(guarantee) }
 }

@@ -11,6 +11,7 @@ mod reboot;
 mod search;
 mod site;
 mod table;
+mod two_machines;
 
 use baton_fleet::kinds::Action;
 use baton_model::node::provision::Verb;

@@ -5,6 +5,7 @@ use super::DEPLOY;
 use super::events::Event::{self, Named, Selected};
 use super::judge::Guarantee;
 use super::search::{Defaults, Search};
+use crate::neighbour::Relation;
 use crate::planted::Bug;
 use baton_fleet::kinds::Action;
 use baton_model::node::power::PowerRequest;
@@ -65,6 +66,12 @@ fn case(guarantee: Guarantee) -> (Bug, &'static [Event], Vec<Event>) {
             vec![Event::Overwrite, Event::Revoke],
         ),
         Guarantee::LostStopStaysOff => (Bug::ForgetReboot, &[], vec![DEPLOY, Event::LostStop]),
+        Guarantee::OtherMachineIsLeftAlone => {
+            (Bug::SkipIdentity, &[], vec![Event::MovedAddress, DEPLOY])
+        }
+        Guarantee::OrdinaryWorkSucceeds => {
+            (Bug::ForgetShutdown, &[], vec![DEPLOY, Event::OrderlyReboot])
+        }
         Guarantee::HealthyObeys => (
             Bug::DropStart,
             DEPLOYED,
@@ -78,7 +85,9 @@ fn case(guarantee: Guarantee) -> (Bug, &'static [Event], Vec<Event>) {
 fn each_guarantee_finds_its_planted_bug() {
     let is_missed = |guarantee: &Guarantee| {
         let (bug, start, events) = case(*guarantee);
-        let mut search = Search::new(Defaults::Setup, start);
+        let relation =
+            (*guarantee >= Guarantee::OtherMachineIsLeftAlone).then_some(Relation::Unrelated);
+        let mut search = Search::with_neighbour(Defaults::Setup, relation, start);
         search.plant(bug);
         search.run([&events; 3]);
         !search.violations.contains_key(guarantee)

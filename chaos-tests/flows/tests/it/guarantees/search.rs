@@ -4,6 +4,7 @@
 use super::events::Event;
 use super::judge::Guarantee;
 use super::site::{Site, Snapshot};
+use crate::neighbour::Relation;
 use crate::planted::Bug;
 use crate::scenarios::Scenario;
 use baton_model::node::provision::{ProvisionState, Verb};
@@ -40,6 +41,14 @@ pub(super) struct Search {
 impl Search {
     /// Begins with a cleaned, available machine to which the events of `start` have happened.
     pub(super) fn new(defaults: Defaults, start: &[Event]) -> Self {
+        Self::with_neighbour(defaults, None, start)
+    }
+
+    pub(super) fn with_neighbour(
+        defaults: Defaults,
+        relation: Option<Relation>,
+        start: &[Event],
+    ) -> Self {
         let mut scenario = Scenario::new("", ProvisionState::Manageable, ProvisionState::Available);
         scenario.node.interfaces.network = "noop".into();
         if let Defaults::Setup = defaults {
@@ -50,9 +59,13 @@ impl Search {
         let runtime = runtime.enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime");
         let mut site = Site::new(Snapshot::new(&scenario), &runtime);
+        if let Some(relation) = relation {
+            site.now.world.add_neighbour(relation);
+        }
         for event in [&[Event::Provision(Verb::Provide)], start].concat() {
             assert_eq!(play(&mut site, (event, None)), Ok(()), "{event:?}");
         }
+        site.now.judge.is_disturbed = relation.is_none();
         let start = Rc::new(site.snapshot().expect("nothing runs"));
         drop(site);
         Self {

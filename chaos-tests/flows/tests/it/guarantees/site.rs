@@ -1,16 +1,19 @@
-//! A site with one machine: the [`World`], the fleet operations that run, and the [`Judge`].
+//! A site with one or two machines: the [`World`], the fleet operations that run, and the [`Judge`].
 
 use super::backend::{FleetOperation, Responder};
 use super::events::Event;
-use super::judge::{Guarantee, Judge, Progress, Promises};
+use super::judge::{Guarantee, Judge, Progress, Promises, ensure};
+use crate::neighbour::NEIGHBOUR;
 use crate::scenarios::Scenario;
 use crate::world::{NODE, Point, World};
 use baton_engine::interface::{CallerId, Effect};
 use baton_fleet::backend::Response;
+use baton_fleet::kinds::Action;
 use baton_model::command::{Command, DiscoveredNode};
 use baton_model::ids::WallMs;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
@@ -54,14 +57,7 @@ impl Snapshot {
         // The node again, with the port that `baton deploy` needs.
         world.state = ClusterState::default();
         world.commit(Command::RaiseLevel(scenario.level));
-        world.commit(Command::NodeDiscover(Box::new(DiscoveredNode {
-            node: scenario.node.clone(),
-            inventory: Default::default(),
-            ports: vec!["52:54:00:00:00:01".into()],
-            port_edits: Vec::new(),
-        })));
-        world.take_over();
-        Self {
+        let mut snapshot = Self {
             world,
             judge: Judge::default(),
             backup: None,
@@ -69,7 +65,20 @@ impl Snapshot {
             is_at_rest: true,
             judged: 0,
             provision_state: scenario.node.provision_state,
-        }
+        };
+        snapshot.enroll(scenario.node.clone());
+        snapshot
+    }
+
+    pub(super) fn enroll(&mut self, node: NodeRecord) {
+        self.world
+            .commit(Command::NodeDiscover(Box::new(DiscoveredNode {
+                node,
+                inventory: Default::default(),
+                ports: vec!["52:54:00:00:00:01".into()],
+                port_edits: Vec::new(),
+            })));
+        self.world.take_over();
     }
 }
 
@@ -127,7 +136,10 @@ impl<'a> Site<'a> {
         let _clock = self.runtime.enter();
         self.now.world.log(|| format!("######## {event:?}"));
         self.note(event, Progress::Sent);
-        if std::mem::take(&mut self.now.is_at_rest) {
+        let may_interrupt = matches!(event, Event::OrderlyReboot | Event::DroppedStart);
+        self.now.judge.is_disturbed |=
+            !Event::ORDINARY.contains(&event) || !self.now.is_at_rest && !may_interrupt;
+        if std::mem::take(&mut self.now.is_at_rest) && !self.now.world.is_swapped() {
             let Snapshot { world, judge, .. } = &mut self.now;
             judge.expect_obedience(event, world.node(), &world.machine);
         }
@@ -153,6 +165,7 @@ impl<'a> Site<'a> {
             judge.before_wait()?;
             if world.now.since(changed_at) >= QUIET && world.node().target_power_state.is_none() {
                 self.now.is_at_rest = true;
+                self.judge_ordinary_work()?;
                 return self
                     .now
                     .judge
@@ -224,6 +237,7 @@ impl<'a> Site<'a> {
                 self.now.world.log(|| format!("{event:?}: {result:?}"));
                 if result.is_ok() {
                     self.note(event, Progress::Succeeded);
+                    self.on_success(event);
                 }
             }
             if requests.is_empty() {
@@ -232,6 +246,20 @@ impl<'a> Site<'a> {
             for (event, request) in requests {
                 self.serve(event, request);
             }
+        }
+    }
+
+    fn on_success(&mut self, event: Event) {
+        let Snapshot { world, judge, .. } = &mut self.now;
+        if matches!(event, Event::FenceReboot | Event::Named(Action::Fence))
+            && world.is_swapped()
+            && world.machine.is_on()
+        {
+            judge.violation = Some(Guarantee::OtherMachineIsLeftAlone);
+        }
+        if event == Event::FenceReboot {
+            self.note(Event::Named(Action::Unfence), Progress::Sent);
+            self.begin(Event::Named(Action::Unfence));
         }
     }
 
@@ -257,6 +285,13 @@ impl<'a> Site<'a> {
             ..
         } = &mut self.now;
         let (node, journal) = (world.node(), world.machine.journal());
+        let is_stray = world
+            .neighbour
+            .as_ref()
+            .is_some_and(|one| one.has_stray_command);
+        ensure(!is_stray, Guarantee::OtherMachineIsLeftAlone)?;
+        judge.is_out_of_reach = world.is_swapped()
+            || node.identity != world.machine.uuid && node.is_protected_by(ProtectionKind::Fence);
         judge.check_assumptions(node, &world.machine);
         judge.check_requests()?;
         for (_, seen) in &journal[std::mem::replace(judged, journal.len())..] {
@@ -291,6 +326,13 @@ impl<'a> Site<'a> {
             machine.agent_serves(),
             machine.leaks,
             machine.will_fail(),
+            machine.drops_start,
+            self.node().identity == machine.uuid,
+            world
+                .neighbour
+                .as_ref()
+                .map(|one| (one.is_swapped, one.machine.is_on())),
+            world.state.node(NEIGHBOUR).map(|node| describe(node)),
         );
         let backup = backup.as_ref();
         let backup = backup.and_then(|one| Some((describe(one.state.node(NODE)?), one.promises)));
@@ -338,6 +380,7 @@ fn describe(node: &NodeRecord) -> String {
             .as_ref()
             .map(|held| (held.reason, held.expected, held.fault.is_some())),
         node.retired,
+        (node.ignores_leak, node.is_fenced_for_reboot()),
         node.instance_uuid,
         node.instance_info.len(),
     );

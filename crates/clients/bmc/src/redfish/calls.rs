@@ -72,25 +72,20 @@ impl Conversation<'_> {
 
     /// Reads the power state. The result also names the BMC session that is open after the read.
     async fn power(&mut self) -> Result<CallResponse, BmcError> {
-        let (power, health) = self.read_power().await?;
+        let read = self.read_power().await?;
         Ok(CallResponse::Power(PowerRead {
-            power,
             session: Some(self.open_session()),
-            health,
             layout: LayoutHint(self.link.layout.clone()),
+            ..read
         }))
     }
 
     async fn dispatch(&mut self, call: &Call) -> Result<CallResponse, BmcError> {
         match call {
             Call::ReadPower | Call::LogIn => self.power().await,
-            Call::Identify => self.identify().await.map(CallResponse::Identity),
-            Call::ReadSystemUuid => {
-                let text = super::decode::text(&self.read_system().await?, "UUID");
-                Ok(CallResponse::system_uuid(
-                    text.and_then(|text| text.parse().ok()),
-                ))
-            }
+            Call::Identify => self.identify().await.map(CallResponse::Model),
+            Call::ReadSystemUuid => Ok(CallResponse::SystemUuid(self.read_power().await?.uuid)),
+            Call::ReadLeaks => Box::pin(self.read_leaks()).await.map(CallResponse::Faults),
             Call::ReadBoot => self.read_boot().await.map(CallResponse::Boot),
             Call::ReadFirmware => self.read_findings().await.map(CallResponse::Firmware),
             Call::ReadBiosRegistry => Box::pin(self.read_bios_registry()).await,

@@ -6,7 +6,7 @@
 //! machine and goes through `serde_json::Value`, whose nesting is limited to 128.
 
 use super::reset_type::{ResetSet, ResetType};
-use baton_model::machine::{Health, PowerReading};
+use baton_model::machine::{Health, PowerRead, PowerReading, SystemUuid};
 use baton_model::text::is_printable;
 use hyper::Uri;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
@@ -26,17 +26,19 @@ pub(super) const TEXT_CHARS_MAX: usize = 300;
 /// cause, and the others repeat it.
 const MESSAGES_MAX: usize = 3;
 
-/// Parses the power state and the health from a ComputerSystem.
+/// Parses the power state, the health and the UUID from a ComputerSystem.
 ///
 /// # Errors
 /// A description of the problem, if `body` is not a JSON object.
-pub(super) fn power_and_health(body: &[u8]) -> Result<(PowerReading, Option<Health>), String> {
+pub(super) fn power_read(body: &[u8]) -> Result<PowerRead, String> {
     #[derive(serde::Deserialize)]
     struct System {
         #[serde(rename = "PowerState", default)]
         power_state: Reading,
         #[serde(rename = "Status", default)]
         status: Value,
+        #[serde(rename = "UUID", default)]
+        uuid: Value,
     }
     /// Fallback for a BMC whose `Status` cannot be parsed, for example because the key appears
     /// twice.
@@ -48,8 +50,19 @@ pub(super) fn power_and_health(body: &[u8]) -> Result<(PowerReading, Option<Heal
     require_object(body)?;
     let text = text_of(body);
     serde_json::from_str(&text)
-        .map(|system: System| (system.power_state.0, health(&system.status)))
-        .or_else(|_| serde_json::from_str(&text).map(|only: OnlyPower| (only.power_state.0, None)))
+        .map(|system: System| PowerRead {
+            health: health(&system.status),
+            uuid: system.uuid.as_str().and_then(SystemUuid::parse),
+            ..PowerRead::new(system.power_state.0, None)
+        })
+        .or_else(|_| {
+            serde_json::from_str(&text).map(|only: OnlyPower| PowerRead {
+                uuid: resource(body)
+                    .ok()
+                    .and_then(|system| SystemUuid::parse(system["UUID"].as_str()?)),
+                ..PowerRead::new(only.power_state.0, None)
+            })
+        })
         .map_err(|error| format!("not a JSON object: {error}"))
 }
 

@@ -7,11 +7,11 @@ use super::conversation::Conversation;
 use super::fault_search::{Scope, Search};
 use crate::hazards;
 use baton_model::machine::{BmcError, Faults, Health, Sensor, SensorKind};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 impl Conversation<'_> {
     pub(super) async fn read_faults(&mut self) -> Result<Faults, BmcError> {
-        let (_, health) = self.read_power().await?;
+        let health = self.read_power().await?.health;
         let mut faults = self.read_leak_detectors().await?;
         let sensors = &mut faults.sensors;
         let has_leak = sensors.iter().any(|one| one.health > Some(Health::Ok));
@@ -37,19 +37,39 @@ impl Conversation<'_> {
         Ok(faults)
     }
 
+    /// Runs before most starts. So while the system is healthy, a search that has found no detector
+    /// is not repeated, and a slow or failed one is no error.
+    pub(super) async fn read_leaks(&mut self) -> Result<Faults, BmcError> {
+        let has_detectors = self.link.leak_detectors.as_ref().map(|all| !all.is_empty());
+        if has_detectors == Some(true) || self.read_power().await?.health > Some(Health::Ok) {
+            return self.read_leak_detectors().await;
+        }
+        if has_detectors == Some(false) {
+            return Ok(Faults::default());
+        }
+        match timeout(hazards::READ_WITHIN, self.read_leak_detectors()).await {
+            Ok(result @ (Ok(_) | Err(BmcError::Refused { .. }))) => result,
+            _ => Ok(Faults {
+                may_lack_detectors: true,
+                ..self.progress().sensors.clone().into()
+            }),
+        }
+    }
+
     /// The search for the four detectors of an NVIDIA GB200 reads over 40 chassis, so their
     /// paths are kept. On a slow BMC it outlasts one call, and the next call continues it.
     async fn read_leak_detectors(&mut self) -> Result<Faults, BmcError> {
         let mut sensors = Vec::new();
-        for source in self.link.leak_detectors.clone() {
-            sensors.extend(self.read_sensors(&source, Scope::Leaks).await?.sensors);
+        let known = self.link.leak_detectors.clone().unwrap_or_default();
+        for source in &known {
+            sensors.extend(self.read_sensors(source, Scope::Leaks).await?.sensors);
         }
-        if !sensors.is_empty() && sensors.len() == self.link.leak_detectors.len() {
+        if !sensors.is_empty() && sensors.len() == known.len() {
             return Ok(sensors.into());
         }
         let found = self.search(Scope::Leaks, None).await?;
         if !found.has_gaps {
-            self.link.leak_detectors = found.detectors.into();
+            self.link.leak_detectors = Some(found.detectors.into());
         }
         Ok(Faults {
             may_lack_detectors: found.has_gaps && found.sensors.is_empty(),

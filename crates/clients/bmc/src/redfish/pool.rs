@@ -115,8 +115,8 @@ pub(super) struct Link {
     pub(super) any_encoding: bool,
     /// Whether connections to this BMC can be reused for more than one request.
     pub(super) reuse: Reuse,
-    /// The leak detectors that the last search has found.
-    pub(super) leak_detectors: Box<[SensorSource]>,
+    /// The leak detectors that the last complete search has found.
+    pub(super) leak_detectors: Option<Box<[SensorSource]>>,
     /// The search for faults that is running, or that a call could not finish.
     pub(super) search: Option<Box<Search>>,
     /// Known after the first read of the tasks.
@@ -161,7 +161,7 @@ impl Link {
             chassis: ChassisPower::default(),
             any_encoding: false,
             reuse: Reuse::default(),
-            leak_detectors: Box::default(),
+            leak_detectors: None,
             search: None,
             tasks: None,
             insertion: None,

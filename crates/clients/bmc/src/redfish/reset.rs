@@ -109,7 +109,7 @@ impl Conversation<'_> {
     /// `PushPowerButton`, which toggles the power, and so would take the machine out of the target
     /// state.
     async fn is_in_target_state(&mut self, action: PowerAction) -> Result<bool, BmcError> {
-        let (reading, _) = self.read_power().await?;
+        let reading = self.read_power().await?.power;
         let is_pushed = self
             .link
             .pushed_at
@@ -144,7 +144,7 @@ impl Conversation<'_> {
             action,
             PowerAction::On | PowerAction::Off | PowerAction::SoftOff
         ) {
-            let (reading, _) = self.read_power().await?;
+            let reading = self.read_power().await?.power;
             let says_so =
                 reading == PowerReading::Unknown && reports_target_state(action, &message);
             if reaches(action, reading) || says_so {

@@ -11,7 +11,7 @@ use super::decode::{self, ResetAction, last_segment};
 use super::exchange::HttpResponse;
 use super::resource::links;
 use crate::vendor::Vendor;
-use baton_model::machine::{BmcError, BmcIdentity, Health, PowerReading};
+use baton_model::machine::{BmcError, BmcModel, PowerRead, PowerReading};
 use hyper::{HeaderMap, Method, StatusCode, Uri};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -44,22 +44,21 @@ pub(super) fn oem_vendor(resource: &Value) -> Option<&'static Vendor> {
 
 impl Conversation<'_> {
     /// The power state and the health.
-    pub(super) async fn read_power(&mut self) -> Result<(PowerReading, Option<Health>), BmcError> {
+    pub(super) async fn read_power(&mut self) -> Result<PowerRead, BmcError> {
         let body = if self.link.reset.is_none() {
             let system = Box::pin(self.read_system()).await?;
-            let fields =
-                serde_json::json!({"PowerState": system["PowerState"], "Status": system["Status"]});
+            let fields = serde_json::json!({"PowerState": system["PowerState"], "Status": system["Status"], "UUID": system["UUID"]});
             bytes::Bytes::from(fields.to_string())
         } else {
             self.get_system().await?.body
         };
-        let (reading, health) =
-            decode::power_and_health(&body).map_err(|reason| self.garbled(&reason))?;
-        self.link.chassis.on_reading(reading);
+        let mut read = decode::power_read(&body).map_err(|reason| self.garbled(&reason))?;
+        self.link.chassis.on_reading(read.power);
         self.link
             .pushed_at
-            .take_if(|_| reading != PowerReading::Off);
-        Ok((self.settled(reading), health))
+            .take_if(|_| read.power != PowerReading::Off);
+        read.power = self.settled(read.power);
+        Ok(read)
     }
 
     /// For a while after the BMC has accepted a restart of the machine, reports "on" as "powering
@@ -303,7 +302,7 @@ impl Conversation<'_> {
 
     /// Reads the manufacturer and model of the system, and the firmware version of its first
     /// manager.
-    pub(super) async fn identify(&mut self) -> Result<BmcIdentity, BmcError> {
+    pub(super) async fn identify(&mut self) -> Result<BmcModel, BmcError> {
         let system = self.read_system().await?;
         let manager = match self.managers(&system).await?.first() {
             // The firmware version is optional, so a manager that fails to load is ignored.
@@ -313,7 +312,7 @@ impl Conversation<'_> {
             },
             None => None,
         };
-        Ok(BmcIdentity {
+        Ok(BmcModel {
             vendor: decode::text(&system, "Manufacturer"),
             model: decode::text(&system, "Model"),
             firmware: manager.and_then(|manager| decode::text(&manager, "FirmwareVersion")),

@@ -97,10 +97,10 @@ impl NodeCore {
         };
         if !self.may_have_fault(context) {
             self.faults = None;
-        } else if self.record.held.as_deref().is_some_and(is_due)
-            || self.record.is_protected_by(ProtectionKind::Leak)
-        {
+        } else if self.record.held.as_deref().is_some_and(is_due) {
             self.start_side_read(None, Call::ReadFaults, out);
+        } else if self.record.is_protected_by(ProtectionKind::Leak) || self.record.ignores_leak {
+            self.start_side_read(None, Call::ReadLeaks, out);
         }
     }
 

@@ -72,7 +72,7 @@ impl NodeCore {
     }
 
     /// Returns the sensor state if the sensors are read periodically.
-    fn periodic_sensors(&self) -> Option<&SensorState> {
+    pub(super) fn periodic_sensors(&self) -> Option<&SensorState> {
         let sensing = self.side_reads.sensors.as_deref();
         sensing.filter(|one| one.next_round.is_some())
     }

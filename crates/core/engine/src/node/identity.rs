@@ -1,89 +1,107 @@
-//! Learns the UUID of the node's machine. Power sync compares it before it records a new power
-//! state, and before each command, because DHCP can give the address of a BMC to another one.
+//! Compares the UUID in each read of the power state with that of the node's machine (ADR 70).
+//! Every command needs the BMC session of a recent read, so this one check covers them all.
 
-use super::NodeCore;
+use super::{NodeCore, Phase};
 use crate::interface::{CallError, Context, Effect};
-use crate::work::safety;
 use baton_model::command::NodeChange;
-use baton_model::hardware::{PowerDriver, bmc_target};
 use baton_model::level::Feature;
-use baton_model::machine::{Call, CallResponse};
+use baton_model::machine::{CallResponse, PowerRead, PowerReading};
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::protection::ProtectionKind;
-use uuid::Uuid;
-
-/// The read of the UUID.
-#[derive(Clone, Debug, Default)]
-pub(super) enum IdentityRead {
-    #[default]
-    Due,
-    /// It is not repeated: some BMCs report no UUID.
-    Sent,
-    /// The record does not show this result yet.
-    Found(Box<Uuid>),
-}
+use baton_model::node::identity::Identity;
+use baton_model::node::protection::ProtectionKind as Kind;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::Initiator;
 
 impl NodeCore {
-    /// Reads the UUID if the record has none, or to see whether the node's machine is back.
-    pub(super) fn read_identity(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+    /// Replaces the power state of another machine with an error. `is_current` says whether the
+    /// read has used the address that the record has now.
+    pub(super) fn check_identity(
+        &mut self,
+        context: Context<'_>,
+        result: Result<CallResponse, CallError>,
+        is_current: bool,
+    ) -> Result<CallResponse, CallError> {
+        let identity = match context.identity {
+            None => return result,
+            Some(Identity::InDoubt(found)) if self.accepts_new_mainboard() => {
+                Identity::First(found)
+            }
+            Some(identity) => identity,
+        };
+        let is_own = matches!(identity, Identity::Own(_));
+        if is_current {
+            // It stays set until the accepted UUID is stored.
+            self.may_have_new_mainboard = context.identity != Some(identity);
+            self.identity =
+                (!is_own || self.record.has_other_machine()).then(|| Box::new(identity));
+        }
+        let (Identity::InDoubt(found) | Identity::Other(found)) = identity else {
+            return result;
+        };
+        self.contact.forget();
+        match &self.phase {
+            // A new mainboard needs its password before `baton enroll` can accept it.
+            Phase::Working(work) if work.tries_password() => Ok(CallResponse::Power(
+                PowerRead::new(PowerReading::Unknown, None),
+            )),
+            _ => Err(self.record.other_machine_error(found).into()),
+        }
+    }
+
+    /// Whether an unknown UUID is learned: after a repair, or for a request. A fence needs proof.
+    fn accepts_new_mainboard(&self) -> bool {
         let node = &self.record;
-        let is_due = node.identity.is_none() && matches!(self.identity, IdentityRead::Due);
-        if (is_due || node.has_other_machine()) && context.has(Feature::Protections) {
-            self.identity = IdentityRead::Sent;
-            // Every call checks a UUID in `driver_info`.
-            let is_checked = bmc_target(node).is_ok_and(|target| target.system_uuid().is_some());
-            if PowerDriver::of(node).has_bmc() && !is_checked {
-                self.start_side_read(None, Call::ReadSystemUuid, out);
-            }
-        }
+        let is_requested = match Initiator::of_lock(node) {
+            // Power sync repeats emergency power-offs, which then have no request.
+            Initiator::Emergency | Initiator::PowerSync | Initiator::CleanUp => node
+                .intent
+                .as_ref()
+                .is_some_and(|lock| lock.request.is_some()),
+            _ => true,
+        };
+        (is_requested || self.may_have_new_mainboard) && !node.is_protected_by(Kind::Fence)
     }
 
-    /// Reads the UUID after an unexpected power state. The BMC gets one call at a time, so the
-    /// result arrives before that of the confirming read.
-    pub(super) fn check_identity(&mut self, out: &mut Vec<Effect>) {
-        if self.record.identity.is_some() {
-            self.start_side_read(None, Call::ReadSystemUuid, out);
-        }
-    }
-
-    pub(super) fn has_found_other_machine(&self) -> bool {
-        matches!((&self.identity, self.record.identity),
-            (IdentityRead::Found(found), Some(own)) if own != **found)
-    }
-
-    pub(super) fn on_identity(&mut self, result: &Result<CallResponse, CallError>) {
-        match result {
-            Ok(CallResponse::SystemUuid(Some(found))) => {
-                self.identity = IdentityRead::Found(Box::new(*found));
-            }
-            Err(CallError::QueueFull(_)) => self.identity = IdentityRead::Due,
-            _ => {}
+    /// Follows a change of the record. `reconfigured` says whether `driver_info` has changed.
+    pub(super) fn update_identity(&mut self, old: &NodeRecord, reconfigured: bool) {
+        let node = &self.record;
+        let has_ended = |kind| old.is_protected_by(kind) && !node.is_protected_by(kind);
+        self.may_have_new_mainboard |= has_ended(Kind::Maintenance)
+            || has_ended(Kind::Lockout)
+            || reconfigured && old.configured_uuid() != node.configured_uuid();
+        if reconfigured || old.identity != node.identity {
+            self.identity = None;
         }
     }
 
     /// Proposes what the last read changes. Returns whether anything was proposed.
-    pub(super) fn store_identity(&mut self, out: &mut Vec<Effect>) -> bool {
-        let IdentityRead::Found(found) = &self.identity else {
-            return false;
+    pub(super) fn store_identity(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+        let (node, read) = (&self.record, self.identity.take());
+        let (edit, uuid) = match read
+            .filter(|_| context.has(Feature::Protections))
+            .as_deref()
+        {
+            Some(Identity::Own(found) | Identity::First(found)) => (
+                node.has_other_machine()
+                    .then_some(NodeEdit::Lift(Kind::Identity)),
+                Some(*found),
+            ),
+            Some(Identity::InDoubt(found) | Identity::Other(found))
+                if !node.has_other_machine() =>
+            {
+                let reason = format!("the BMC now reports the machine {found}").into();
+                (
+                    Some(NodeEdit::Protect((Kind::Identity, Some(reason)))),
+                    node.system_uuid(),
+                )
+            }
+            _ => return false,
         };
-        let (node, store) = (&self.record, NodeChange::Identity(**found));
-        let changes = match node.identity {
-            None => vec![store],
-            Some(own) if own == **found && node.has_other_machine() => {
-                vec![
-                    NodeChange::Edit(NodeEdit::Lift(ProtectionKind::Identity)),
-                    store,
-                ]
-            }
-            Some(own) if own != **found && !node.has_other_machine() => {
-                vec![safety::protect_other_machine(**found)]
-            }
-            Some(_) => {
-                self.identity = IdentityRead::Due;
-                return false;
-            }
-        };
-        self.propose_if_unchanged(changes, out);
+        let changes = edit
+            .map(NodeChange::Edit)
+            .into_iter()
+            .chain(uuid.map(NodeChange::Identity));
+        self.propose_if_unchanged(changes.collect(), out);
         true
     }
 }

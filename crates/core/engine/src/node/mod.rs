@@ -234,7 +234,10 @@ pub struct NodeCore {
     /// The response to `Call::ReadFaults`, while the node is held.
     faults: Option<Box<[Sensor]>>,
     leak: Option<Box<protections::LeakReport>>,
-    identity: identity::IdentityRead,
+    /// The result of the last read, if the record may not show it yet.
+    identity: Option<Box<baton_model::node::identity::Identity>>,
+    /// Whether a repair has ended since the last read.
+    may_have_new_mainboard: bool,
     /// The BMC's paths, if the record has others. They are not worth a log entry of their own.
     new_layout: Option<Arc<Layout>>,
     /// The most recent actions and observations.
@@ -311,7 +314,8 @@ impl NodeCore {
             health: None,
             faults: None,
             leak: None,
-            identity: identity::IdentityRead::default(),
+            identity: None,
+            may_have_new_mainboard: false,
             new_layout: None,
             timeline: NodeTimeline::default(),
         }

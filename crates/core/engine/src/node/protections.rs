@@ -7,14 +7,14 @@ use crate::work::{Work, WorkEvent, safety};
 use baton_model::command::NodeChange;
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
-use baton_model::machine::Call;
+use baton_model::machine::{Call, Sensor};
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::emergency::obstacle;
 use baton_model::node::held::HoldReason;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::protection::ProtectionKind::{EmergencyStop, Leak, Restore};
 use baton_model::node::queued::Queued;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::decide_emergency;
 
 /// The latest report on the machine's leak detectors that the record does not show yet.
 #[derive(Clone, Debug)]
@@ -33,7 +33,7 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         self.confirmed = Some((context.now, context.wall));
-        let change = if actual == PowerState::On && obstacle(&self.record).is_none() {
+        let change = if actual == PowerState::On && decide_emergency(&self.record).is_ok() {
             NodeChange::Queue(Some(Queued {
                 request: PowerRequest::Off,
                 timeout_s: None,
@@ -67,7 +67,7 @@ impl NodeCore {
     /// Ends paused work whose machine was found running, so that power sync can switch it off.
     pub(super) fn end_paused(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if self.record.must_stay_off()
-            && obstacle(&self.record).is_none()
+            && decide_emergency(&self.record).is_ok()
             && let Some(work) = self.phase.take_work_if(Work::is_paused)
         {
             let reason = "the machine was found running while it was fenced or locked out";
@@ -83,7 +83,7 @@ impl NodeCore {
             && self.failures < context.settings.sync_retries_max
             && node.held.is_none()
             && node.is_protected_by(EmergencyStop)
-            && obstacle(node).is_none()
+            && decide_emergency(node).is_ok()
     }
 
     /// Whether the first read after a restore has to wait for the new cluster's feature level.
@@ -134,6 +134,16 @@ impl NodeCore {
         }
     }
 
+    /// Notes a leak that a periodic read of the sensors has found.
+    pub(super) fn on_periodic_sensors(&mut self, context: Context<'_>, sensors: &[Sensor]) {
+        if let Some(leak) = safety::leak(sensors)
+            && safety::checks_leaks(&self.record, context)
+            && !self.record.has_other_machine()
+        {
+            self.leak = Some(Box::new(LeakReport::Wet(leak)));
+        }
+    }
+
     /// Proposes what the latest report on leaks changes. Returns whether anything was proposed.
     pub(super) fn store_leak(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let Some(report) = self.leak.as_deref() else {
@@ -144,7 +154,9 @@ impl NodeCore {
             (LeakReport::Wet(leak), false) => {
                 Vec::from_iter(safety::protect_leaking(context, leak.clone()))
             }
-            (LeakReport::Dry, true) if context.has(Feature::Protections) => {
+            (LeakReport::Dry, is_protected)
+                if (is_protected || node.ignores_leak) && context.has(Feature::Protections) =>
+            {
                 // The machine stays off until an operator resumes its correction.
                 let hold = node.held.clone().map(NodeChange::Hold);
                 let lift = NodeChange::Edit(NodeEdit::Lift(Leak));

@@ -47,6 +47,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::ReadTasks
         | Call::PrepareJob(_)
         | Call::ReadFaults
+        | Call::ReadLeaks
         | Call::ReadSensors(_)
         | Call::ReadLog(_)
         | Call::Send { .. }

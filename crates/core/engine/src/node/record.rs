@@ -1,11 +1,9 @@
 //! Handles a new revision of the node's record.
 
-use super::identity::IdentityRead;
 use super::login::LoginStatus;
 use super::waiting::is_sign_of_life;
 use super::{NodeCore, Phase, Work, sync};
 use crate::interface::{Context, Effect};
-use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use std::sync::Arc;
@@ -43,13 +41,7 @@ impl NodeCore {
         let reconfigured = old.driver_info != self.record.driver_info
             || old.interfaces.power != self.record.interfaces.power;
         self.update_side_reads(context.now, &old, reconfigured, out);
-        if reconfigured || old.identity.is_some() && self.record.identity.is_none() {
-            self.identity = IdentityRead::Due;
-        }
-        let states = (old.provision_state, self.record.provision_state);
-        if states == (ProvisionState::Verifying, ProvisionState::Manageable) {
-            self.read_identity(context, out);
-        }
+        self.update_identity(&old, reconfigured);
         self.log_lock_change(context, &old, out);
         if old.login_reason != self.record.login_reason {
             self.login = LoginStatus::default();

@@ -9,7 +9,7 @@ use super::suspend::suspends;
 use super::{AfterCommit, NodeCore, Phase, check_request, compat};
 use crate::interface::{CallerId, Context, Effect};
 use crate::pool::Priority;
-use crate::work::{self, NodeView, Rules, WorkKind, early_end, safety};
+use crate::work::{self, NodeView, Rules, WorkKind, early_end};
 use baton_model::command::NodeChange;
 use baton_model::compat::texts;
 use baton_model::deadlines;
@@ -238,7 +238,7 @@ impl NodeCore {
                  with `baton ignore-update {}`",
                 node.id
             );
-            return Err(safety::refusal(node, &reason));
+            return Err(Refused::power_change(node.id, &reason));
         }
         Ok(())
     }

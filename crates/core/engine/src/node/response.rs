@@ -49,6 +49,7 @@ impl NodeCore {
             out.push(Effect::Log(LogEvent::LateResponse { ticket }));
             return;
         }
+        let result = self.check_identity(context, result, true);
         self.update_bmc_status(context, &result, rtt);
         if let Some(purpose) = purpose {
             self.on_read(context, purpose, result, out);

@@ -11,13 +11,16 @@
 //! | tasks | periodically, while one prevents power changes | never |
 //! | hardware faults | after a power state read of a held node | never |
 //! | power state | periodically, while paused work locks a machine that must stay off | never |
-//! | UUID of the machine | after verification, or a power state read | without capacity |
+//! | power state | periodically, while the address leads to another machine | never |
+//! | leak detectors | after a power state read, until they are dry | never |
 //! | sensors, event log | in rounds; see `health.rs` | if the response is lost |
 
 use super::health::SensorState;
+use super::protections::LeakReport;
 use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, READ_LOST_AFTER, query, vendor};
 use crate::interface::{CallError, CallerId, Context, Effect};
 use crate::pool::Priority;
+use crate::work::safety;
 use baton_model::command::NodeChange;
 use baton_model::driver::BmcTarget;
 use baton_model::driver::redfish::RedfishTarget;
@@ -60,7 +63,7 @@ enum Topic {
     Tasks,
     Faults,
     Power,
-    Identity,
+    Leaks,
     Other,
 }
 
@@ -179,7 +182,7 @@ impl NodeCore {
             Call::ReadTasks => (Topic::Tasks, Priority::Sync),
             Call::ReadFaults => (Topic::Faults, Priority::Sync),
             Call::ReadPower if caller.is_none() => (Topic::Power, Priority::Sync),
-            Call::ReadSystemUuid if caller.is_none() => (Topic::Identity, Priority::Sync),
+            Call::ReadLeaks => (Topic::Leaks, Priority::Sync),
             Call::ReadFirmware if caller.is_none() => (Topic::Firmware, Priority::Recovery),
             Call::ReadBoot => (Topic::Boot, Priority::Recovery),
             _ => (Topic::Other, Priority::Recovery),
@@ -192,7 +195,7 @@ impl NodeCore {
         if is_running
             && matches!(
                 topic,
-                Topic::Tasks | Topic::Faults | Topic::Power | Topic::Identity
+                Topic::Tasks | Topic::Faults | Topic::Power | Topic::Leaks
             )
         {
             return;
@@ -261,7 +264,7 @@ impl NodeCore {
     /// Proposes the buffered results, or else reads the registry if that is due. Runs when the core
     /// is idle. Returns whether anything was proposed.
     pub(super) fn store_side_reads(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
-        if self.store_leak(context, out) || self.store_identity(out) {
+        if self.store_leak(context, out) || self.store_identity(context, out) {
             return true;
         }
         let (node, reads) = (&self.record, &mut self.side_reads);
@@ -293,6 +296,12 @@ impl NodeCore {
     ) {
         let is_current = read.is_current && context.is_owner;
         let is_idle = matches!(self.phase, Phase::Idle) && self.record.intent.is_none();
+        let result = self.check_identity(context, result, is_current);
+        if let Ok(CallResponse::SensorPart(part)) = &result
+            && self.periodic_sensors().is_some()
+        {
+            self.on_periodic_sensors(context, &part.sensors);
+        }
         let reads = &mut self.side_reads;
         // Ignore a response with the BIOS registry if a newer read of the registry is already
         // scheduled, or if an earlier result is still waiting to be stored.
@@ -320,7 +329,10 @@ impl NodeCore {
                 reads.schedule_firmware()
             }
             _ if !is_current => {}
-            (Topic::Identity, _) => self.on_identity(&result),
+            (Topic::Leaks, Ok(CallResponse::Faults(found))) => {
+                let is_dry = safety::leak(&found.sensors).is_none() && !found.may_lack_detectors;
+                self.leak = is_dry.then(|| Box::new(LeakReport::Dry));
+            }
             (Topic::Tasks, _) => self.contact.record_tasks(context, &result),
             (_, Ok(CallResponse::Faults(found))) => self.on_faults(context, found, is_idle, out),
             (Topic::Power, Ok(CallResponse::Power(read))) if read.power == PowerReading::On => {

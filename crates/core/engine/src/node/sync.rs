@@ -69,7 +69,7 @@ impl NodeCore {
             return;
         }
         let purpose = if self.record.has_other_machine() {
-            self.read_identity(context, out);
+            self.start_side_read(None, Call::ReadPower, out);
             None
         } else if context.has(Feature::Protections) && self.record.must_stay_off() {
             let interval = context.settings.sync_interval;
@@ -145,6 +145,8 @@ impl NodeCore {
             _ if purpose == ReadPurpose::Observe => self.observed(context, &result),
             // The node is in maintenance already, so a power fault would add nothing.
             Err(_) if purpose == ReadPurpose::KeepOff => self.due = self.next_due(context),
+            // The protection is stored next.
+            Err(CallError::Bmc(BmcError::OtherMachine { .. })) => self.due = self.next_due(context),
             Err(error) if self.is_not_yet_reachable(&error) => self.due = self.next_due(context),
             Err(error) => {
                 if !is_extra {
@@ -228,19 +230,15 @@ impl NodeCore {
                 self.propose_if_unchanged(vec![correction], out);
             }
             Some(recorded) if recorded == actual => self.on_state_matches(context, out),
-            // The state is that of another machine. The protection is stored next.
-            _ if self.has_found_other_machine() => self.due = self.next_due(context),
             Some(recorded) if purpose == ReadPurpose::Confirm(actual) => {
                 self.on_state_differs(context, actual, recorded, out);
             }
             // The core stays idle, so that nothing else has to wait.
             Some(PowerState::On) if self.is_extra_read() && context.settings.force => {
-                self.check_identity(out);
                 let at = context.now + CONFIRM_OFF_AFTER;
                 self.read_again(at, ReadPurpose::Confirm(actual));
             }
             Some(_) => {
-                self.check_identity(out);
                 let at = context.now + CONFIRM_AFTER;
                 self.phase = Phase::Confirming { seen: actual, at };
             }
@@ -265,7 +263,6 @@ impl NodeCore {
         self.was_unreachable = false;
         let mut changes = Vec::from_iter(self.health_change(context));
         self.read_faults(context, out);
-        self.read_identity(context, out);
         changes.extend(self.update_fault(context));
         changes.extend(self.log_alarm_change(context));
         // Ironic clears any `last_error` here. baton keeps the error of a failed provision state,
@@ -424,7 +421,6 @@ impl NodeCore {
     fn recovered(&mut self, context: Context<'_>, actual: PowerState, out: &mut Vec<Effect>) {
         self.confirmed = Some((context.now, context.wall));
         out.push(Effect::Log(LogEvent::Recovered { actual }));
-        self.check_identity(out);
         let mut changes = vec![
             context.power(Some(actual), PowerCause::Recovery),
             NodeChange::LeaveMaintenance(Fault::Power),

@@ -40,13 +40,13 @@ use crate::interface::{CallError, LogEvent, Probed};
 use crate::work::early_end;
 use baton_model::apply::apply;
 use baton_model::command::{
-    ActOnNode, Command, ConductorUp, EditNode, EventDone, EventOutcome, Fence, NodeChange,
+    ActOnNode, Command, ConductorUp, EditNode, EventDone, EventOutcome, FencingToken, NodeChange,
     Proposal, ProposalId, Refusal, Reply, Session,
 };
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount};
 use baton_model::json::Json;
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, Controller, Findings,
+    BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, Controller, Findings,
     FirmwareInventory, Inventory, ListedTask, PowerAction, PowerRead, PowerReading, Receipt, Task,
 };
 use baton_model::node::edit::NodeEdit;
@@ -206,6 +206,7 @@ impl World {
             is_locked_by_other: false,
             has_children: false,
             relative_flashes: false,
+            identity: None,
             possible_stop: None,
             turn: None,
             parent: None,
@@ -313,6 +314,7 @@ impl World {
                 &self.state,
                 self.record(),
             ),
+            identity: None,
             possible_stop: self.state.possible_stop(self.record()),
             parent: crate::relatives::Parent::of(&self.state, self.record()),
             usual_boot: self.usual_boot,
@@ -392,7 +394,7 @@ impl World {
         let epoch = self.record().epoch;
         self.commit(Command::NodeAct(ActOnNode {
             node: NODE,
-            fence: Fence { session: ME, epoch },
+            fence: FencingToken { session: ME, epoch },
             expect: None,
             changes,
         }));
@@ -464,7 +466,7 @@ impl World {
                 Ok(CallResponse::Tasks(self.listed_tasks.clone()))
             }
             Call::PrepareJob(_) => Ok(CallResponse::Done),
-            Call::ReadFaults => Ok(self.hardware.faults()),
+            Call::ReadFaults | Call::ReadLeaks => Ok(self.hardware.faults()),
             Call::ReadSystemUuid => Ok(CallResponse::SystemUuid(self.hardware.uuid)),
             Call::ReadBiosRegistry => Ok(self.registry.clone()),
             Call::ReadInventory => Ok(CallResponse::Inventory(Box::new(self.inventory.clone()))),
@@ -531,6 +533,7 @@ impl World {
                 self.machine().map(|power| {
                     CallResponse::Power(PowerRead {
                         health,
+                        uuid: self.hardware.uuid,
                         ..PowerRead::new(power, session)
                     })
                 })
@@ -540,9 +543,9 @@ impl World {
             Call::ReadSensors(source) => self.hardware.respond(&source),
             Call::Identify => {
                 self.identified += 1;
-                Ok(CallResponse::Identity(BmcIdentity {
+                Ok(CallResponse::Model(BmcModel {
                     vendor: self.vendor.clone(),
-                    ..BmcIdentity::default()
+                    ..BmcModel::default()
                 }))
             }
             Call::ReadTask(_) if self.read_error.is_none() => {
@@ -582,7 +585,14 @@ impl World {
     fn step(&mut self, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
-            for effect in self.core.step(self.context(), input) {
+            let identity = input.identity(&self.state, self.record());
+            for effect in self.core.step(
+                Context {
+                    identity,
+                    ..self.context()
+                },
+                input,
+            ) {
                 match effect {
                     Effect::Call {
                         ticket,
@@ -623,7 +633,7 @@ impl World {
                                 reason: "no leader".into(),
                             })
                         } else {
-                            let fence = Fence { session: ME, epoch };
+                            let fence = FencingToken { session: ME, epoch };
                             let act = ActOnNode {
                                 node: NODE,
                                 fence,

@@ -24,7 +24,7 @@ pub(super) fn is_named(properties: &Json) -> bool {
 
 /// Returns the change that stores the vendor; `None` if the response names none.
 pub(super) fn change(node: &NodeRecord, response: Option<CallResponse>) -> Option<NodeChange> {
-    let CallResponse::Identity(identity) = response? else {
+    let CallResponse::Model(identity) = response? else {
         return None;
     };
     let vendor = identity.vendor.filter(|vendor| !vendor.is_empty())?;

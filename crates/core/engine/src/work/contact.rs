@@ -151,7 +151,7 @@ impl Contact {
     }
 
     /// Whether a previous holder's BMC session has to be ended before any command is sent.
-    pub(crate) fn must_fence(&self, node: &NodeRecord) -> bool {
+    pub(crate) fn needs_fencing(&self, node: &NodeRecord) -> bool {
         node.unfenced.is_some() && node.unfenced != self.fenced && PowerDriver::of(node).has_bmc()
     }
 
@@ -170,7 +170,7 @@ impl Contact {
     /// Returns `NodeChange::Fenced` if fencing is complete but the node record does not show that
     /// yet.
     pub(crate) fn fenced_change(&self, node: &NodeRecord) -> Option<NodeChange> {
-        (node.unfenced.is_some() && !self.must_fence(node)).then_some(NodeChange::Fenced)
+        (node.unfenced.is_some() && !self.needs_fencing(node)).then_some(NodeChange::Fenced)
     }
 
     /// Returns the last reading, if it is fresh enough to replace a new read.

@@ -9,7 +9,6 @@
 //! in the same Raft log entry that ends the work. `work/clean_up.rs` carries out that clean-up
 //! later.
 
-use super::check_maintenance;
 use super::steps::{defer_abort, has_begun};
 use crate::interface::Environment;
 use baton_model::command::{BreakLock, NodeChange, by};
@@ -26,7 +25,8 @@ use baton_model::node::ramdisk::{self, BootMethod};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::node::steps::{self, Progress};
 use baton_model::node::unfinished::{PowerCleanup, Unfinished};
-use baton_model::node::{cleanup, emergency, jobs};
+use baton_model::node::verdict::decide_emergency;
+use baton_model::node::{cleanup, jobs};
 use baton_model::state::ClusterState;
 
 /// The text that is appended to `last_error` if the BMC may still be running a firmware or RAID
@@ -166,7 +166,7 @@ fn powers_off(node: &NodeRecord, cause: Cause, environment: Environment) -> bool
         && match cause {
             Cause::Failure => !node.disable_power_off && !node.unfinished.job,
             // The step may still be running.
-            Cause::Timeout | Cause::Takeover => emergency::obstacle(node).is_none(),
+            Cause::Timeout | Cause::Takeover => decide_emergency(node).is_ok(),
             Cause::Abort | Cause::BrokenLock | Cause::Restore => false,
         }
 }
@@ -225,7 +225,6 @@ pub(crate) fn abort(
     if node.provision_state != ProvisionState::ServiceFailed {
         return Ok(defer_abort(node).map_or_else(|| aborted(node, environment), |mark| vec![mark]));
     }
-    check_maintenance(node, "aborting")?;
     if !ramdisk::may_still_be_running(node) || !environment.has(Feature::UnfinishedWork) {
         let token = steps::forget_ramdisk(node);
         return Ok(token.into_iter().chain([by(Verb::Abort)]).collect());

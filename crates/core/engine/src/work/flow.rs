@@ -7,7 +7,7 @@ use super::early_end::aborted;
 use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun};
 use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
-    agent, by, check_maintenance,
+    agent, by,
 };
 use baton_model::command::{LimitedWork, NodeChange};
 use baton_model::driver::python::is_truthy;
@@ -26,6 +26,7 @@ use baton_model::node::ramdisk::{self, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, forget_ramdisk, is_manual, name};
 use baton_model::node::system::InstalledSystem;
+use baton_model::node::verdict::{self, Initiator, Verdict, decide};
 use baton_model::object::Kind;
 use std::time::Duration;
 
@@ -178,8 +179,8 @@ impl FlowWork {
         {
             token = agent::revoke(view);
         }
-        // The erasure's undeployment would have ended this deployment, but it was interrupted.
-        let must_fail = self.flow == Flow::Deploy && node.is_protected_by(ProtectionKind::Erasure);
+        let must_fail = self.flow == Flow::Deploy
+            && decide(node, Initiator::of_lock(node), verdict::Action::DeployStep) != Verdict::Go;
         if !must_fail && let Some(index) = progress.next().map(|(index, _)| index) {
             changes.extend(progress.enter(index).into_iter().chain(token));
             return Next::Save(changes);
@@ -295,7 +296,6 @@ impl WorkKind for FlowWork {
         };
         match verb {
             Verb::Deploy | Verb::Rebuild => {
-                check_maintenance(node, "provisioning")?;
                 let mode = rules.provided.check_boot_mode(node);
                 mode.map_err(|text| Refused::new(400, text))?;
                 let is_live = node.interfaces.deploy == DeployInterface::Ramdisk;
@@ -313,8 +313,6 @@ impl WorkKind for FlowWork {
                     return Err(unsupported(node, "deploy"));
                 }
             }
-            Verb::Clean => check_maintenance(node, "cleaning")?,
-            Verb::Service => check_maintenance(node, "service")?,
             Verb::Provide if node.retired => {
                 let text = format!(
                     "The providing operation can't be performed on node {} because it is retired.",

@@ -477,18 +477,6 @@ pub(super) enum Next {
     FailInDoubt(String),
 }
 
-/// Refuses an operation if the node is in maintenance, with Ironic's message.
-fn check_maintenance(node: &NodeRecord, operation: &str) -> Result<(), Refused> {
-    if !node.maintenance {
-        return Ok(());
-    }
-    let text = format!(
-        "The {operation} operation can't be performed on node {} because it's in maintenance mode.",
-        node.id
-    );
-    Err(Refused::new(400, text))
-}
-
 /// Returns the error message for work that the node's new conductor cannot resume.
 pub(super) fn cannot_resume_message(node: &NodeRecord, host: &str, reason: &str) -> String {
     format!(

@@ -8,7 +8,7 @@ use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
     agent, plan, safety,
 };
-use crate::relatives::{Relatives, parent_in_maintenance};
+use crate::relatives::Relatives;
 use baton_model::command::NodeChange;
 use baton_model::corrections::Correction;
 use baton_model::hardware::{PowerDriver, Slot, fake, supported_power_requests};
@@ -16,6 +16,7 @@ use baton_model::level::Feature;
 use baton_model::machine::{
     BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading, Sensor,
 };
+use baton_model::node::boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::error_info::{ErrorInfo, ErrorKind};
 use baton_model::node::intent::BmcWrite;
@@ -24,7 +25,7 @@ use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::unfinished::{Suspended, Unfinished};
-use baton_model::node::{boot, hold_rules};
+use baton_model::node::verdict::{self, Facts};
 use baton_model::planted::planted;
 use std::time::Duration;
 
@@ -243,7 +244,7 @@ impl WorkKind for Power {
             && parent.is_off
             && parent.in_maintenance
         {
-            return Err(parent_in_maintenance(id));
+            return Err(Refused::parent_in_maintenance(id));
         }
         let is_cleaning = matches!(
             node.provision_state,
@@ -264,16 +265,12 @@ impl WorkKind for Power {
             );
             return Err(Refused::new(400, text));
         }
-        if request.target() == PowerState::Off {
-            safety::check_power_off(node, request)?;
-        }
-        safety::check_not_writing(node, self.caller)?;
-        let has_fault = node.held.as_ref().is_some_and(|held| held.fault.is_some());
-        if self.caller == Some(Caller::Compute)
-            || self.caller == Some(Caller::Relative) && has_fault
-        {
-            hold_rules::check_compute(node, request, rules.has_old_api)?;
-        }
+        let facts = Facts {
+            is_compute_stale: rules.has_old_api,
+            ..safety::facts(node)
+        };
+        let verdict = facts.decide(node, self.caller.into(), verdict::Action::Power(request));
+        verdict.into_result()?;
         plan::plan(node, request, None, None, &Default::default()).map(drop)
     }
 
@@ -316,16 +313,6 @@ impl WorkKind for Power {
         if let Some(error) = fake::failure(node, Slot::Power, "power") {
             return Next::Fail(error);
         }
-        // Power sync also repeats emergency power-offs, which then have no request.
-        let has_request = node
-            .intent
-            .as_ref()
-            .is_some_and(|lock| lock.request.is_some());
-        let is_automatic =
-            self.is_by_sync() || self.caller == Some(Caller::Emergency) && !has_request;
-        if is_automatic && node.identity.is_some() && PowerDriver::of(node).has_bmc() {
-            return Next::Run(vec![Action::call(Call::ReadSystemUuid)]);
-        }
         let is_reset = self.request == PowerRequest::Reboot && node.disable_power_off;
         if PowerDriver::of(node).has_bmc() && (!is_reset || self.interrupted(view).is_some()) {
             Next::Run(vec![Action::call(Call::ReadPower)])
@@ -335,18 +322,8 @@ impl WorkKind for Power {
     }
 
     fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
-        match read.response {
-            CallResponse::Faults(faults) => return Ok(self.on_faults(view, &faults.sensors)),
-            CallResponse::SystemUuid(Some(found))
-                if view.node.identity.is_some_and(|own| own != *found) =>
-            {
-                let protect = safety::protect_other_machine(*found);
-                return Ok(Next::Done(vec![NodeChange::TargetPower(None), protect]));
-            }
-            CallResponse::SystemUuid(_) => {
-                return Ok(Next::Run(vec![Action::call(Call::ReadPower)]));
-            }
-            _ => {}
+        if let CallResponse::Faults(faults) = read.response {
+            return Ok(self.on_faults(view, &faults.sensors));
         }
         let seen = read.power();
         let target = self.request.target();
@@ -466,6 +443,7 @@ mod tests {
                 is_locked_by_other: false,
                 has_children: false,
                 relative_flashes: false,
+                identity: None,
                 possible_stop: None,
                 turn: None,
                 parent: None,

@@ -1,9 +1,7 @@
 //! Rescue and unrescue. In a rescue, the machine of an instance boots the ramdisk with the deploy
 //! agent, so that the instance's user can log in to the ramdisk.
 
-use super::{
-    ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, agent, by, check_maintenance,
-};
+use super::{ActionResponse, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use baton_model::command::NodeChange;
 use baton_model::hardware::{RescueInterface, Slot, fake};
 use baton_model::json::Json;
@@ -71,7 +69,6 @@ fn with_password(node: &NodeRecord, password: Option<&Value>) -> Result<NodeChan
 
 impl WorkKind for Rescue {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
-        check_maintenance(node, "rescuing")?;
         check(node, rules, "rescue")?;
         // The password is stored in the same field.
         node.load_config_drive()?;
@@ -130,7 +127,6 @@ impl WorkKind for Rescue {
 
 impl WorkKind for Unrescue {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
-        check_maintenance(node, "unrescuing")?;
         check(node, rules, "unrescue")
     }
 

@@ -1,9 +1,5 @@
-//! Rules for changing the power of a machine. They apply to every kind of work (operation that
-//! holds a node's lock).
-//!
-//! The runner of all work calls [`check_command`] and [`awaits_updates`] before it sends any
-//! command, so a new kind of work cannot miss the rules. The validation of requests uses the same
-//! rules, to refuse a request before the lock is taken.
+//! What the BMC and the deploy agent contribute to the decision about a power change: running
+//! updates and steps, and hardware faults.
 
 use super::steps;
 use crate::interface::Context;
@@ -11,38 +7,26 @@ use baton_model::command::NodeChange;
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Health, PowerAction, Sensor, SensorKind};
-use baton_model::node::edit::{NodeEdit, Refused};
-use baton_model::node::emergency;
+use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{Caller, PowerState};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::{NodeRecord, Onsets, PowerSource};
-use std::fmt::Display;
-use uuid::Uuid;
+use baton_model::node::verdict::Facts;
 
-/// Checks whether the holder of the node's lock is allowed to send this command now.
-pub(super) fn check_command(
-    node: &NodeRecord,
-    relative_flashes: bool,
-    command: &BmcCommand,
-) -> Result<(), Refused> {
-    let BmcCommand::Power(action) = command else {
-        return Ok(());
-    };
-    if matches!(
-        action,
-        PowerAction::Off | PowerAction::SoftOff | PowerAction::Cycle
-    ) {
-        check_power_off(node, action)?;
+/// Returns the facts for a decision that only the step definitions can tell.
+pub(super) fn facts(node: &NodeRecord) -> Facts {
+    Facts {
+        runs_critical_step: node.provision_state.is_waiting() && steps::defer_abort(node).is_some(),
+        ..Facts::default()
     }
-    let caller = node.lock_caller();
-    check_not_writing(node, caller)?;
-    // While the node's parent or one of its children has a firmware update, refuse the power
-    // change. Requests from an operator are exempt. So are requests from the parent or a child,
-    // because that node has already checked its own state.
-    if relative_flashes && matches!(caller, None | Some(Caller::Compute)) {
-        return Err(refusal(node, "its parent or a child has a firmware update"));
-    }
-    Ok(())
+}
+
+/// Whether periodic reads and starts look for a leak. IPMI has no leak detectors.
+pub(crate) fn checks_leaks(node: &NodeRecord, context: Context<'_>) -> bool {
+    context.has(Feature::LeakChecks)
+        && context.has_safeguards()
+        && PowerDriver::of(node) == PowerDriver::Redfish
+        && !node.ignores_leak
 }
 
 /// Whether the command may be sent only while the BMC lists no running update.
@@ -107,12 +91,6 @@ pub(crate) fn protect_leaking(context: Context<'_>, leak: Box<str>) -> Option<No
         .then_some(NodeChange::Edit(edit))
 }
 
-/// Returns the change for a node whose BMC reports the UUID of another machine.
-pub(crate) fn protect_other_machine(found: Uuid) -> NodeChange {
-    let reason = format!("the BMC now reports the machine {found}").into();
-    NodeChange::Edit(NodeEdit::Protect((ProtectionKind::Identity, Some(reason))))
-}
-
 /// Returns what forbids an automatic start, given the response to `Call::ReadFaults`. Critical
 /// health does, unless a failed part explains it. The recorded health counts too, because a machine
 /// that has overheated looks healthy once it is off.
@@ -126,50 +104,4 @@ pub(crate) fn start_fault(node: &NodeRecord, faults: &[Sensor]) -> Option<Box<st
     let is_unexplained = is_critical && critical().all(Sensor::is_overall);
     hazard(node, faults)
         .or_else(|| is_unexplained.then(|| "the BMC reports critical health".into()))
-}
-
-/// Refuses a power-off for a node with `disable_power_off`: the BMC of such a machine is
-/// unreachable while the machine is off.
-pub(super) fn check_power_off(node: &NodeRecord, request: impl Display) -> Result<(), Refused> {
-    if !node.disable_power_off {
-        return Ok(());
-    }
-    let text = format!(
-        "Failed to set node power state to {request}. The flag disable_power_off is set on node {}.",
-        node.id
-    );
-    Err(Refused::new(409, text))
-}
-
-/// Refuses a power change while a firmware write may be in progress, or while the deploy agent runs
-/// a step that must not be interrupted. A power request from an operator is still allowed, because
-/// it serves as the emergency stop. `caller` is `None` for baton's own work.
-pub(crate) fn check_not_writing(node: &NodeRecord, caller: Option<Caller>) -> Result<(), Refused> {
-    if caller == Some(Caller::Emergency)
-        && let Some(reason) = emergency::obstacle(node)
-    {
-        return Err(refusal(node, reason));
-    }
-    if caller.is_some_and(Caller::is_operator) {
-        return Ok(());
-    }
-    if node.unfinished.job {
-        return Err(refusal(
-            node,
-            "its BMC may still be writing firmware or changing RAID volumes. Check the tasks of the BMC, \
-             then end the maintenance with `baton maintenance off`",
-        ));
-    }
-    if caller.is_some() && node.provision_state.is_waiting() && steps::defer_abort(node).is_some() {
-        return Err(refusal(
-            node,
-            "its deploy agent runs a step that must not be interrupted",
-        ));
-    }
-    Ok(())
-}
-
-pub(crate) fn refusal(node: &NodeRecord, reason: &str) -> Refused {
-    let text = format!("The power of node {} cannot be changed: {reason}.", node.id);
-    Refused::new(409, text)
 }

@@ -13,7 +13,7 @@ mod raid;
 pub use preview::preview;
 
 use crate::backend::Request;
-use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
+use crate::kind::{Failure, Kind, Next, Step, View, check_in_service, skip_unless_allowed};
 use crate::retry::Retries;
 use baton_admin_types::{DeployRequest, FirstBoot};
 use baton_model::boot_report::has_port;
@@ -25,7 +25,7 @@ use baton_model::nic::stored_inventory;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::{Action, Initiator, decide};
+use baton_model::node::verdict::Action;
 use baton_model::rollout::DeployStage::{
     self, Booting, Busy, Cleaning, Deploying, Inspecting, Prepared, Undeploying, Verifying,
 };
@@ -365,10 +365,7 @@ pub(crate) fn check_node(node: &NodeRecord) -> Result<(), Failure> {
         return Err(Failure::skipped("it is retired"));
     }
     check_in_service(node)?;
-    let verdict = decide(node, Initiator::Program, Action::Provision(Verb::Deploy));
-    verdict
-        .into_result()
-        .map_err(|refused| Failure::skipped(refused.text))
+    skip_unless_allowed(node, Action::Provision(Verb::Deploy))
 }
 
 /// Whether the parent or a child of a node has an instance, whose power can depend on it.

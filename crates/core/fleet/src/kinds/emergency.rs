@@ -10,10 +10,10 @@ use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
-use baton_model::node::emergency::obstacle;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::decide_emergency;
 use baton_model::state::ClusterState;
 
 /// The reason given in `last_error` of the interrupted work.
@@ -42,7 +42,7 @@ pub fn may_break(node: &NodeRecord) -> bool {
     node.intent
         .as_ref()
         .is_some_and(|intent| !intent.kind.is_hard_power_off())
-        && obstacle(node).is_none()
+        && decide_emergency(node).is_ok()
 }
 
 impl Kind for EmergencyOff {
@@ -59,16 +59,16 @@ impl Kind for EmergencyOff {
     const OUTLASTS_CLIENT: bool = true;
 
     fn next(&self, is_sent: &bool, view: &View<'_>) -> Next<bool> {
-        match obstacle(view.node) {
-            _ if *is_sent => result(PowerRequest::Off, view),
-            Some(obstacle) => Err(obstacle.into()),
-            None => Ok(Step::Send(Request::EmergencyOff, true)),
+        if *is_sent {
+            return result(PowerRequest::Off, view);
         }
+        decide_emergency(view.node)?;
+        Ok(Step::Send(Request::EmergencyOff, true))
     }
 
     /// The clean-up after interrupted work can take the lock again.
     fn unblock(state: &ClusterState, node: &NodeRecord) -> Option<Request> {
-        if obstacle(node).is_some() {
+        if decide_emergency(node).is_err() {
             None
         } else if may_break(node) {
             Some(Request::BreakLock)

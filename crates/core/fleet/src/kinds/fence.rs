@@ -6,19 +6,38 @@
 use super::emergency::EmergencyOff;
 use super::power::result;
 use crate::backend::Request;
-use crate::kind::{Kind, Next, Step, View};
+use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
-use baton_model::node::emergency::obstacle;
+use crate::runner::Runner;
+use baton_model::ids::NodeId;
 use baton_model::node::held::HoldReason;
 use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::protection::ProtectionKind::{self, Fence};
 use baton_model::node::provision::ProvisionState::{CleanFailed, ServiceFailed};
 use baton_model::node::record::{Fault, NodeRecord};
+use baton_model::node::verdict::decide_emergency;
 use baton_model::state::ClusterState;
 
 /// Adds the protection, and powers the machine off. The protection outlasts a failed power-off,
 /// because a cluster manager may then cut the power with another device.
-pub(super) struct KeepOff(pub(super) ProtectionKind);
+pub(super) enum KeepOff {
+    With(ProtectionKind),
+    ForReboot,
+}
+
+/// After a failed reboot, the next fencing device restarts the machine, and nobody would end the
+/// fence.
+pub(super) async fn fence_for_reboot(runner: &Runner, node: NodeId) -> Result<(), Failure> {
+    let result = runner.run(node, &KeepOff::ForReboot).await;
+    if result.is_err() {
+        drop(
+            runner
+                .request(node, Request::RebootFence(false), Retries::TAKEOVER)
+                .await,
+        );
+    }
+    result
+}
 
 pub(super) enum Stage {
     Protection,
@@ -33,15 +52,23 @@ impl Kind for KeepOff {
     const OUTLASTS_CLIENT: bool = true;
 
     fn next(&self, stage: &Stage, view: &View<'_>) -> Next<Stage> {
-        match (stage, obstacle(view.node)) {
-            (Stage::Result, _) => result(PowerRequest::Off, view),
-            // This comes first, because maintenance would interrupt a firmware step.
-            (_, Some(obstacle)) => Err(obstacle.into()),
-            (Stage::Protection, None) if !view.node.is_protected_by(self.0) => {
-                Ok(Step::Send(Request::Protect(self.0), Stage::Power))
-            }
-            (_, None) => Ok(Step::Send(Request::EmergencyOff, Stage::Result)),
+        if let Stage::Result = stage {
+            return result(PowerRequest::Off, view);
         }
+        let node = view.node;
+        // This comes first, because maintenance would interrupt a firmware step.
+        decide_emergency(node)?;
+        Ok(match (stage, self) {
+            (Stage::Protection, Self::ForReboot) => {
+                Step::Send(Request::RebootFence(true), Stage::Power)
+            }
+            (Stage::Protection, Self::With(kind))
+                if !node.is_protected_by(*kind) || node.is_fenced_for_reboot() =>
+            {
+                Step::Send(Request::Protect(*kind), Stage::Power)
+            }
+            _ => Step::Send(Request::EmergencyOff, Stage::Result),
+        })
     }
 
     /// The protection comes first. Otherwise the clean-up of interrupted work could start the

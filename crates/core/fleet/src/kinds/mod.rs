@@ -91,6 +91,8 @@ pub struct Arguments {
     pub request: BulkRequest,
     /// A deployment whose image is verified.
     pub deploy: Option<deploy::Deploy>,
+    /// Whether a fence is the first half of a reboot.
+    pub is_for_reboot: bool,
 }
 
 /// Returns the protection that a request of `lift` names.
@@ -149,7 +151,11 @@ impl Action {
         node: NodeId,
         arguments: &Arguments,
     ) -> Result<(), Failure> {
-        let Arguments { request, deploy } = arguments;
+        let Arguments {
+            request,
+            deploy,
+            is_for_reboot,
+        } = arguments;
         let reason = &request.reason;
         let names = |name: &str| request.select.split_whitespace().any(|word| word == name);
         let is_named = || runner.record(node).map(|record| names(&record.label()));
@@ -162,8 +168,11 @@ impl Action {
                 runner.run(node, &kind).await
             }
             Self::EmergencyOff => emergency::run(runner, node, emergency::EmergencyOff).await,
-            Self::Lockout => emergency::run(runner, node, KeepOff(ProtectionKind::Lockout)).await,
-            Self::Fence => emergency::run(runner, node, KeepOff(ProtectionKind::Fence)).await,
+            Self::Lockout => {
+                emergency::run(runner, node, KeepOff::With(ProtectionKind::Lockout)).await
+            }
+            Self::Fence if *is_for_reboot => fence::fence_for_reboot(runner, node).await,
+            Self::Fence => emergency::run(runner, node, KeepOff::With(ProtectionKind::Fence)).await,
             Self::Unfence => runner.run(node, &fence::Unfence).await,
             Self::SetMaintenance => runner.run(node, &Maintenance::Set(reason.clone())).await,
             Self::EndMaintenance if is_named()? || names(&node.to_string()) => {
@@ -191,11 +200,7 @@ impl Action {
             }
             Self::Retire => runner.run(node, &Retire::Begin(reason.as_deref())).await,
             Self::Unretire => runner.run(node, &Retire::End).await,
-            // Without its node, a kind cannot say that it is done.
-            Self::Remove => match runner.run(node, &Retire::Remove).await {
-                Err(_) if runner.record(node).is_err() => Ok(()),
-                result => result,
-            },
+            Self::Remove => retire::remove(runner, node).await,
         }
     }
 }

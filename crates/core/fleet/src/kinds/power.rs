@@ -1,11 +1,11 @@
 //! Changes the power state, and waits for the result.
 
 use crate::backend::Request;
-use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
+use crate::kind::{Failure, Kind, Next, Step, View, check_in_service, skip_unless_allowed};
 use crate::retry::Retries;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::{Action, Initiator, decide};
+use baton_model::node::verdict::Action;
 use serde_json::json;
 
 /// Timeout for the power change of one machine; large servers need minutes for a restart.
@@ -22,9 +22,9 @@ pub(super) struct Power {
 #[must_use]
 pub fn skip_reason(request: PowerRequest, node: &NodeRecord) -> Option<Failure> {
     let starts = request.target() == PowerState::On;
-    let verdict = decide(node, Initiator::Fleet, Action::Start).into_result();
-    let refused = verdict.err().filter(|_| starts);
-    let protection = refused.map(|refused| Failure::skipped(refused.text));
+    let protection = skip_unless_allowed(node, Action::Power(request))
+        .err()
+        .filter(|_| starts);
     check_in_service(node).err().or(protection)
 }
 

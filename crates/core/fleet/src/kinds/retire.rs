@@ -3,7 +3,10 @@
 use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
+use crate::runner::Runner;
+use baton_model::ids::NodeId;
 use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::record::NodeRecord;
 use serde_json::json;
 
 pub(crate) enum Retire<'a> {
@@ -12,6 +15,31 @@ pub(crate) enum Retire<'a> {
     End,
     /// The node is deleted.
     Remove,
+}
+
+/// Names the protections that a new node for the same machine would lack.
+pub(crate) fn dropped_protections(node: &NodeRecord) -> Option<String> {
+    let kinds = Vec::from_iter(node.protections().iter().map(|one| one.kind));
+    let names = kinds
+        .iter()
+        .map(|kind| format!("`{}` ({})", kind.as_str(), kind.description()));
+    let names = Vec::from_iter(names).join(", ");
+    (!kinds.is_empty()).then(|| format!("the deletion drops the protection {names}"))
+}
+
+pub(super) async fn remove(runner: &Runner, node: NodeId) -> Result<(), Failure> {
+    let dropped = runner
+        .record(node)
+        .ok()
+        .and_then(|node| dropped_protections(&node));
+    match runner.run(node, &Retire::Remove).await {
+        // Without its node, a kind cannot say that it is done.
+        Err(_) if runner.record(node).is_err() => {
+            dropped.inspect(|text| runner.report(text));
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 #[derive(PartialEq, Eq)]

@@ -101,7 +101,7 @@ async fn power_state(run: &Checklist) -> Outcome {
 }
 
 async fn identity(run: &mut Checklist) -> Outcome {
-    let CallResponse::Identity(found) = run.subject.ask(Call::Identify).await? else {
+    let CallResponse::Model(found) = run.subject.ask(Call::Identify).await? else {
         return Err(unexpected().into());
     };
     let parts = [&found.vendor, &found.model, &found.firmware];

@@ -46,7 +46,7 @@ pub(super) struct Admit<'a>(pub(super) &'a Qualifier, pub(super) &'a Options);
 
 impl Admit<'_> {
     /// Returns why the node cannot be qualified at this level.
-    fn obstacle(&self, view: &View<'_>) -> Option<&'static str> {
+    fn refusal(&self, view: &View<'_>) -> Option<&'static str> {
         let (node, level) = (view.node, self.1.level);
         Some(if !PowerDriver::of(node).has_bmc() {
             "it has no BMC"
@@ -81,7 +81,7 @@ impl Kind for Admit<'_> {
 
     fn next(&self, _: &Option<Saved>, view: &View<'_>) -> Next<Option<Saved>> {
         let (View { state, node, .. }, me) = (*view, self.0.me);
-        if let Some(cause) = self.obstacle(view) {
+        if let Some(cause) = self.refusal(view) {
             return Err(cause.into());
         }
         bmc_target(node).map_err(|error| error.to_string())?;

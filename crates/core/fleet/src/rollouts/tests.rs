@@ -7,8 +7,8 @@ use crate::kind::{BLOCKED_AFTER, Kind as _, Step, View};
 use crate::kinds::baseline::STAGE_HOURS_MAX;
 use baton_model::apply::apply;
 use baton_model::command::{
-    ActOnNode, Command, ConductorUp, EditNode, Fence, NodeChange, Proposal, ProposalId, Refusal,
-    Reply, Session, by,
+    ActOnNode, Command, ConductorUp, EditNode, FencingToken, NodeChange, Proposal, ProposalId,
+    Refusal, Reply, Session, by,
 };
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount};
 use baton_model::ids::{NodeId, Revision, WallMs};
@@ -185,7 +185,7 @@ impl World {
         let (session, epoch) = (SESSION, self.state.node(node).unwrap().epoch);
         let reply = self.run(Command::NodeAct(ActOnNode {
             node,
-            fence: Fence { session, epoch },
+            fence: FencingToken { session, epoch },
             expect: None,
             changes,
         }));

@@ -12,6 +12,14 @@ use crate::node::record::{Fault, NodeRecord};
 use crate::qualification::{Saved, fingerprint};
 
 impl Entry<'_> {
+    /// Like [`apply_edit`]. A user who ends the protection `leak` says that the detector is wrong.
+    pub(super) fn apply_user_edit(&self, record: &mut NodeRecord, edit: NodeEdit) {
+        let overrules = matches!(edit, NodeEdit::Lift(Kind::Leak))
+            && (record.ignores_leak || record.is_protected_by(Kind::Leak));
+        apply_edit(record, edit);
+        record.ignores_leak |= overrules && self.state.has(Feature::LeakChecks);
+    }
+
     /// Gives a record its set of protections, before its first change at feature level 5.
     pub(super) fn migrate_protections(&self, record: &mut NodeRecord) {
         if self.state.has(Feature::Protections) && record.protections.is_none() {
@@ -70,8 +78,9 @@ pub(super) fn leave_maintenance(record: &mut NodeRecord, fault: Fault) {
 
 /// Records an emergency power-off, whether or not it has reached the machine.
 pub(super) fn note_emergency(record: &mut NodeRecord) {
+    let is_covered = record.must_stay_off() || record.is_fenced_for_reboot();
     // With `disable_power_off`, it would strike whenever somebody clears that flag.
-    if is_migrated(record) && !record.must_stay_off() && !record.disable_power_off {
+    if is_migrated(record) && !is_covered && !record.disable_power_off {
         record.protect(Kind::EmergencyStop, None);
     }
 }

@@ -101,7 +101,7 @@ impl Log {
         epoch: Epoch,
         changes: Vec<NodeChange>,
     ) -> Reply {
-        let fence = Fence { session, epoch };
+        let fence = FencingToken { session, epoch };
         self.run(Command::NodeAct(ActOnNode {
             node,
             fence,

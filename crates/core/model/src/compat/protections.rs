@@ -17,6 +17,7 @@ pub(crate) fn of_former_fields(node: &NodeRecord) -> Vec<Protection> {
         since: node.updated_at.unwrap_or(node.created_at).max(WallMs(1)),
         reason: reason.map(Into::into),
         first_work: IntentId(0),
+        is_for_reboot: false,
     };
     let reason = node.maintenance_reason.as_deref();
     let is_restored = node.is_held_for(HoldReason::Restore);

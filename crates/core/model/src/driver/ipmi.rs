@@ -70,7 +70,7 @@ pub struct IpmiTarget {
     /// The route from the BMC to the machine's controller, if requests must be bridged.
     pub bridge: Option<Bridge>,
     /// The UUID that the machine must have.
-    pub system_uuid: Option<uuid::Uuid>,
+    pub system_uuid: Option<crate::machine::SystemUuid>,
 }
 
 /// The `driver_info` key of the machine's UUID.

@@ -8,10 +8,10 @@ pub mod passwords;
 pub mod python;
 pub mod redfish;
 
+use crate::machine::SystemUuid;
 use crate::url::Url;
 use std::net::IpAddr;
 use std::sync::Arc;
-use uuid::Uuid;
 
 /// How to reach the BMC of one node. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl BmcTarget {
 
     /// The UUID that the machine must have, if one is stored.
     #[must_use]
-    pub fn system_uuid(&self) -> Option<Uuid> {
+    pub fn system_uuid(&self) -> Option<SystemUuid> {
         match self {
             Self::Ipmi(ipmi) => ipmi.system_uuid,
             Self::Redfish(redfish) => redfish.system_uuid,
@@ -69,8 +69,8 @@ const SYSTEM_UUID_HELP: &str = "UUID of the machine. If the BMC reports another 
 fn parse_system_uuid(
     driver_info: &serde_json::Map<String, serde_json::Value>,
     key: &str,
-) -> Option<Uuid> {
-    driver_info.get(key)?.as_str()?.parse().ok()
+) -> Option<SystemUuid> {
+    SystemUuid::parse(driver_info.get(key)?.as_str()?)
 }
 
 /// Why a `driver_info` cannot be used. The text is Ironic's, to the letter.

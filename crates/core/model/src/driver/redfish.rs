@@ -79,7 +79,7 @@ pub struct RedfishTarget {
     /// `redfish_tls_ciphers`, unchecked: only OpenSSL can parse it.
     pub tls_ciphers: Option<Box<str>>,
     /// The UUID that the machine must have.
-    pub system_uuid: Option<uuid::Uuid>,
+    pub system_uuid: Option<crate::machine::SystemUuid>,
     /// From the node's record, not from `driver_info`.
     pub layout: LayoutHint,
 }

@@ -83,6 +83,9 @@ pub enum Call {
     /// Makes the reads that a job needs, so that a `Send` of it soon afterwards is one request.
     #[serde(serialize_with = "Since::<6>::variant")]
     PrepareJob(Box<(u64, super::Job)>),
+    /// Reads the leak detectors.
+    #[serde(serialize_with = "Since::<6>::unit_variant")]
+    ReadLeaks,
 }
 
 impl Call {
@@ -101,6 +104,7 @@ impl Call {
             Self::WatchEvents(_) => "subscribe to events",
             Self::ReadResource(_) => "get resource",
             Self::ReadSensors(_) => "get sensors",
+            Self::ReadLeaks => "get leak detectors",
             Self::ReadFaults => "get hardware faults",
             Self::ReadLog(_) => "get event log",
             Self::ReadTask(_) => "get task",
@@ -156,6 +160,7 @@ impl Call {
             | Self::ReadTasks
             | Self::PrepareJob(_)
             | Self::ReadFaults
+            | Self::ReadLeaks
             | Self::ReadStorage
             | Self::ReadMedia
             | Self::ReadResource(_)
@@ -185,6 +190,7 @@ impl Call {
             | Self::ReadTasks
             | Self::PrepareJob(_)
             | Self::ReadFaults
+            | Self::ReadLeaks
             | Self::ReadStorage => true,
             Self::Send { command, .. } => command.is_laborious(),
             _ => false,

@@ -1,8 +1,8 @@
 //! The errors of BMC calls.
 
+use super::system_uuid::SystemUuid;
 use super::{BmcSession, BootDevice, Discard};
 use std::time::Duration;
-use uuid::Uuid;
 
 /// How the caller should react to an error; see [`BmcError::class`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,15 +139,15 @@ pub enum BmcError {
     },
     /// The machine of the BMC does not have the UUID that is stored for the node. Nothing was sent.
     #[error(
-        "BMC {bmc} belongs to another machine, with the UUID {found}; correct its address, or after a change of the mainboard remove `{key}` from driver_info"
+        "BMC {bmc} belongs to another machine, with the UUID {found}; correct its address, or after a change of the mainboard {remedy}"
     )]
     OtherMachine {
         /// Address or name.
         bmc: Box<str>,
         /// The UUID of its machine.
-        found: Uuid,
-        /// The key of the stored UUID.
-        key: &'static str,
+        found: SystemUuid,
+        /// How an operator accepts that machine.
+        remedy: Box<str>,
     },
     /// The BMC has accepted a boot device, and then reported another one. It may still use it.
     #[error("BMC {bmc} has accepted the boot device {device}, but does not show it")]

@@ -12,13 +12,13 @@ use super::indicator::Indicator;
 use super::job::{Controller, FirmwareFile, Receipt};
 use super::power::PowerReading;
 use super::sensor::{Sensor, SensorPart, SensorReport};
+use super::system_uuid::SystemUuid;
 use super::task::{ListedTask, Task};
 use crate::driver::layout::LayoutHint;
 use crate::json::Json;
 use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use uuid::Uuid;
 
 /// The successful result of a [`Call`](super::Call).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub enum CallResponse {
     /// Response to `ReadPower`.
     Power(PowerRead),
     /// Response to `Identify`.
-    Identity(BmcIdentity),
+    Model(BmcModel),
     /// Response to `ReadBoot`.
     Boot(BootState),
     /// Response to `ReadFirmware`.
@@ -97,22 +97,15 @@ pub enum CallResponse {
     /// Response to `WatchEvents`.
     #[serde(serialize_with = "Since::<3>::variant")]
     Events(EventSource),
-    /// Response to `ReadFaults`.
+    /// Response to `ReadFaults` and `ReadLeaks`.
     #[serde(serialize_with = "Since::<4>::variant")]
     Faults(Faults),
     /// Response to `ReadSystemUuid`: `None` if the machine has none.
     #[serde(serialize_with = "Since::<4>::variant")]
-    SystemUuid(Option<Uuid>),
+    SystemUuid(Option<SystemUuid>),
 }
 
 impl CallResponse {
-    /// Returns the response to `ReadSystemUuid`. All bits are equal in a UUID that is not set, as
-    /// in a BMC that has just restarted (SMBIOS §7.2.1).
-    #[must_use]
-    pub fn system_uuid(read: Option<Uuid>) -> Self {
-        Self::SystemUuid(read.filter(|uuid| !uuid.is_nil() && !uuid.is_max()))
-    }
-
     /// Whether the response shows that the BMC accepts the credentials. Power sync and the steps
     /// with BMC jobs get one of these responses soon after any login.
     #[must_use]
@@ -158,6 +151,9 @@ pub struct PowerRead {
     /// The paths that the client knows by now. They are not sent to other conductors.
     #[serde(skip)]
     pub layout: LayoutHint,
+    /// The UUID of the machine, if it has one. It is not sent to other conductors.
+    #[serde(skip)]
+    pub uuid: Option<SystemUuid>,
 }
 
 impl PowerRead {
@@ -169,13 +165,14 @@ impl PowerRead {
             session,
             health: None,
             layout: LayoutHint(None),
+            uuid: None,
         }
     }
 }
 
 /// The vendor, model and firmware version of a BMC.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct BmcIdentity {
+pub struct BmcModel {
     /// The vendor, as Ironic records it: the name in ipmitool's table, or the system's
     /// `Manufacturer`.
     pub vendor: Option<Box<str>>,

@@ -73,6 +73,9 @@ pub enum NodeEdit {
     /// Ends the protection of this kind, and no other.
     #[serde(serialize_with = "Since::<5>::variant")]
     Lift(ProtectionKind),
+    /// Adds or ends the fence of a reboot.
+    #[serde(serialize_with = "Since::<6>::variant")]
+    RebootFence(bool),
 }
 
 /// The key of [`NodeEdit::Qualification`] in `driver_internal_info`.
@@ -312,6 +315,7 @@ impl NodeEdit {
             }
             Self::Protect((kind, reason)) => node.protect(kind, reason.as_deref()),
             Self::Lift(ended) => node.lift(|kind| kind == ended),
+            Self::RebootFence(is_set) => node.set_reboot_fence(is_set),
             Self::AutomatedClean(v) => node.automated_clean = v,
             Self::Protected(v) => {
                 node.protected = v;
@@ -362,21 +366,25 @@ pub fn check_editable(node: &NodeRecord) -> Result<(), Refused> {
     Ok(())
 }
 
+/// Checks Ironic's flag `protected`.
+pub(super) fn check_unprotected(node: &NodeRecord) -> Result<(), Refused> {
+    if !node.protected {
+        return Ok(());
+    }
+    let text = format!(
+        "Node {} is protected and cannot be undeployed, rebuilt or deleted",
+        node.id
+    );
+    Err(Refused::new(403, text))
+}
+
 /// Checks that a node may be deleted. Whether the node is locked is not checked here.
 /// `available_too` is `[conductor]allow_deleting_available_nodes`.
 ///
 /// # Errors
 /// Ironic's status and text, in Ironic's order.
 pub fn check_deletable(node: &NodeRecord, available_too: bool) -> Result<(), Refused> {
-    if node.protected {
-        return Err(Refused::new(
-            403,
-            format!(
-                "Node {} is protected and cannot be undeployed, rebuilt or deleted",
-                node.id
-            ),
-        ));
-    }
+    check_unprotected(node)?;
     if let Some(instance) = node.instance_uuid.filter(|_| !node.maintenance) {
         return Err(Refused::new(
             409,

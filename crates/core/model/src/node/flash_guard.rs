@@ -11,6 +11,7 @@
 
 use super::edit::Refused;
 use super::intent::IntentKind;
+use super::jobs;
 use super::power::{Caller, PowerRequest, PowerState};
 use super::provision::ProvisionState::{CleanHold, DeployHold, ServiceHold};
 use super::record::NodeRecord;
@@ -49,6 +50,15 @@ fn flashing(node: &NodeRecord) -> Option<Progress> {
         .chain(progress.split().1)
         .any(flashes);
     found.then_some(progress)
+}
+
+/// Whether the BMC might be running a firmware or RAID job, or the deploy agent might be running a
+/// firmware step.
+pub(super) fn may_write_firmware(node: &NodeRecord) -> bool {
+    let is_in_band = |step: &str| step.starts_with("deploy.") && step.contains("firmware");
+    let flow = Flow::of(node.provision_state);
+    let step = flow.and_then(|flow| Progress::of(node, flow).running().map(name));
+    node.unfinished.job || step.is_some_and(|step| jobs::may_be_running(node) || is_in_band(&step))
 }
 
 /// Whether the firmware of the node's parent or of one of its children is being updated. That

@@ -1,14 +1,13 @@
-//! When a node is [`Held`], which requests it refuses meanwhile, and what ends the hold.
+//! When a node is [`Held`], and what ends the hold.
 //!
 //! A held node's machine is not in its expected power state. Normally baton would make a
 //! *correction*: power the machine on or off to restore that state. For a held node, baton waits
 //! for an operator's decision instead. The operator can *resume* the correction or *accept* the
 //! actual state.
 
-use super::edit::Refused;
 use super::held::{Held, HoldReason};
 use super::intent::IntentKind;
-use super::power::{Caller, PowerRequest, PowerState, show};
+use super::power::{Caller, PowerState};
 use super::provision::ProvisionState::{Available, Manageable};
 use super::record::NodeRecord;
 use crate::compat::texts;
@@ -104,33 +103,4 @@ impl NodeRecord {
             self.maintenance_reason = Some(texts::RESTORED.into());
         }
     }
-}
-
-/// Refuses Nova's request to bring a held node into its expected power state, if that can do harm.
-///
-/// Nova starts a machine only for a user, so only a hardware fault forbids a start. But it also
-/// stops each machine that it believes to be off, which would bypass the hold. `may_be_stale` says
-/// whether Nova may still believe that.
-pub fn check_compute(
-    node: &NodeRecord,
-    request: PowerRequest,
-    may_be_stale: bool,
-) -> Result<(), Refused> {
-    let forbids = |held: &&Held| {
-        request.target() == held.expected
-            && (held.fault.is_some()
-                || held.reason == HoldReason::Restore
-                || held.expected == PowerState::Off && may_be_stale)
-    };
-    let Some(held) = node.awaiting_decision().filter(forbids) else {
-        return Ok(());
-    };
-    let text = format!(
-        "Node {} stays in the state \"{}\" until an operator decides, because {}. See `baton \
-         corrections`.",
-        node.id,
-        show(node.power_state),
-        held.fault.as_deref().unwrap_or(held.reason.explanation())
-    );
-    Err(Refused::new(409, text))
 }

@@ -5,8 +5,7 @@
 //! a majority, and every node then has a *possible stop*: baton does not start its machine. The
 //! possible stop ends when the machine is seen running, or when a newer request starts the machine.
 
-use super::emergency::may_write_firmware;
-use super::flash_guard::relative_flashes;
+use super::flash_guard::{may_write_firmware, relative_flashes};
 use super::record::NodeRecord;
 use crate::command::Command;
 use crate::corrections::CorrectionsCommand;

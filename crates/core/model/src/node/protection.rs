@@ -4,6 +4,7 @@
 //! maintenance fields follow from the set. [`super::verdict`] says what each kind forbids.
 
 use crate::ids::{IntentId, WallMs};
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 
 /// Why baton itself put a node into maintenance; Ironic's `fault`.
@@ -158,7 +159,7 @@ impl ProtectionKind {
                 "Wait until its settings are restored. Ctrl-C or `baton power off NAME` ends the checks."
             }
             Self::Identity => {
-                "Correct the address in DHCP or with `baton edit NAME --bmc`. If the mainboard was replaced, `baton lift identity NAME` accepts the new machine."
+                "Correct the address in DHCP or with `baton edit NAME --bmc`. If the mainboard was replaced, `baton lift identity NAME` accepts the new machine, unless driver_info has a system UUID: then remove that."
             }
         }
     }
@@ -177,4 +178,7 @@ pub struct Protection {
     pub reason: Option<Box<str>>,
     /// Work whose lock has this id or a higher one began after the protection.
     pub first_work: IntentId,
+    /// For a fence: whether it is the first half of `fence_baton -o reboot`.
+    #[serde(default, with = "Since::<6>")]
+    pub is_for_reboot: bool,
 }

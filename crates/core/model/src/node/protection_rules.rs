@@ -47,6 +47,24 @@ impl NodeRecord {
             && !self.has_other_machine()
     }
 
+    /// Whether the node's fence is the first half of a reboot.
+    #[must_use]
+    pub fn is_fenced_for_reboot(&self) -> bool {
+        self.protections().iter().any(|one| one.is_for_reboot)
+    }
+
+    /// Adds or ends the fence of a reboot. Another fence stays as it is.
+    pub(crate) fn set_reboot_fence(&mut self, is_set: bool) {
+        if is_set && !self.is_protected_by(ProtectionKind::Fence) {
+            self.protect(ProtectionKind::Fence, None);
+            for one in self.protections.iter_mut().flatten() {
+                one.is_for_reboot = one.kind == ProtectionKind::Fence;
+            }
+        } else if !is_set && self.is_fenced_for_reboot() {
+            self.lift(|kind| kind == ProtectionKind::Fence);
+        }
+    }
+
     /// Adds a protection, or replaces the one of this kind.
     pub(crate) fn protect(&mut self, kind: ProtectionKind, reason: Option<&str>) {
         let mut all = self.protections().into_owned();
@@ -59,6 +77,7 @@ impl NodeRecord {
             since: WallMs(0),
             reason: reason.map(clip),
             first_work: self.next_intent,
+            is_for_reboot: false,
         });
         all.sort_by_key(|one| one.kind);
         self.store_protections(all);
@@ -79,6 +98,7 @@ impl NodeRecord {
         // Power sync then learns the machine that the address leads to now.
         self.identity
             .take_if(|_| ended.iter().any(|one| one.kind == ProtectionKind::Identity));
+        self.ignores_leak &= !ends(ProtectionKind::Leak);
         self.store_protections(kept);
     }
 

@@ -211,10 +211,9 @@ pub struct NodeRecord {
     /// `None` until the first change at feature level 5. Read it with [`Self::protections`].
     #[serde(default, with = "Since::<5>")]
     pub protections: Option<Box<[Protection]>>,
-    /// The UUID of the machine that the BMC's address led to when baton first asked. Unlike the
-    /// UUID in `driver_info`, it binds only power sync.
+    /// The UUID that baton has learned from the machine. Read it with [`Self::system_uuid`].
     #[serde(default, with = "Since::<5>")]
-    pub identity: Option<Uuid>,
+    pub identity: Option<crate::machine::SystemUuid>,
     /// Set by `baton import`.
     #[serde(default, with = "Since::<5>")]
     pub imported: Option<Box<Imported>>,
@@ -227,6 +226,9 @@ pub struct NodeRecord {
     /// The log position of the last such reboot that is older than the last provision request.
     #[serde(default, with = "Since::<5>")]
     pub reboot_before_provision: u64,
+    /// Whether an operator has lifted the protection `leak`, and no read has been dry since.
+    #[serde(default, with = "Since::<6>")]
+    pub ignores_leak: bool,
 
     /// `name`
     pub name: Option<Box<str>>,

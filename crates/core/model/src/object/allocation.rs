@@ -11,6 +11,7 @@ use crate::ids::{NodeId, WallMs};
 use crate::json::Json;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
+use crate::node::verdict::{self, Action, Initiator, Verdict};
 use crate::state::ClusterState;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -70,9 +71,15 @@ impl AllocationCriteria {
         }
     }
 
-    /// Whether the node is free and matches all criteria except traits.
+    /// Whether an allocation may choose the node, if it has the traits.
     #[must_use]
-    pub fn fits_class(&self, node: &NodeRecord) -> bool {
+    pub fn may_choose(&self, node: &NodeRecord) -> bool {
+        self.fits_class(node)
+            && verdict::decide(node, Initiator::Program, Action::Allocate) == Verdict::Go
+    }
+
+    /// Whether the node is free and matches all criteria except traits. `apply` runs this code.
+    fn fits_class(&self, node: &NodeRecord) -> bool {
         node.provision_state == ProvisionState::Available
             && node.instance_uuid.is_none()
             && node.power_state.is_some()

@@ -6,8 +6,8 @@ use super::vif::{ports_and_groups, vif_of};
 use super::{Kind, Object, ObjectCommand, history};
 use crate::apply::apply;
 use crate::command::{
-    ActOnNode, Command, ConductorUp, EditNode, Fence, NodeChange, Proposal, ProposalId, Refusal,
-    Reply, Session,
+    ActOnNode, Command, ConductorUp, EditNode, FencingToken, NodeChange, Proposal, ProposalId,
+    Refusal, Reply, Session,
 };
 use crate::ids::{ConductorId, Incarnation, LogIndex, NodeId, Revision, StartCount, WallMs};
 use crate::json::Json;
@@ -100,7 +100,7 @@ impl World {
         let epoch = self.record(node).epoch;
         self.done(Command::NodeAct(ActOnNode {
             node,
-            fence: Fence { session: ME, epoch },
+            fence: FencingToken { session: ME, epoch },
             expect: None,
             changes,
         }));

@@ -4,6 +4,7 @@ use super::ClusterState;
 use crate::endpoint::{BlockPrefix, BmcKey, Endpoint, MachineKey};
 use crate::hardware::bmc_target;
 use crate::ids::NodeId;
+use crate::machine::SystemUuid;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::shared_map::SharedSet;
@@ -20,6 +21,7 @@ enum Key {
     Logins(BmcKey),
     /// The address or the name, as `driver_info` has it.
     Host(Box<str>),
+    SystemUuid(Uuid),
 }
 
 impl Key {
@@ -33,6 +35,7 @@ impl Key {
             MachineKey::of(node.id, &target).map(Self::Machine),
             node.logins.as_ref().map(|_| Self::Logins(bmc())),
             target.host().map(|host| Self::Host(host.into())),
+            (target.system_uuid().or(node.identity)).map(|uuid| Self::SystemUuid(uuid.canonical())),
         ];
         all.into_iter()
             .flatten()
@@ -48,6 +51,7 @@ impl BmcIndex {
         if let Some((old, new)) = old.zip(new)
             && old.driver_info == new.driver_info
             && old.interfaces.power == new.interfaces.power
+            && old.identity == new.identity
             && old.logins.is_some() == new.logins.is_some()
         {
             return;
@@ -98,6 +102,21 @@ impl ClusterState {
                 (standing, claimant.serial)
             });
         rightful.filter(|other| other.id != node)
+    }
+
+    /// Unlike [`NodeRecord::system_uuid`], this parses nothing, so it can run for every read.
+    pub(crate) fn has_system_uuid(&self, node: NodeId, uuid: SystemUuid) -> bool {
+        self.bmcs
+            .0
+            .get(&(Key::SystemUuid(uuid.canonical()), node))
+            .is_some()
+    }
+
+    /// Returns the node of this machine. A UUID that several nodes have identifies none.
+    #[must_use]
+    pub fn node_by_system_uuid(&self, uuid: SystemUuid) -> Option<&Arc<NodeRecord>> {
+        let mut nodes = self.bmcs.get(Key::SystemUuid(uuid.canonical()));
+        self.node(nodes.next().filter(|_| nodes.next().is_none())?)
     }
 
     /// The nodes of this BMC that have refused logins or a previous password.

@@ -114,6 +114,8 @@ impl Equivalent {
                 put("/nodes/{node}/states/provision", protection(kind))
             }
             Request::Protect(kind) => put(maintenance, protection(kind)),
+            Request::RebootFence(true) => put(maintenance, protection(&ProtectionKind::Fence)),
+            Request::RebootFence(false) => delete(maintenance, protection(&ProtectionKind::Fence)),
             Request::Lift(kind) => delete(maintenance, protection(kind)),
             Request::SetInstance(body) | Request::Patch(body) => patch("/nodes/{node}", body),
             Request::ChangeDriver(body) => patch("/nodes/{node}?reset_interfaces=true", body),
@@ -317,6 +319,9 @@ impl Caller {
             Request::EndMaintenance => drop(maintenance::change(cluster, call, false, None).await?),
             Request::Protect(kind) => {
                 maintenance::protect(cluster, call, NodeEdit::Protect((kind, None))).await?;
+            }
+            Request::RebootFence(is_set) => {
+                maintenance::protect(cluster, call, NodeEdit::RebootFence(is_set)).await?;
             }
             Request::Lift(kind) => {
                 if kind == ProtectionKind::Erasure {

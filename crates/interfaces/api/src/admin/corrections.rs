@@ -120,7 +120,7 @@ enum Decision {
 impl Decision {
     /// Returns the reason why this decision cannot be applied to the held node, or `None` if it
     /// can. `is_selected` means that the request has a selector.
-    fn obstacle(self, node: &NodeRecord, held: &Held, is_selected: bool) -> Option<String> {
+    fn refusal(self, node: &NodeRecord, held: &Held, is_selected: bool) -> Option<String> {
         let is_restored = held.reason == HoldReason::Restore;
         Some(match (self, &held.fault) {
             (Self::Accept, _) if is_selected || !is_restored => return None,
@@ -153,7 +153,7 @@ impl Decision {
                 Self::Resume if node.target_power_state.is_some() => None,
                 _ => node.held.as_deref(),
             };
-            match held.map(|held| self.obstacle(node, held, is_selected)) {
+            match held.map(|held| self.refusal(node, held, is_selected)) {
                 Some(None) => taken.push(node),
                 Some(Some(why)) => skipped.push(wire::SkippedNode {
                     name: node.label(),

@@ -77,11 +77,16 @@ fn describe(state: &StateView, command: &Command) -> Option<(NodeId, String)> {
 
 fn describe_edits(edits: &[NodeEdit]) -> Option<String> {
     match edits {
-        [NodeEdit::Maintenance { on: true, .. } | NodeEdit::Protect((Kind::Fence, _))] => {
+        [
+            NodeEdit::Maintenance { on: true, .. }
+            | NodeEdit::Protect((Kind::Fence, _))
+            | NodeEdit::RebootFence(true),
+        ] => {
             return Some("set maintenance".to_owned());
         }
         [
             NodeEdit::Maintenance { .. }
+            | NodeEdit::RebootFence(false)
             | NodeEdit::Lift(Kind::Maintenance | Kind::Fence | Kind::Fault(_)),
         ] => {
             return Some("ended maintenance".to_owned());
@@ -123,7 +128,7 @@ fn fields(edit: &NodeEdit) -> Vec<&str> {
         NodeEdit::Pin(_) => "pin",
         NodeEdit::Rack(_) => "rack",
         NodeEdit::Maintenance { .. } => "maintenance",
-        NodeEdit::Protect(_) | NodeEdit::Lift(_) => "protections",
+        NodeEdit::Protect(_) | NodeEdit::Lift(_) | NodeEdit::RebootFence(_) => "protections",
         NodeEdit::Keep(kept) => return kept.names().filter(|name| !is_internal(name)).collect(),
         NodeEdit::TokenGiven | NodeEdit::System(_) | NodeEdit::Qualification(_) => {
             return Vec::new();

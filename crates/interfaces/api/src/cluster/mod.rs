@@ -32,6 +32,7 @@ use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::Rewiring;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::Initiator;
 use baton_model::port::cluster::Proposer;
 use baton_model::port::compute::Notifier;
 use baton_model::port::node::{NodeGateway, NodeRequest, NodeResponse};
@@ -208,7 +209,11 @@ impl Cluster {
             };
             let needs_lock = {
                 let state = self.state();
-                check_command(&state, &change.command)?;
+                check_command(
+                    &state,
+                    call.map_or(Initiator::Operator, Call::initiator),
+                    &change.command,
+                )?;
                 change.needs_lock(&state)
             };
             if needs_lock && self.locks.is_held(&change.nodes) {

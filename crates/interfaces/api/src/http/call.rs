@@ -13,6 +13,7 @@ use axum::extract::{FromRequestParts, MatchedPath, RawPathParams};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
 use baton_model::ids::RequestId;
+use baton_model::node::verdict::Initiator;
 use baton_model::rollout::Guard;
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -57,6 +58,15 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    /// Returns who deletes a node, or ends its maintenance.
+    pub(crate) const fn initiator(&self) -> Initiator {
+        if self.is_metal3 {
+            Initiator::Program
+        } else {
+            Initiator::Operator
+        }
+    }
+
     /// Creates the context of a request that a fleet operation makes for `node`. It has the newest
     /// microversion and no body.
     pub(crate) fn of_operation(
@@ -184,8 +194,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
     }
 }
 
-/// The baremetal-operator keeps the user agent of its client library. Other programs that use the
-/// library, such as Terraform, put their own name first.
+/// The baremetal-operator keeps the user agent of its client library. So does the Terraform
+/// provider of metal3-community.
 fn is_metal3(parts: &Parts) -> bool {
     let agent = parts.headers.get("user-agent");
     agent.is_some_and(|agent| agent.as_bytes().starts_with(b"gophercloud/"))

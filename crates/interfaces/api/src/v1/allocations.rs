@@ -197,7 +197,7 @@ fn search(
     let (mut of_class, mut fitting) = (0_usize, Vec::<NodeId>::new());
     let (mut namesake, mut best) = (None, Health::Critical);
     let mut consider = |node: &NodeRecord| {
-        if !criteria.fits_class(node) {
+        if !criteria.may_choose(node) {
             return;
         }
         of_class += 1;

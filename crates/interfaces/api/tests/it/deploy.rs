@@ -6,7 +6,9 @@ use crate::world::{ME, World};
 use axum::body::{Body, Bytes};
 use axum::http::{Method, Request};
 use baton_api::handle_admin_request;
-use baton_model::command::{ActOnNode, Command, DeleteNode, EditNode, Fence, NodeChange, Reply};
+use baton_model::command::{
+    ActOnNode, Command, DeleteNode, EditNode, FencingToken, NodeChange, Reply,
+};
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::level::LEVEL;
 use baton_model::node::edit::NodeEdit;
@@ -429,7 +431,7 @@ async fn a_wait_outlasts_the_conductor_of_the_node_and_ends_with_the_result_of_t
     let (verb, target) = (Verb::Fail, None);
     let reply = world.cluster.apply(Command::NodeAct(ActOnNode {
         node,
-        fence: Fence { session, epoch },
+        fence: FencingToken { session, epoch },
         expect: None,
         changes: vec![
             NodeChange::Provision { verb, target },

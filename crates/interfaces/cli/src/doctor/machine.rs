@@ -9,6 +9,7 @@ use baton_admin_types as wire;
 use baton_config::{Config, VerifyCa};
 use baton_model::causes::with_causes;
 use baton_model::ids::glance_id;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::text::one_line;
 use baton_model::url::Url;
 use hyper::{Method, Uri};
@@ -123,7 +124,14 @@ fn bmc(
     let address = ipmi.or(redfish).unwrap_or("without an address");
     let previous = details.and_then(|details| details.previous_password.as_ref());
     let uses_previous = previous.is_some_and(|previous| previous.in_use);
+    let mut protections = details.into_iter().flat_map(|details| &details.protections);
+    let identity = ProtectionKind::Identity;
+    let is_other = protections.any(|one| one.kind == identity.as_str());
     match response {
+        Ok(_) if is_other => Err(format!(
+            "BMC {address} belongs to another machine. {}",
+            identity.remedy()
+        )),
         Ok(_) if uses_previous => Err(format!(
             "BMC {address} refuses the password in driver_info; baton logs in with the previous one"
         )),

@@ -55,7 +55,9 @@ pub async fn run(print: &dyn Fn(&str), warn: &dyn Fn(&str)) -> Result<ExitCode, 
         Action::Off => machine().await?.off().await?,
         Action::Reboot => {
             let machine = machine().await?;
-            machine.off().await?;
+            machine
+                .switch("/admin/v1/bulk/fence?reboot=true", PowerState::Off)
+                .await?;
             // The fencing has succeeded, whatever becomes of the start.
             match timeout(START_WAIT, machine.on()).await {
                 Ok(Ok(())) => {}

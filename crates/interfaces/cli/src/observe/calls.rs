@@ -6,7 +6,7 @@ use baton_model::endpoint::MachineKey;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::machine::{
-    BmcError, BmcIdentity, BootState, Call, CallResponse, ErrorClass, Health, Inventory, Sensor,
+    BmcError, BmcModel, BootState, Call, CallResponse, ErrorClass, Health, Inventory, Sensor,
 };
 use baton_model::node::power::PowerState;
 use baton_model::port::BoxFuture;
@@ -35,7 +35,7 @@ pub(super) struct Seen {
     pub(super) read_ms: BTreeMap<u64, u64>,
     pub(super) power: Option<Power>,
     pub(super) power_changes: u64,
-    pub(super) identity: Option<BmcIdentity>,
+    pub(super) identity: Option<BmcModel>,
     pub(super) bios: Option<String>,
     /// The first result, which is as old as Ironic's record that it is compared with.
     pub(super) boot: Option<BootState>,
@@ -84,7 +84,7 @@ impl Seen {
             }
             // The call is repeated in a new session. baton itself may have closed the former one.
             Err(BmcError::SessionOver { .. }) => {}
-            Ok(CallResponse::Identity(identity)) => self.identity = Some(identity.clone()),
+            Ok(CallResponse::Model(identity)) => self.identity = Some(identity.clone()),
             Ok(CallResponse::Boot(state)) => self.boot = self.boot.or(Some(*state)),
             Ok(CallResponse::Firmware(found)) => {
                 let parts = found.firmware.as_ref().map(Json::to_map);

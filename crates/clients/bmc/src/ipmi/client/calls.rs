@@ -11,7 +11,6 @@ use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerRead};
 use std::sync::Arc;
 use std::time::Duration;
-use uuid::Uuid;
 
 impl IpmiClient {
     /// Makes one call to the BMC, and returns within the time limit `budget`.
@@ -41,16 +40,12 @@ impl IpmiClient {
                 }))
             }
             Call::ReadFaults => Box::pin(self.read_faults(target, budget)).await,
-            Call::Identify => self
-                .identify(target, budget)
+            Call::Identify => self.identify(target, budget).await.map(CallResponse::Model),
+            Call::ReadSystemUuid => self
+                .read_uuid(target, budget)
                 .await
-                .map(CallResponse::Identity),
-            Call::ReadSystemUuid => match self.run(target, Job::SystemGuid, budget).await {
-                // Most BMCs send the bytes in the order of SMBIOS.
-                Ok(reply) => Ok(CallResponse::system_uuid(Uuid::from_slice_le(&reply).ok())),
-                Err(BmcError::Unsupported { .. }) => Ok(CallResponse::system_uuid(None)),
-                Err(error) => Err(error),
-            },
+                .map(CallResponse::SystemUuid),
+            Call::ReadLeaks => Ok(CallResponse::Faults(Vec::new().into())),
             Call::ReadBoot => self
                 .boot_state(target, budget)
                 .await

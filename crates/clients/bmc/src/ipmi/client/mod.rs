@@ -16,6 +16,7 @@ mod lru;
 mod resolve;
 mod sensors;
 mod shard;
+mod system_uuid;
 mod table;
 
 use super::session::{Job, Reply, SessionIds, errors::ErrorBuilder};
@@ -27,7 +28,7 @@ use baton_config::sections::IpmiSection;
 use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget};
 use baton_model::env::Entropy;
 use baton_model::machine::{
-    BmcError, BmcIdentity, BootDevice, BootMode, BootOrder, BootState, DiscardCounts, PowerAction,
+    BmcError, BmcModel, BootDevice, BootMode, BootOrder, BootState, DiscardCounts, PowerAction,
     PowerReading,
 };
 use futures_util::StreamExt;
@@ -111,6 +112,8 @@ pub struct IpmiClient {
     v6: Vec<Arc<Shard>>,
     resolver: Resolver,
     hasher: RandomState,
+    /// One entry for each machine, until it is forgotten.
+    uuids: Mutex<std::collections::HashMap<u64, system_uuid::KnownUuid>>,
     closing: AtomicBool,
     keep_boot: bool,
     /// Seeds the random number generator of each serial console.
@@ -172,6 +175,7 @@ impl IpmiClient {
             v6,
             resolver: Resolver::default(),
             hasher: RandomState::new(),
+            uuids: Mutex::default(),
             closing: AtomicBool::new(false),
             keep_boot: settings.keep_boot,
             rng: Mutex::new(rng()),
@@ -285,7 +289,7 @@ impl IpmiClient {
         &self,
         target: &Arc<IpmiTarget>,
         budget: Duration,
-    ) -> Result<BmcIdentity, BmcError> {
+    ) -> Result<BmcModel, BmcError> {
         let device = self.query(target, Job::Identify, DeviceId::decode, budget);
         device.await.map(|device| vendor::identity(&device))
     }
@@ -336,6 +340,7 @@ impl IpmiClient {
 
     /// Closes the session with this BMC, if there is one, and drops all cached state about the BMC.
     pub async fn forget(&self, target: &Arc<IpmiTarget>) {
+        self.forget_uuid(target);
         let Some(ip) = self.resolver.cached(&target.address) else {
             return;
         };

@@ -6,7 +6,7 @@ use serde_json::json;
 use std::hint::black_box;
 
 fn power_state(body: &[u8]) -> Result<PowerReading, String> {
-    power_and_health(body).map(|(power, _)| power)
+    power_read(body).map(|read| read.power)
 }
 
 fn reading(system: &Value) -> Result<PowerReading, String> {
@@ -16,7 +16,7 @@ fn reading(system: &Value) -> Result<PowerReading, String> {
 #[test]
 fn a_repeated_status_does_not_hide_the_power_state() {
     let body = br#"{"Status": {}, "PowerState": "On", "Status": {}}"#;
-    assert_eq!(power_and_health(body), Ok((PowerReading::On, None)));
+    assert_eq!(power_read(body), Ok(PowerRead::new(PowerReading::On, None)));
 }
 
 #[test]

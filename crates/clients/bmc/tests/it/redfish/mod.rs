@@ -35,7 +35,7 @@ use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::redfish::{RedfishTarget, parse};
 use baton_model::ids::NodeId;
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcIdentity, BmcSession, BootState, Call, CallResponse, PowerAction,
+    BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, CallResponse, PowerAction,
 };
 use serde_json::{Value, json};
 use std::future::Future;
@@ -83,9 +83,9 @@ trait Calls {
         &self,
         target: &Arc<RedfishTarget>,
         _: Duration,
-    ) -> Result<BmcIdentity, BmcError> {
+    ) -> Result<BmcModel, BmcError> {
         match self.call_once(target, Call::Identify).await? {
-            CallResponse::Identity(identity) => Ok(identity),
+            CallResponse::Model(identity) => Ok(identity),
             other => panic!("{other:?}"),
         }
     }

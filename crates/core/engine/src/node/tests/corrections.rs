@@ -77,7 +77,7 @@ impl World {
         let epoch = self.state.node(node).unwrap().epoch;
         let reply = self.commit(Command::NodeAct(ActOnNode {
             node,
-            fence: Fence { session: ME, epoch },
+            fence: FencingToken { session: ME, epoch },
             expect: None,
             changes: vec![change],
         }));

@@ -1,7 +1,7 @@
 //! What the node's conductor does after a power-off without a majority was committed.
 
 use super::*;
-use crate::emergency::{next_command, obstacle};
+use crate::emergency::{check, next_command};
 use baton_model::node::unfinished::{PowerCleanup, Suspended};
 use baton_model::port::emergency::PendingOff;
 
@@ -134,7 +134,7 @@ fn a_machine_stays_on_if_that_protects_it_or_its_child() {
         danger(&mut child);
         parent.commit(Command::NodeCreate(Box::new(child)));
         for mut world in [world(danger), parent] {
-            assert!(obstacle(&world.state, world.record()).is_some());
+            assert!(check(&world.state, world.record()).is_err());
             assert!(world.commit_off(world.pending_off()).is_err());
         }
     }

@@ -153,7 +153,7 @@ fn nothing_is_announced_by_a_stranger_or_before_the_fence() {
         accepted: false,
     };
     let announce = |world: &mut World, changes: Vec<NodeChange>| {
-        let fence = Fence {
+        let fence = FencingToken {
             session: ME,
             epoch: world.record().epoch,
         };

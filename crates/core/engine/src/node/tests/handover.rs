@@ -203,7 +203,7 @@ fn only_what_another_can_finish_is_handed_over() {
                 accepted,
             }),
         );
-        let fence = Fence {
+        let fence = FencingToken {
             session: ME,
             epoch: world.record().epoch,
         };

@@ -166,3 +166,26 @@ fn a_fault_lasts_while_its_sensor_may_be_unread() {
         }
     }
 }
+
+#[test]
+fn a_periodic_read_protects_a_leaking_machine_unless_an_operator_has_overruled_the_detector() {
+    use baton_model::node::protection::ProtectionKind;
+    for request in [PowerRequest::On, PowerRequest::Off] {
+        let mut world = running_with_redfish();
+        world.commit(Command::RaiseLevel(6));
+        world.settings.sensor_interval = Some(SECOND * 60);
+        world.power(1, request);
+        let is_protected_with = |world: &mut World, failed| {
+            world.hardware.failed = failed;
+            world.rebuild();
+            world.advance(SECOND * 200);
+            world.record().is_protected_by(ProtectionKind::Leak)
+        };
+        assert!(is_protected_with(&mut world, vec![Leak]));
+        world.edit(NodeEdit::Lift(ProtectionKind::Leak));
+        assert!(!is_protected_with(&mut world, vec![Leak]));
+        assert!(!is_protected_with(&mut world, vec![]));
+        assert!(is_protected_with(&mut world, vec![Leak]));
+        assert!(!is_protected_with(&mut world, vec![]));
+    }
+}

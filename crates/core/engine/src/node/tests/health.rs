@@ -18,7 +18,7 @@ pub(super) struct Hardware {
     pub(super) fan: Option<Health>,
     /// The parts that have failed.
     pub(super) failed: Vec<SensorKind>,
-    pub(super) uuid: Option<uuid::Uuid>,
+    pub(super) uuid: Option<baton_model::machine::SystemUuid>,
     pub(super) has_gaps: bool,
     watts: Option<f64>,
     has_no_end: bool,
@@ -69,6 +69,11 @@ impl Hardware {
                 measure: Measure::new(4200.0, Unit::Rpm),
                 ..Sensor::of_part(SensorKind::Fan, "Fan", self.fan)
             });
+            part.sensors.extend(
+                self.failed
+                    .contains(&SensorKind::Leak)
+                    .then(|| Sensor::of_part(SensorKind::Leak, "Part 1", Some(Health::Critical))),
+            );
             part.sensors.extend(self.watts.map(|watts| Sensor {
                 measure: Measure::new(watts, Unit::Watts),
                 ..Sensor::of_part(SensorKind::Power, "Consumption", None)

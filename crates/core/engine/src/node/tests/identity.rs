@@ -2,22 +2,24 @@
 
 use super::corrections::{SECOND, running};
 use super::*;
+use baton_model::machine::SystemUuid;
 use baton_model::node::protection::ProtectionKind::{Fence, Identity};
 
-const OWN: Option<Uuid> = Some(Uuid::from_u128(1));
-const OTHER: Option<Uuid> = Some(Uuid::from_u128(2));
+fn machine(number: u128) -> Option<SystemUuid> {
+    SystemUuid::new(Uuid::from_u128(number))
+}
 
 /// Returns a node that is off, and whose address now leads to a running machine with this UUID.
-fn moved(uuid: Option<Uuid>, is_fenced: bool) -> World {
+fn moved(uuid: Option<SystemUuid>, is_fenced: bool) -> World {
     moved_in(running(), uuid, is_fenced)
 }
 
-fn moved_in(mut world: World, uuid: Option<Uuid>, is_fenced: bool) -> World {
+fn moved_in(mut world: World, uuid: Option<SystemUuid>, is_fenced: bool) -> World {
     world.commit(Command::RaiseLevel(5));
-    world.hardware.uuid = OWN;
+    world.hardware.uuid = machine(1);
     world.power(1, PowerRequest::Off);
     world.advance(SECOND * 200);
-    assert_eq!(world.record().identity, OWN);
+    assert_eq!(world.record().identity, machine(1));
     if is_fenced {
         world.edit(NodeEdit::Protect((Fence, None)));
     }
@@ -31,10 +33,14 @@ fn moved_in(mut world: World, uuid: Option<Uuid>, is_fenced: bool) -> World {
 #[test]
 fn only_another_uuid_stops_power_sync() {
     for is_fenced in [false, true] {
-        for (uuid, commands) in [(OWN, vec![OFF]), (None, vec![OFF]), (OTHER, vec![])] {
+        for (uuid, commands) in [
+            (machine(1), vec![OFF]),
+            (None, vec![OFF]),
+            (machine(2), vec![]),
+        ] {
             let world = moved(uuid, is_fenced);
             assert_eq!(world.commands, commands, "{uuid:?}");
-            assert_eq!(world.record().is_protected_by(Identity), uuid == OTHER);
+            assert_eq!(world.record().is_protected_by(Identity), uuid == machine(2));
             assert_eq!(world.record().power_state, Some(PowerState::Off));
         }
     }
@@ -42,12 +48,12 @@ fn only_another_uuid_stops_power_sync() {
 
 #[test]
 fn the_protection_ends_when_the_own_machine_is_back() {
-    let mut world = moved(OTHER, false);
-    (world.hardware.uuid, world.bmc) = (OWN, Ok(PowerReading::Off));
+    let mut world = moved(machine(2), false);
+    (world.hardware.uuid, world.bmc) = (machine(1), Ok(PowerReading::Off));
     world.advance(SECOND * 200);
     assert_eq!(
         (world.record().protections().len(), world.record().identity),
-        (0, OWN)
+        (0, machine(1))
     );
 }
 
@@ -55,7 +61,7 @@ fn the_protection_ends_when_the_own_machine_is_back() {
 fn a_new_mainboard_obeys_requests_and_is_accepted_by_an_operator_or_with_a_new_address() {
     let address = Json::parse(r#"{"ipmi_address": "192.0.2.77"}"#).expect("valid");
     for edit in [NodeEdit::Lift(Identity), NodeEdit::DriverInfo(address)] {
-        let mut world = moved(OTHER, false);
+        let mut world = moved(machine(2), false);
         world.power(2, PowerRequest::Off);
         world.advance(SECOND * 5);
         assert_eq!(world.commands, [OFF]);
@@ -63,18 +69,51 @@ fn a_new_mainboard_obeys_requests_and_is_accepted_by_an_operator_or_with_a_new_a
         world.advance(SECOND * 200);
         assert_eq!(
             (world.record().protections().len(), world.record().identity),
-            (0, OTHER)
+            (0, machine(2))
         );
     }
 }
 
 #[test]
 fn the_power_state_of_another_machine_is_not_recorded() {
-    for (uuid, recorded) in [(OWN, PowerState::On), (OTHER, PowerState::Off)] {
+    for (uuid, recorded) in [(machine(1), PowerState::On), (machine(2), PowerState::Off)] {
         let mut world = running();
         world.settings.force = false;
         let world = moved_in(world, uuid, false);
         assert_eq!(world.record().power_state, Some(recorded));
-        assert_eq!(world.record().is_protected_by(Identity), uuid == OTHER);
+        assert_eq!(world.record().is_protected_by(Identity), uuid == machine(2));
+    }
+}
+
+#[test]
+fn an_operator_accepts_a_new_mainboard_without_a_request() {
+    let mut world = moved(machine(2), false);
+    world.edit(NodeEdit::Lift(Identity));
+    world.advance(SECOND * 200);
+    assert_eq!(
+        (world.record().identity, &*world.commands),
+        (machine(2), &[OFF][..])
+    );
+}
+
+#[test]
+fn a_request_reaches_no_machine_of_another_node_unless_its_uuid_is_a_duplicate() {
+    for (others, commands) in [(0, vec![OFF]), (1, vec![]), (2, vec![OFF])] {
+        let mut world = moved(machine(2), false);
+        for number in 0..others {
+            let mut other = NodeRecord::new(
+                NodeId(Uuid::from_u128(100 + number)),
+                "redfish".into(),
+                WallMs(0),
+            );
+            let info = format!(r#"{{"redfish_address": "https://192.0.2.{number}"}}"#);
+            (other.interfaces.power, other.identity) = ("redfish".into(), machine(2));
+            other.driver_info = Json::parse(&info).expect("valid");
+            world.commit(Command::NodeCreate(Box::new(other)));
+        }
+        world.power(2, PowerRequest::Off);
+        world.advance(SECOND * 5);
+        assert_eq!(world.commands, commands, "{others}");
+        assert_eq!(world.record().is_protected_by(Identity), others == 1);
     }
 }

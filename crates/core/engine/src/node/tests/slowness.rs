@@ -32,7 +32,7 @@ fn stalled_reboot(world: &mut World) -> (Ticket, Command) {
         else {
             return None;
         };
-        let (node, fence) = (NODE, Fence { session: ME, epoch });
+        let (node, fence) = (NODE, FencingToken { session: ME, epoch });
         Some((
             ticket,
             Command::NodeAct(ActOnNode {

@@ -19,7 +19,7 @@ use super::*;
 use crate::outbox::view::{event_view, may_send};
 use baton_model::apply::apply;
 use baton_model::command::{
-    ActOnNode, ClaimEvents, Command, ConductorUp, DrainOrder, EventDone, Fence, NodeChange,
+    ActOnNode, ClaimEvents, Command, ConductorUp, DrainOrder, EventDone, FencingToken, NodeChange,
     Proposal, ProposalId, ReleaseEvents,
 };
 use baton_model::ids::{LogIndex, StartCount};
@@ -379,7 +379,7 @@ impl World {
                     Some(PowerState::On) => PowerState::Off,
                     Some(PowerState::Off | PowerState::Error) | None => PowerState::On,
                 };
-                let fence = Fence {
+                let fence = FencingToken {
                     session,
                     epoch: node.epoch,
                 };

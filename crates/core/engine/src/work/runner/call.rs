@@ -144,6 +144,17 @@ impl Work {
         )
     }
 
+    /// Whether the current call only tries a password.
+    pub(crate) const fn tries_password(&self) -> bool {
+        matches!(
+            self.state,
+            WorkState::Calling {
+                call: Call::LogIn,
+                ..
+            }
+        )
+    }
+
     /// Makes the first attempt of the current call. A power state read reuses a fresh reading, or a
     /// read in flight, if there is one.
     pub(super) fn start_call(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
@@ -196,10 +207,9 @@ impl Work {
                 let pending = pending.clone();
                 self.on_updates_result(pending, &result, ctx)
             }
-            // After an error, the command repeats the reads and reports their result.
             WorkState::Preparing { pending, .. } => {
                 let pending = pending.clone();
-                self.send_now(pending, ctx)
+                self.on_prepared(pending, result, ctx)
             }
             WorkState::Sent { pending, .. } => {
                 let pending = pending.clone();

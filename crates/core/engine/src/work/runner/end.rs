@@ -14,7 +14,7 @@ use baton_model::node::edit::Refused;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerState};
 
-/// The maximum number of warnings of one piece of work in the history. There are two kinds, and a
+/// The maximum number of warnings of one piece of work in the history. There are three kinds, and a
 /// deployment can repeat each with other words.
 const WARNINGS_MAX: usize = 4;
 

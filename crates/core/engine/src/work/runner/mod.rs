@@ -8,7 +8,7 @@
 
 mod call;
 mod end;
-mod fence;
+mod former_session;
 mod retry;
 mod send;
 mod update_check;
@@ -32,7 +32,7 @@ use baton_model::node::provision::{Takeover, Verb};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::port::node::{LAST_ACTIVITY, NodeError, NodeResponse};
 use call::{POLL_FIRST, Poll};
-use fence::{EarlyStop, Fencing};
+use former_session::{EarlyStop, Fencing};
 use retry::RetryWindow;
 use send::PendingCommand;
 use std::collections::VecDeque;
@@ -148,7 +148,7 @@ enum WorkState {
         pending: PendingCommand,
         time_left: Duration,
     },
-    /// Making the reads for a job, before its announcement.
+    /// Making the reads before a job or a start.
     Preparing {
         ticket: Ticket,
         pending: PendingCommand,
@@ -296,7 +296,7 @@ impl Work {
     pub(crate) fn handle(&mut self, event: WorkEvent, ctx: &mut WorkContext<'_>) -> Transition {
         self.last_event = ctx.now();
         match event {
-            WorkEvent::Begin if ctx.contact.must_fence(ctx.node) => self.start_fencing(ctx),
+            WorkEvent::Begin if ctx.contact.needs_fencing(ctx.node) => self.start_fencing(ctx),
             WorkEvent::Begin => self.start(ctx),
             WorkEvent::Wake => self.wake(ctx),
             WorkEvent::Response(result) => self.on_response(result, ctx),
@@ -573,7 +573,7 @@ impl Work {
             {
                 self.fail("an emergency power-off has replaced it", false, ctx)
             }
-            WorkState::Fencing(fencing) => self.fence(*fencing, ctx),
+            WorkState::Fencing(fencing) => self.advance_fencing(*fencing, ctx),
             WorkState::AwaitingPower { state, poll, last } if poll.is_expired(now) => {
                 self.on_power_timeout(*state, *last, ctx)
             }

@@ -2,7 +2,7 @@
 //! together with the id of an open BMC session. The command is sent only in that session, so the
 //! next holder of the node's lock can block a late command by ending the session (*fencing*).
 
-use super::fence::EarlyStop;
+use super::former_session::EarlyStop;
 use super::{
     LEASE_POLL, MAINTENANCE_CHECK_INTERVAL, RETRY_AFTER, Transition, Work, WorkContext, WorkState,
 };
@@ -12,12 +12,12 @@ use crate::work::{CommandFailure, Next, Remedy, safety};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcCommand, BmcError, Call, PowerAction};
+use baton_model::machine::{BmcCommand, BmcError, Call, CallResponse, PowerAction};
 use baton_model::node::boot;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::possible_stop;
 use baton_model::node::ramdisk::Ramdisk;
-use baton_model::node::verdict::{Verdict, decide_command};
+use baton_model::node::verdict::{Facts, Initiator, Verdict};
 use std::time::Duration;
 
 /// The maximum number of consecutive attempts to open a BMC session for one command. One lost
@@ -42,7 +42,7 @@ pub(super) struct PendingCommand {
     /// Whether the command sets a one-time boot device in place of a persistent one that the BMC
     /// has declined. baton then sets the device again before each start of the machine.
     emulates_persistence: bool,
-    /// For a job, whether its reads have been tried.
+    /// For a job or a start, whether the reads before it have been made.
     is_prepared: bool,
     pub(super) check: UpdateCheck,
 }
@@ -99,10 +99,10 @@ impl Work {
 
     /// Sends the pending command if these conditions hold:
     ///
-    /// - The node's protections allow the command, and it passes `safety::check_command`.
+    /// - `decide_command` allows it.
     /// - This conductor's lease (its time-limited right to manage nodes) is valid.
     /// - A BMC session is open.
-    /// - For a start, the node has no possible stop.
+    /// - For a start, the node has no possible stop, and the leak detectors are dry.
     /// - For a power change, the BMC has just listed no running update.
     /// - The command has been announced with that session, unless it is an [`EarlyStop`].
     ///
@@ -113,19 +113,26 @@ impl Work {
         let WorkState::Sending { pending, .. } = &self.state else {
             return Transition::Wait;
         };
-        let relative_flashes = ctx.context.relative_flashes;
-        let checked = match decide_command(ctx.node, &pending.command) {
+        let facts = Facts {
+            relative_flashes: ctx.context.relative_flashes,
+            ..safety::facts(ctx.node)
+        };
+        let checked = match facts.decide_command(ctx.node, &pending.command) {
             Verdict::Wait(_) if ctx.context.settings.pauses => {
                 // The time limit of the work does not include the pause.
                 self.deadline = self.deadline + MAINTENANCE_CHECK_INTERVAL;
                 let at = ctx.now() + MAINTENANCE_CHECK_INTERVAL;
-                self.state = WorkState::Paused(at, Some(pending.clone()));
+                self.state = WorkState::Paused(
+                    at,
+                    Some(PendingCommand {
+                        is_prepared: false,
+                        ..pending.clone()
+                    }),
+                );
                 return Transition::Wait;
             }
             verdict => verdict.into_result(),
         };
-        let checked = checked
-            .and_then(|()| safety::check_command(ctx.node, relative_flashes, &pending.command));
         if let Err(refused) = checked {
             self.status = refused.status;
             return self.fail(refused.text.trim_end_matches('.'), false, ctx);
@@ -160,6 +167,17 @@ impl Work {
         {
             return self.check_updates(pending.clone(), ctx);
         }
+        // An operator may start a wet machine, and power sync has read all sensors.
+        if pending.command.is_start()
+            && !pending.is_prepared
+            && !matches!(
+                Initiator::of_lock(ctx.node),
+                Initiator::Operator | Initiator::PowerSync
+            )
+            && safety::checks_leaks(ctx.node, ctx.context)
+        {
+            return self.prepare(Call::ReadLeaks, pending.clone(), ctx);
+        }
         let view = ctx.view(self.taken_over);
         let kind = self.kind.as_ref();
         let Some(command) = kind.and_then(|kind| kind.prepare_command(view, &pending.command))
@@ -180,13 +198,7 @@ impl Work {
         if !is_announced && !matches!(self.early_stop, EarlyStop::Running { .. }) {
             // An announced job counts as sent after a takeover, so its reads come first.
             if let (BmcCommand::Job(job), false) = (command, pending.is_prepared) {
-                let pending = PendingCommand {
-                    is_prepared: true,
-                    ..pending.clone()
-                };
-                let ticket = ctx.call(Call::PrepareJob(job));
-                self.state = WorkState::Preparing { ticket, pending };
-                return Transition::Wait;
+                return self.prepare(Call::PrepareJob(job), pending.clone(), ctx);
             }
             let mut changes = Vec::from_iter(ctx.contact.fenced_change(ctx.node));
             // Store the boot device so that it is set again before each start. But do not store it
@@ -210,6 +222,52 @@ impl Work {
         let ticket = ctx.call(Call::Send { command, session });
         self.state = WorkState::Sent { ticket, pending };
         Transition::Wait
+    }
+
+    fn prepare(
+        &mut self,
+        call: Call,
+        pending: PendingCommand,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        let ticket = ctx.call(call);
+        self.state = WorkState::Preparing { ticket, pending };
+        Transition::Wait
+    }
+
+    /// Handles the result of the reads before a command. After an error, a job repeats its reads.
+    pub(super) fn on_prepared(
+        &mut self,
+        mut pending: PendingCommand,
+        result: Result<CallResponse, CallError>,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        // The BMC session can expire during the reads.
+        self.session_attempts = 0;
+        match result {
+            Ok(CallResponse::Faults(found)) => {
+                let leak = safety::leak(&found.sensors);
+                if let Some(change) =
+                    leak.and_then(|leak| safety::protect_leaking(ctx.context, leak))
+                {
+                    // The protection then refuses the command.
+                    self.send_at(ctx.now(), pending);
+                    return Transition::Save(vec![change]);
+                }
+            }
+            _ if !pending.command.is_start() => {}
+            Err(CallError::QueueFull(_)) => return self.send_at(ctx.now() + RETRY_AFTER, pending),
+            Err(error) if error.is_transient() => {
+                return match self.retry_delay(&error, ctx) {
+                    Some(pause) => self.send_at(ctx.now() + pause, pending),
+                    None => self.fail(&error.to_string(), true, ctx),
+                };
+            }
+            Err(error) => self.warn(format!("Could not check for a leak: {error}")),
+            Ok(_) => {}
+        }
+        pending.is_prepared = true;
+        self.send_now(pending, ctx)
     }
 
     pub(super) fn send_at(&mut self, at: Mono, pending: PendingCommand) -> Transition {

@@ -87,6 +87,10 @@ impl Work {
             if intent.is_some_and(|intent| must_pause(ctx.node, &intent.kind)) {
                 return self.check_later(pending, now);
             }
+            if check.waits_since.take().is_some() {
+                // A new read shows whether the address still leads to this machine.
+                ctx.contact.forget();
+            }
             check.valid_until = now + VALID_FOR;
             return self.send_now(pending, ctx);
         };

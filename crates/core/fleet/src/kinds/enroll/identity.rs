@@ -4,17 +4,17 @@
 use super::fields::{add, pointer};
 use crate::backend::Request;
 use baton_model::hardware::bmc_target;
+use baton_model::machine::SystemUuid;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use serde_json::json;
-use uuid::Uuid;
 
 /// Returns the request that stores `found`, if the node lacks it. It replaces another UUID only if
 /// the row has announced new hardware, and no other node is that machine.
 pub(super) fn request(
     state: &ClusterState,
     node: &NodeRecord,
-    found: Uuid,
+    found: SystemUuid,
     has_new_hardware: bool,
 ) -> Result<Option<Request>, String> {
     let target = bmc_target(node).map_err(|error| error.to_string())?;
@@ -22,10 +22,7 @@ pub(super) fn request(
     match target.system_uuid() {
         Some(stored) if stored == found => return Ok(None),
         Some(_) => {
-            let is_found = |other: &NodeRecord| {
-                bmc_target(other).is_ok_and(|one| one.system_uuid() == Some(found))
-            };
-            if let Some(other) = state.nodes().find(|other| is_found(other)) {
+            if let Some(other) = state.node_by_system_uuid(found) {
                 let name = other.label();
                 return Err(format!(
                     "the address of its BMC leads to the machine of {name}"

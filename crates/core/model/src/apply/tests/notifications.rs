@@ -30,7 +30,7 @@ fn notifications_of(log: &mut Log, seq: u64, command: Command) -> Vec<String> {
 }
 
 fn act(log: &Log, node: NodeId, changes: Vec<NodeChange>) -> Command {
-    let fence = Fence {
+    let fence = FencingToken {
         session: ONE,
         epoch: log.get(node).epoch,
     };

@@ -16,7 +16,7 @@ use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use baton_admin_types::{BulkLine, BulkPreview, BulkRequest, SelectQuery};
+use baton_admin_types::{BulkLine, BulkPreview, BulkQuery, BulkRequest, SelectQuery};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{Item, Limits};
 use baton_fleet::kinds::{self, ACTIONS, Action, Arguments};
@@ -172,6 +172,7 @@ fn describe(
 /// `POST /admin/v1/bulk/{action}`
 pub(super) async fn run(
     Path(word): Path<String>,
+    Query(query): Query<BulkQuery>,
     caller: Caller,
     body: JsonBody<BulkRequest>,
 ) -> Result<Lines<BulkLine>, AdminError> {
@@ -244,6 +245,7 @@ pub(super) async fn run(
     });
     let (operation, response) = operations::begin(&caller, &word, plan.confirmed, limits, items)?;
     let ids = plan.nodes.iter().map(|node| node.id);
+    let is_for_reboot = query.reboot && records.has(Feature::RebootFences);
     let may_act_alone = request.without_majority.then(|| ids.collect());
     tokio::spawn(async move {
         let mut deploy = None;
@@ -254,7 +256,14 @@ pub(super) async fn run(
                 Err(error) => return operation.fail(&error.into()),
             }
         }
-        let (admin, arguments) = (&*admin, &Arguments { request, deploy });
+        let (admin, arguments) = (
+            &*admin,
+            &Arguments {
+                request,
+                deploy,
+                is_for_reboot,
+            },
+        );
         if let Some(nodes) = may_act_alone {
             let since = (!lacks_majority).then_some(requested);
             return without_majority::run(&caller, operation, nodes, arguments, since).await;

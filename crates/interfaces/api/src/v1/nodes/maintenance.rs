@@ -8,7 +8,7 @@ use baton_model::compat::protections::former_edit;
 use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::{Action, Initiator, decide};
+use baton_model::node::verdict::{Action, decide};
 
 pub(crate) async fn change(
     cluster: &Cluster,
@@ -18,14 +18,9 @@ pub(crate) async fn change(
 ) -> Result<Reply, ApiError> {
     let reason = reason.map(Box::from);
     let edit = NodeEdit::Maintenance { on, reason };
-    let initiator = if call.is_metal3 {
-        Initiator::Program
-    } else {
-        Initiator::Operator
-    };
     let checked = |node: &NodeRecord| {
         if !on {
-            decide(node, initiator, Action::EndMaintenance).into_result()?;
+            decide(node, call.initiator(), Action::EndMaintenance).into_result()?;
         }
         Ok(vec![edit.clone()])
     };

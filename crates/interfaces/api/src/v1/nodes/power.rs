@@ -9,9 +9,9 @@ use crate::http::reply::Reply;
 use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, PowerAction};
 use baton_model::node::edit::Refused;
-use baton_model::node::hold_rules;
 use baton_model::node::power::{PowerRequest, PowerState, show};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{Action, Facts, Initiator};
 use baton_model::port::node::{Caller, NodeRequest};
 use serde_json::Value;
 
@@ -69,7 +69,13 @@ pub(crate) async fn change(
         if call.access.is_compute() || request.target() == PowerState::Off {
             check_race(cluster, node, request)?;
         }
-        hold_rules::check_compute(node, request, !is_known_to_compute(cluster, node))?;
+        let facts = Facts {
+            is_compute_stale: !is_known_to_compute(cluster, node),
+            ..Facts::default()
+        };
+        facts
+            .decide(node, Initiator::Compute, Action::Power(request))
+            .into_result()?;
         Caller::Compute
     } else if (call.is_metal3 || source == Source::Api && may_be_compute(call))
         && cluster.state().has(Feature::Protections)

@@ -191,6 +191,7 @@ fn context(now: Mono, settings: &NodeSettings) -> Context<'_> {
         is_locked_by_other: false,
         has_children: false,
         relative_flashes: false,
+        identity: None,
         possible_stop: None,
         turn: None,
         parent: None,

@@ -201,8 +201,9 @@ impl<'a> Search<'a> {
         disk: &'a LogicalDisk,
         pass: Pass,
     ) -> impl Iterator<Item = (Vec<usize>, usize)> + use<'a> {
-        let usable =
-            |at: &usize| disk.accepts(self.slots[*at].drive) && self.obstacle(disk, *at).is_none();
+        let usable = |at: &usize| {
+            disk.accepts(self.slots[*at].drive) && self.unfit_reason(disk, *at).is_none()
+        };
         let by_controller = |all: &[usize]| {
             let parts =
                 all.chunk_by(|one, next| self.slots[*one].is_on(self.slots[*next].controller));
@@ -269,7 +270,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns why the logical disk cannot be on this physical disk.
-    fn obstacle(&self, disk: &LogicalDisk, at: usize) -> Option<&str> {
+    fn unfit_reason(&self, disk: &LogicalDisk, at: usize) -> Option<&str> {
         let Slot {
             drive, contents, ..
         } = &self.slots[at];
@@ -400,7 +401,7 @@ impl<'a> Search<'a> {
             let drives = drives.map(|(at, Slot { drive, .. })| {
                 let (id, gib) = (&drive.id, drive.bytes >> 30);
                 let is_shared = self.users(at).next().is_some();
-                let state = self.obstacle(disk, at);
+                let state = self.unfit_reason(disk, at);
                 let state = state.unwrap_or(if is_shared { "is shared" } else { "is free" });
                 format!(
                     "{id} ({gib} GiB {} {}) {state}",

@@ -18,7 +18,7 @@ use std::time::Duration;
 const WAIT_OUT_MARGIN: Duration = Duration::from_secs(5);
 
 /// The delay before a failed attempt to end a BMC session is retried.
-const FENCE_RETRY_DELAY: Duration = Duration::from_secs(2);
+const FENCING_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The state of fencing. At `deadline`, the previous holder's command has expired and fencing is
 /// complete in any case.
@@ -72,20 +72,24 @@ impl Work {
         let previous = ctx.node.unfenced.as_ref();
         let limit = previous.map_or(Duration::ZERO, |former| former.command.limit());
         let deadline = now + limit + WAIT_OUT_MARGIN;
-        self.fence(Fencing::Retry { at: now, deadline }, ctx)
+        self.advance_fencing(Fencing::Retry { at: now, deadline }, ctx)
     }
 
     /// Advances fencing when the timer fires.
-    pub(super) fn fence(&mut self, fencing: Fencing, ctx: &mut WorkContext<'_>) -> Transition {
+    pub(super) fn advance_fencing(
+        &mut self,
+        fencing: Fencing,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
         let Some(previous) = ctx.node.unfenced.clone() else {
-            return self.after_fence(ctx);
+            return self.after_fencing(ctx);
         };
         let (now, session) = (ctx.now(), previous.session);
         let deadline = fencing.deadline();
         let next = match fencing {
             _ if deadline <= now => {
                 ctx.log(LogEvent::FenceWaitEnded { session });
-                return self.after_fence(ctx);
+                return self.after_fencing(ctx);
             }
             Fencing::Retry { .. } if session == BmcSession::Unbound => {
                 Fencing::Waiting { deadline }
@@ -137,12 +141,12 @@ impl Work {
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
         let Some(previous) = &ctx.node.unfenced else {
-            return self.after_fence(ctx);
+            return self.after_fencing(ctx);
         };
         let session = previous.session.clone();
         let Err(error) = result else {
             ctx.log(LogEvent::Fenced { session });
-            return self.after_fence(ctx);
+            return self.after_fencing(ctx);
         };
         let class = error.bmc().map(BmcError::class);
         if class.is_some() {
@@ -152,7 +156,7 @@ impl Work {
         let next = match class {
             Some(ErrorClass::NeedsOperator | ErrorClass::Declined) => Fencing::Waiting { deadline },
             Some(ErrorClass::Transient) | None => Fencing::Retry {
-                at: ctx.now() + FENCE_RETRY_DELAY,
+                at: ctx.now() + FENCING_RETRY_DELAY,
                 deadline,
             },
         };
@@ -160,7 +164,7 @@ impl Work {
     }
 
     /// Starts the work, now that the previous holder can no longer affect the machine.
-    fn after_fence(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+    fn after_fencing(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         ctx.contact.mark_fenced(ctx.node);
         self.start(ctx)
     }

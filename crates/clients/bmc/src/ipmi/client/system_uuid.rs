@@ -1,0 +1,85 @@
+//! Reads the UUID of a machine once in each session. No other BMC can continue a session, so the
+//! UUID holds for all its requests.
+
+use super::IpmiClient;
+use crate::ipmi::session::{Job, SessionIds};
+use baton_model::driver::ipmi::IpmiTarget;
+use baton_model::machine::{BmcError, Call, CallResponse, ErrorClass, SystemUuid};
+use std::collections::HashMap;
+use std::hash::BuildHasher as _;
+use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+/// A BMC that has never told a UUID is not asked again after this many failures in a row. Some
+/// ignore a command that they lack, and each attempt then delays a read.
+const FAILURES_MAX: u8 = 2;
+
+/// What the last reads of one machine have returned.
+#[derive(Clone, Copy, Default)]
+pub(super) struct KnownUuid {
+    session: Option<SessionIds>,
+    uuid: Option<SystemUuid>,
+    failures: u8,
+}
+
+impl IpmiClient {
+    fn uuids(&self) -> MutexGuard<'_, HashMap<u64, KnownUuid>> {
+        self.uuids.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn uuid_key(&self, target: &IpmiTarget) -> u64 {
+        self.hasher
+            .hash_one((&target.address, target.port, target.bridge))
+    }
+
+    pub(super) fn forget_uuid(&self, target: &IpmiTarget) {
+        self.uuids().remove(&self.uuid_key(target));
+    }
+
+    pub(super) async fn read_uuid(
+        &self,
+        target: &Arc<IpmiTarget>,
+        budget: Duration,
+    ) -> Result<Option<SystemUuid>, BmcError> {
+        match self.run(target, Job::SystemGuid, budget).await {
+            // Most BMCs send the bytes in the order of SMBIOS.
+            Ok(reply) => Ok(Uuid::from_slice_le(&reply).ok().and_then(SystemUuid::new)),
+            Err(error) if error.class() == ErrorClass::Declined => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) async fn read_power_and_uuid(
+        &self,
+        target: &Arc<IpmiTarget>,
+        budget: Duration,
+    ) -> Result<CallResponse, BmcError> {
+        let started = Instant::now();
+        let mut response = self.call(target, &Call::ReadPower, budget).await?;
+        let (key, session) = (self.uuid_key(target), self.session_ids(target));
+        let mut known = self.uuids().get(&key).copied().unwrap_or_default();
+        if (session.is_none() || known.session != session) && known.failures < FAILURES_MAX {
+            match self
+                .read_uuid(target, budget.saturating_sub(started.elapsed()))
+                .await
+            {
+                Ok(uuid) => {
+                    known = KnownUuid {
+                        session,
+                        uuid,
+                        failures: 0,
+                    }
+                }
+                Err(error) if known.uuid.or(target.system_uuid).is_some() => return Err(error),
+                Err(_) => known.failures += 1,
+            }
+            self.uuids().insert(key, known);
+        }
+        if let CallResponse::Power(read) = &mut response {
+            read.uuid = known.uuid;
+        }
+        Ok(response)
+    }
+}
