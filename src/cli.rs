@@ -201,7 +201,8 @@ pub(crate) fn main() -> ExitCode {
     }
     // If a shell requested completions, this prints them and exits.
     CompleteEnv::with_factory(Cli::command).complete();
-    let cli = Cli::parse();
+    let cli = Cli::try_parse()
+        .unwrap_or_else(|error| help::with_suggestions(error, &Cli::command()).exit());
     let line = std::env::args_os().filter_map(|word| word.into_string().ok());
     for warning in compat::warnings(line, &Cli::command()) {
         output::warn(&warning);
@@ -413,6 +414,22 @@ mod tests {
         assert!(!examples.is_empty());
         for line in examples {
             Cli::try_parse_from(line.split_whitespace()).expect(line);
+        }
+    }
+
+    #[test]
+    fn a_word_in_the_wrong_place_points_to_its_command() {
+        for right in [
+            "rollout cancel",
+            "setup --backup",
+            "power reboot",
+            "power off",
+            "cluster restore",
+        ] {
+            let word = right.rsplit([' ', '-']).next().unwrap();
+            let error = Cli::try_parse_from(["baton", word]).unwrap_err();
+            let text = help::with_suggestions(error, &Cli::command()).to_string();
+            assert!(text.contains(&format!("baton {right}")), "{text}");
         }
     }
 

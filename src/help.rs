@@ -79,3 +79,32 @@ pub(crate) fn template(all: &Command) -> String {
         + &EXAMPLES.join("\n  ")
         + "\n\nRun `baton help COMMAND` for details."
 }
+
+/// For an unknown command, suggests the commands that have its word as a subcommand, an action or
+/// an option.
+pub(crate) fn with_suggestions(mut error: clap::Error, root: &clap::Command) -> clap::Error {
+    use clap::error::{ContextKind, ContextValue};
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
+        return error;
+    };
+    let suggest = |command: &clap::Command| {
+        let mut actions = command
+            .get_positionals()
+            .flat_map(clap::Arg::get_possible_values);
+        let is_word =
+            command.find_subcommand(word).is_some() || actions.any(|one| one.get_name() == word);
+        let is_option = command
+            .get_arguments()
+            .any(|one| one.get_long() == Some(word));
+        let dashes = if is_word { "" } else { "--" };
+        (is_word || is_option).then(|| format!("baton {} {dashes}{word}", command.get_name()))
+    };
+    let found = Vec::from_iter(root.get_subcommands().filter_map(suggest));
+    if !found.is_empty() {
+        error.insert(
+            ContextKind::SuggestedSubcommand,
+            ContextValue::Strings(found),
+        );
+    }
+    error
+}

@@ -53,6 +53,7 @@ fn syntax(arg: &Arg) -> String {
     match arg.get_long() {
         None if takes_many => format!("{value}..."),
         None => value,
+        Some(long) if arg.is_require_equals_set() => format!("--{long}[={value}]"),
         Some(long) if arg.get_action().takes_values() => format!("--{long} {value}"),
         Some(long) => format!("--{long}"),
     }

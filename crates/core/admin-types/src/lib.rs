@@ -28,6 +28,7 @@ mod import;
 mod nodes;
 mod qualify;
 mod rollouts;
+mod selector;
 mod sensors;
 mod users;
 
@@ -44,6 +45,7 @@ pub use import::*;
 pub use nodes::*;
 pub use qualify::*;
 pub use rollouts::*;
+pub use selector::*;
 pub use sensors::*;
 pub use users::*;
 

@@ -2,6 +2,7 @@
 
 use super::endpoints::addresses;
 use super::{AdminClient, ClientError};
+use baton_admin_types::{Impact, Selector};
 use baton_config::user::{login_file, names_admin_endpoint};
 use baton_config::{Config, Environment};
 use baton_terminal::output;
@@ -52,6 +53,14 @@ impl AdminArgs {
         }
         AdminClient::new(&load(self.config.as_deref())?, self.admin.as_deref())
     }
+}
+
+/// Returns the selector that these arguments form, and warns of an empty one.
+pub(super) fn selector(arguments: &[String], impact: Impact) -> Result<String, ClientError> {
+    let selector = Selector::new(arguments.iter().map(String::as_str));
+    let warning = selector.check(impact).map_err(ClientError::new)?;
+    warning.inspect(|text| output::warn(text));
+    Ok(selector.to_string())
 }
 
 /// Arguments that select the output format.

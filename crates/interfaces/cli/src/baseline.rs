@@ -8,7 +8,9 @@ use super::nodes::Node;
 use super::power::question;
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, render, with_query};
+use crate::args::selector;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use baton_model::level::Feature;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
@@ -151,12 +153,12 @@ impl AdminClient {
         print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
-        let select = args.select.join(" ");
-        if args.apply.is_some() && select.trim().is_empty() {
-            return Err(ClientError::new(
-                "the selector is empty; `*` selects all nodes of the baseline",
-            ));
-        }
+        let impact = if args.apply.is_some() {
+            Impact::Changes
+        } else {
+            Impact::Reads
+        };
+        let select = selector(&args.select, impact)?;
         let runbook = args.apply.as_deref().or(args.runbook.as_deref());
         let mut nodes = self.selected(&select, warn).await?;
         let mut raw = self.compare(runbook, &select).await?;

@@ -7,6 +7,7 @@ use super::{AdminClient, ClientError};
 use baton_admin_types as wire;
 use hyper::Method;
 use serde::Serialize;
+use std::cell::RefCell;
 
 /// Number of machines that the summary names for each cause: what fits on a line.
 const NAMES_MAX: usize = 8;
@@ -20,7 +21,12 @@ impl AdminClient {
         out: Output<'_>,
     ) -> Result<(), ClientError> {
         let print = out.print;
-        let summary = self.follow_bulk(path, body, print).await?;
+        let last = RefCell::new(String::new());
+        let remember = |line: &str| {
+            last.replace(line.to_owned());
+            print(line);
+        };
+        let summary = self.follow_bulk(path, body, &remember).await?;
         out.result(&summary);
         if let Some(id) = summary.rollout {
             print(&format!(
@@ -28,7 +34,10 @@ impl AdminClient {
             ));
             return Ok(());
         }
-        print_causes(&summary, print);
+        let is_printed = |one: &wire::FailureCause| last.borrow().ends_with(&one.cause);
+        if summary.failed > 1 || !summary.causes.iter().all(is_printed) {
+            print_causes(&summary, print);
+        }
         let result = match &summary.cancelled {
             Some(reason) => Err(ClientError::new(format!(
                 "{reason}: {} of {} machines succeeded",
@@ -170,7 +179,9 @@ impl Outcome {
                 "stopped after {failed} failures: {result}"
             )));
         }
-        print(&result);
+        if all > 1 || failed == 0 {
+            print(&result);
+        }
         if failed > 0 {
             return Err(ClientError::new(format!(
                 "{failed} of {all} machines failed"

@@ -8,7 +8,9 @@
 use super::args::{AdminArgs, FormatArgs, ReportArgs};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
+use crate::args::selector;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use baton_model::node::held::HoldReason;
 use clap::{Args, Subcommand};
 
@@ -129,7 +131,11 @@ impl AdminClient {
         warn: &dyn Fn(&str),
     ) -> Result<String, ClientError> {
         let path = format!("/admin/v1/corrections/{}", decision.verb);
-        let select = (!args.select.is_empty()).then(|| args.select.join(" "));
+        let select = (!args.select.is_empty())
+            .then(|| selector(&args.select, Impact::Changes))
+            .transpose()?;
+        self.warn_of_patterns(select.as_deref().unwrap_or_default(), warn)
+            .await;
         let body = |dry_run: bool| wire::DecisionRequest {
             select: select.clone(),
             dry_run,

@@ -6,7 +6,9 @@ use super::batch::describe;
 use super::list;
 use super::status::columns;
 use super::{AdminClient, ClientError, with_query};
+use crate::args::selector;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use baton_model::text::without_byte_order_mark;
 use clap_complete::engine::ArgValueCompleter;
 use serde_json::Value;
@@ -212,17 +214,21 @@ impl AdminClient {
         }
         let image = match Path::new(&args.image).canonicalize() {
             Ok(path) if path.is_file() => format!("file://{}", path.display()),
+            // The file can be on the conductor.
+            _ if args.image.starts_with('/') => format!("file://{}", args.image),
             _ => args.image,
         };
-        let select = args.select.join(" ");
-        if select.trim().is_empty() {
-            let text = "the selector is empty; `*` selects all nodes";
-            return Err(ClientError::new(text));
-        }
+        let select = selector(&args.select, Impact::Erases)?;
         let query = wire::SelectQuery {
             select: select.clone(),
             limit: Some(LISTED_MAX),
         };
+        let is_number = |word: &&String| word.parse::<u16>().is_ok();
+        if let (Some(None), Some(number)) = (args.wait, args.select.iter().find(is_number)) {
+            warn(&format!(
+                "`{number}` counts as a node; for minutes, write `--wait={number}`"
+            ));
+        }
         let preview: wire::BulkPreview = self.fetch(&with_query(PATH, &query)).await?;
         if let Some(warning) = &preview.warning {
             warn(warning);

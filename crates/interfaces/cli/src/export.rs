@@ -4,7 +4,9 @@ use super::args::{AdminArgs, FormatArgs, names};
 use super::nodes::{self, Node};
 use super::status::{columns, display_text};
 use super::{AdminClient, ClientError, with_query};
+use crate::args::selector;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use baton_terminal::output;
 use clap::ValueEnum;
 use clap_complete::engine::ArgValueCompleter;
@@ -229,7 +231,9 @@ impl AdminClient {
         args: &NodesArgs,
         warn: &dyn Fn(&str),
     ) -> Result<String, ClientError> {
-        let nodes = self.selected(&args.select.join(" "), warn).await?;
+        let nodes = self
+            .selected(&selector(&args.select, Impact::Reads)?, warn)
+            .await?;
         match (args.format, args.form.is_json(), &args.columns[..]) {
             (None, true, []) => Ok(nodes::json(nodes)),
             (None | Some(Format::Table), _, []) => Ok(nodes::table(nodes)),

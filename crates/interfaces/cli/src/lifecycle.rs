@@ -8,7 +8,9 @@ use super::render;
 use super::screen::{ask, ask_hidden, password_in};
 use super::status::display_text;
 use super::{ClientError, with_query};
+use crate::args::selector;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use baton_model::node::protection::ProtectionKind;
 use clap::{Args, Subcommand};
 use clap_complete::engine::ArgValueCompleter;
@@ -214,6 +216,10 @@ impl LifecycleCommand {
         use Asks::{Always, ForSeveral};
         let mut body = wire::BulkRequest::new(String::new());
         let edited;
+        let impact = match self {
+            Self::Release { .. } => Impact::Erases,
+            _ => Impact::Changes,
+        };
         let (machines, action, what, asks) = match self {
             Self::Maintenance {
                 state,
@@ -299,7 +305,9 @@ impl LifecycleCommand {
             Self::Adopt(machines) => (machines, "adopt", "adopt", ForSeveral),
             Self::Remove(machines) => (machines, "remove", "delete the nodes", Always),
         };
-        machines.run(action, (what, asks), body, print, warn).await
+        machines
+            .run((action, impact), (what, asks), body, print, warn)
+            .await
     }
 }
 
@@ -316,19 +324,14 @@ impl Selection {
 
     async fn run(
         self,
-        action: &str,
+        (action, impact): (&str, Impact),
         (what, asks): (&str, Asks),
         mut body: wire::BulkRequest,
         print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let (operator, path) = (self.admin.operator()?, format!("/admin/v1/bulk/{action}"));
-        let select = self.select.join(" ");
-        if select.trim().is_empty() {
-            return Err(ClientError::new(
-                "the selector is empty; `*` selects all nodes",
-            ));
-        }
+        let select = selector(&self.select, impact)?;
         let limit = (!self.dry_run).then_some(render::NAMES_MAX);
         let query = wire::SelectQuery {
             select: select.clone(),

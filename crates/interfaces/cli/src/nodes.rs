@@ -59,7 +59,9 @@ pub(super) fn table(nodes: Vec<Node>) -> String {
         // Scripts split the columns before it, so whatever is optional shares the last one.
         let notes = [
             node.is_in_maintenance.then(|| "maintenance".to_owned()),
-            node.address.map(|address| format!("up at {address}")),
+            node.address
+                .filter(|_| node.power != "off")
+                .map(|address| format!("up at {address}")),
             node.is_silent.then(|| "system silent".to_owned()),
         ];
         [
@@ -75,6 +77,14 @@ pub(super) fn table(nodes: Vec<Node>) -> String {
 }
 
 impl AdminClient {
+    /// Prints the warning about a selector, before a request whose response has none. That request
+    /// reports any error.
+    pub(super) async fn warn_of_patterns(&self, select: &str, warn: &dyn Fn(&str)) {
+        if select.contains('*') {
+            drop(self.selected(select, warn).await);
+        }
+    }
+
     /// Returns the nodes that match the selector, or all nodes if it is empty.
     pub(super) async fn selected(
         &self,

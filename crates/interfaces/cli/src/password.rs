@@ -5,9 +5,11 @@
 use super::args::{AdminArgs, FormatArgs, Output, names};
 use super::status::{cells, display_text};
 use super::{AdminClient, ClientError, enroll};
+use crate::args::selector;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use baton_inventory::write_csv;
 use clap_complete::engine::ArgValueCompleter;
 use futures_util::{StreamExt as _, stream};
@@ -258,7 +260,10 @@ impl PasswordCommand {
                 run,
                 ..
             } => {
-                let (select, file) = (select.join(" "), from.as_deref().map(read).transpose()?);
+                let (select, file) = (
+                    selector(select, Impact::Changes)?,
+                    from.as_deref().map(read).transpose()?,
+                );
                 let body = wire::PasswordRequest {
                     action: wire::PasswordAction::Rotate,
                     select: Some(select),

@@ -11,7 +11,9 @@ use super::compat::is_unknown_path;
 use super::nodes::Node;
 use super::status::display_text;
 use super::{AdminClient, ClientError, parse, with_query};
+use crate::args::selector;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use baton_model::node::power::PowerRequest;
 use clap::ValueEnum as _;
 use clap_complete::engine::ArgValueCompleter;
@@ -187,11 +189,7 @@ impl AdminClient {
         if args.emergency && args.action != PowerAction::Off {
             return Err(ClientError::new("--emergency works only with `off`"));
         }
-        if args.selector().trim().is_empty() {
-            // This typically comes from an empty variable in a script.
-            let text = "the selector is empty; `*` selects all nodes";
-            return Err(ClientError::new(text));
-        }
+        selector(&args.select, Impact::Changes)?;
         let path = args.path();
         // Only a dry run prints the names, which can be too many for one response.
         let (select, limit) = (args.selector(), (!args.dry_run).then_some(0));

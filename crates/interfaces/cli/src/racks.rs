@@ -3,7 +3,9 @@
 use super::ClientError;
 use super::args::ReportArgs;
 use super::status::{cells, columns};
+use crate::args::selector;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use clap::Subcommand;
 
 /// `baton rack`
@@ -73,14 +75,18 @@ impl RackCommand {
                 report,
                 rack,
                 select,
-            } => (report, Some(rack), select.join(" ")),
-            Self::Unset { report, select } => (report, None, select.join(" ")),
+            } => (report, Some(rack), select),
+            Self::Unset { report, select } => (report, None, select),
         };
+        let select = selector(&select, Impact::Changes)?;
         let body = wire::RackRequest {
             select: select.clone(),
             rack,
         };
         let operator = report.admin.operator()?;
+        operator
+            .warn_of_patterns(&select, &baton_terminal::output::warn)
+            .await;
         let result: wire::RackAssigned = operator.call("/admin/v1/racks/assign", &body).await?;
         let text = match (result.nodes, &result.rack) {
             (0, _) => return Err(ClientError::new(format!("no node matches `{select}`"))),

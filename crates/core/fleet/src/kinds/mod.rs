@@ -21,7 +21,7 @@ pub use power::skip_reason;
 
 use crate::kind::Failure;
 use crate::runner::Runner;
-use baton_admin_types::BulkRequest;
+use baton_admin_types::{BulkRequest, Impact};
 use baton_model::ids::NodeId;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
@@ -105,6 +105,15 @@ fn lifted(request: &BulkRequest) -> Result<ProtectionKind, &'static str> {
 }
 
 impl Action {
+    /// Returns what a selection that is too wide would cost.
+    #[must_use]
+    pub const fn impact(self) -> Impact {
+        match self {
+            Self::Deploy | Self::Release | Self::Erase => Impact::Erases,
+            _ => Impact::Changes,
+        }
+    }
+
     /// Whether it ends in an emergency power-off.
     #[must_use]
     pub const fn is_emergency(self) -> bool {

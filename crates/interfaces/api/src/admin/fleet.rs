@@ -3,13 +3,14 @@
 
 use super::error::AdminError;
 use super::reported::Reported;
-use super::select::Selector;
+use super::select::Matcher;
 use super::trouble::{Finding, findings};
 use super::typed::{JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
+use baton_admin_types::{Impact, Selector};
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
@@ -56,14 +57,20 @@ fn each_selected(
     admin: &Admin,
     state: &ClusterState,
     select: &str,
+    impact: Impact,
     mut visit: impl FnMut(&ClusterState, &Arc<NodeRecord>),
 ) -> Result<(usize, Option<String>), AdminError> {
-    let selector = Selector::parse(select).map_err(AdminError::of_select)?;
-    let now = admin.ports.env.clock.wall();
+    let selector = Matcher::parse(select).map_err(AdminError::of_select)?;
+    // Clients warn of their own arguments.
+    Selector::new([select])
+        .check(impact)
+        .map_err(AdminError::of_select)?;
+    let (now, mut slip) = (admin.ports.env.clock.wall(), None);
     let mut expected = selector.expected();
     for node in selector.candidates(state) {
         expected.observe(state, node);
         if selector.matches(state, node, now) {
+            slip = slip.or_else(|| selector.chance_match(state, node));
             visit(state, node);
         }
     }
@@ -73,7 +80,8 @@ fn each_selected(
     if let Some(text) = expected.missing() {
         return Err(AdminError::not_found(format!("select: {text}")));
     }
-    Ok((state.node_count(), selector.warning()))
+    let warning = impact.judge(slip).map_err(AdminError::of_select)?;
+    Ok((state.node_count(), warning.or(selector.warning())))
 }
 
 /// Returns the nodes that match `select`, sorted by name, and a warning about the selector. This is
@@ -82,7 +90,7 @@ pub(super) fn selected(
     admin: &Admin,
     select: &str,
 ) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
-    selected_in(admin, &admin.ports.state.copy(), select)
+    selected_in(admin, &admin.ports.state.copy(), select, Impact::Changes)
 }
 
 /// Like [`selected`], in a copy of the state that the caller has.
@@ -90,16 +98,13 @@ pub(super) fn selected_in(
     admin: &Admin,
     state: &ClusterState,
     select: &str,
+    impact: Impact,
 ) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
-    if select.trim().is_empty() {
-        // An unset variable in a script must not select all nodes.
-        let text = "the selector is empty; `*` selects all nodes";
-        return Err(AdminError::of_select(text));
-    }
     blocking(|| {
         let mut nodes = Vec::new();
-        let (_, warning) =
-            each_selected(admin, state, select, |_, node| nodes.push(Arc::clone(node)))?;
+        let (_, warning) = each_selected(admin, state, select, impact, |_, node| {
+            nodes.push(Arc::clone(node))
+        })?;
         nodes.sort_by_cached_key(|node| node.label());
         Ok((nodes, warning))
     })
@@ -122,39 +127,45 @@ fn columns(
     let (mut fleet, mut matching) = (wire::Fleet::default(), 0);
     let [mut states, mut conductors, mut groups, mut racks] = <[StringTable; 4]>::default();
     let (state, now) = (admin.ports.state.copy(), admin.ports.env.clock.wall());
-    let (total, warning) = each_selected(admin, &state, &query.select, |state, node| {
-        matching += 1;
-        if query.limit.is_some_and(|limit| matching > limit) {
-            return;
-        }
-        if node.maintenance {
-            fleet.in_maintenance.push(fleet.name.len());
-        }
-        if node.protected {
-            fleet.protected.push(fleet.name.len());
-        }
-        let started = node.deployed_system().map(|system| system.started);
-        if started == Some(None) {
-            fleet.silent.push(fleet.name.len());
-        }
-        let address = started.flatten().map(|started| started.address.to_string());
-        fleet.address.push(address);
-        fleet.name.push(node.label());
-        let provision = node.provision_state.as_str();
-        fleet.state.push(states.index_of(provision));
-        let conductor = state.owner(node).map(|conductor| state.host_of(conductor));
-        let conductor = conductor.as_deref().unwrap_or_default();
-        fleet.conductor.push(conductors.index_of(conductor));
-        fleet.group.push(groups.index_of(&node.conductor_group));
-        fleet.rack.push(racks.index_of(&node.rack()));
-        fleet.power.push(match node.power_state {
-            Some(PowerState::On) => 2,
-            Some(PowerState::Off) => 1,
-            _ => 0,
-        });
-        let found = findings(state, node, reported, now);
-        fleet.care.push(attention_level(node, &found));
-    })?;
+    let (total, warning) = each_selected(
+        admin,
+        &state,
+        &query.select,
+        Impact::Reads,
+        |state, node| {
+            matching += 1;
+            if query.limit.is_some_and(|limit| matching > limit) {
+                return;
+            }
+            if node.maintenance {
+                fleet.in_maintenance.push(fleet.name.len());
+            }
+            if node.protected {
+                fleet.protected.push(fleet.name.len());
+            }
+            let started = node.deployed_system().map(|system| system.started);
+            if started == Some(None) {
+                fleet.silent.push(fleet.name.len());
+            }
+            let address = started.flatten().map(|started| started.address.to_string());
+            fleet.address.push(address);
+            fleet.name.push(node.label());
+            let provision = node.provision_state.as_str();
+            fleet.state.push(states.index_of(provision));
+            let conductor = state.owner(node).map(|conductor| state.host_of(conductor));
+            let conductor = conductor.as_deref().unwrap_or_default();
+            fleet.conductor.push(conductors.index_of(conductor));
+            fleet.group.push(groups.index_of(&node.conductor_group));
+            fleet.rack.push(racks.index_of(&node.rack()));
+            fleet.power.push(match node.power_state {
+                Some(PowerState::On) => 2,
+                Some(PowerState::Off) => 1,
+                _ => 0,
+            });
+            let found = findings(state, node, reported, now);
+            fleet.care.push(attention_level(node, &found));
+        },
+    )?;
     fleet.total = total;
     fleet.matching = Some(matching);
     fleet.states = states.list();

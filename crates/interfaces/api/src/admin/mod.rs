@@ -60,7 +60,7 @@ pub use bulk::bulk_actions;
 pub(crate) use error::AdminError;
 
 use self::cache::Cache;
-use self::select::Selector;
+use self::select::Matcher;
 use crate::audit::{AuditLog, AuditedCall};
 use crate::cluster::Deps;
 use crate::cluster::changes::Changes;
@@ -222,7 +222,7 @@ impl Admin {
     fn single_match(&self, word: &str) -> Option<Arc<NodeRecord>> {
         let is_one =
             !word.contains(['*', '=', '<', '>', ',']) && !word.contains(char::is_whitespace);
-        let selector = Selector::parse(word).ok();
+        let selector = Matcher::parse(word).ok();
         let selector = selector.filter(|selector| is_one && !selector.has_groups())?;
         let now = self.ports.env.clock.wall();
         blocking(|| {

@@ -9,6 +9,7 @@ mod pattern;
 
 use self::pattern::{Block, HostRange, split_list};
 use super::trouble::{has_log_alarm, held_for, power_word};
+use baton_admin_types::Selector;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
@@ -27,6 +28,9 @@ use std::time::Duration;
 /// Maximum number of terms. It is high because a selector can list many node names.
 const WORDS_MAX: usize = 2000;
 
+/// A pattern with fewer digits fits some UUID by chance: `db*` fits one in 256.
+const UUID_DIGITS_MIN: usize = 4;
+
 /// The deprecated filter key for `conductor`. In Ironic, the `owner` of a node is a project, so the
 /// key is accepted only where it cannot mean a project. Otherwise a user who expects Ironic's
 /// meaning could power other people's machines on or off.
@@ -36,7 +40,7 @@ const AMBIGUOUS_OWNER: &str = "`owner` may mean the conductor or the project of 
 
 /// A parsed selector.
 #[derive(Debug, Default)]
-pub(super) struct Selector {
+pub(super) struct Matcher {
     names: Vec<String>,
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
     marks: Vec<MachineIdent>,
@@ -236,7 +240,7 @@ const KEYS: [(&str, FilterKey); 17] = [
     ("error", FilterKey::Error),
 ];
 
-impl Selector {
+impl Matcher {
     /// Parses a selector.
     ///
     /// # Errors
@@ -248,7 +252,7 @@ impl Selector {
         }
         let mut selector = Self::default();
         for word in words {
-            if word.contains(['=', '<', '>']) {
+            if Selector::is_filter(word) {
                 selector.tests.push(NodeFilter::parse(word)?);
             } else {
                 let word = word.to_lowercase();
@@ -347,21 +351,40 @@ impl Selector {
         })
     }
 
+    /// Whether one of the names fits the node. A pattern needs `digits_min` digits to fit its UUID.
+    fn names(&self, state: &ClusterState, node: &NodeRecord, digits_min: usize) -> bool {
+        let name = node.name.as_deref().unwrap_or_default().to_lowercase();
+        let fits_uuid = |word: &String| {
+            word.chars().filter(char::is_ascii_hexdigit).count() >= digits_min
+                && glob_matches(word, &node.id.to_string())
+        };
+        self.names.iter().any(|word| glob_matches(word, &name))
+            || self.of_uuids(state).iter().any(fits_uuid)
+            || self.marks.iter().any(|mark| mark.is_of(state, node))
+            || self.ranges.iter().any(|range| range.matches(&name))
+            || self.has_block_of(node)
+    }
+
     /// Whether the selector matches this node.
     pub(super) fn matches(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
-        let is_named = || {
-            let name = node.name.as_deref().unwrap_or_default().to_lowercase();
-            let is_one =
-                |words: &[String], text: &str| words.iter().any(|word| glob_matches(word, text));
-            let of_uuids = self.of_uuids(state);
-            is_one(&self.names, &name)
-                || !of_uuids.is_empty() && is_one(of_uuids, &node.id.to_string())
-                || self.marks.iter().any(|mark| mark.is_of(state, node))
-                || self.ranges.iter().any(|range| range.matches(&name))
-                || self.has_block_of(node)
-        };
         let has_no_names = self.names.is_empty() && !self.has_groups();
-        (has_no_names || is_named()) && self.tests.iter().all(|test| test.fits(state, node, now))
+        (has_no_names || self.names(state, node, 0))
+            && self.tests.iter().all(|test| test.fits(state, node, now))
+    }
+
+    /// Describes the match of a named node that only a few digits of its UUID have caused.
+    pub(super) fn chance_match(&self, state: &ClusterState, node: &NodeRecord) -> Option<String> {
+        let (name, id) = (node.name.as_deref()?, node.id);
+        let pattern = self
+            .of_uuids(state)
+            .iter()
+            .find(|word| glob_matches(word, &id.to_string()))?;
+        (!self.names(state, node, UUID_DIGITS_MIN)).then(|| {
+            format!(
+                "`{pattern}` matches no name, but by chance the UUID of {name}; to select by UUID, \
+                 give at least {UUID_DIGITS_MIN} of its digits"
+            )
+        })
     }
 }
 
@@ -446,7 +469,7 @@ impl NodeFilter {
     }
 }
 
-/// The names and values of a selector that no node has matched so far. See [`Selector::expected`].
+/// The names and values of a selector that no node has matched so far. See [`Matcher::expected`].
 pub(super) struct Expected {
     names: HashSet<String>,
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
@@ -543,7 +566,7 @@ mod tests {
         node.interfaces.power = "ipmitool".into();
         node.driver_info = Json::parse("{\"ipmi_address\": \"10.3.4.17\"}").expect("JSON");
         let fits = |text: &str| {
-            let selector = Selector::parse(text).expect(text);
+            let selector = Matcher::parse(text).expect(text);
             selector.matches(&ClusterState::default(), &node, WallMs(600_000))
         };
         for text in [
@@ -596,7 +619,7 @@ mod tests {
             "age>10",
             &"x ".repeat(2001),
         ] {
-            assert!(Selector::parse(text).is_err(), "{text}");
+            assert!(Matcher::parse(text).is_err(), "{text}");
         }
     }
 }

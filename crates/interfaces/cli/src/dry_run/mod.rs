@@ -6,7 +6,9 @@ mod text;
 
 use super::args::names;
 use super::{AdminClient, ClientError, parse};
+use crate::args::selector;
 use baton_admin_types as wire;
+use baton_admin_types::Impact;
 use clap_complete::engine::ArgValueCompleter;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
@@ -74,7 +76,9 @@ impl AdminClient {
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let body = args.body(warn)?;
-        let nodes = self.selected(&args.select.join(" "), warn).await?;
+        let nodes = self
+            .selected(&selector(&args.select, Impact::Reads)?, warn)
+            .await?;
         if nodes.is_empty() {
             return Err(ClientError::new("no node matches the selector"));
         }

@@ -8,7 +8,7 @@ mod conductors;
 mod storage;
 
 use super::reported::Reported;
-use super::select::Selector;
+use super::select::Matcher;
 use super::staleness::reports;
 use super::trouble::{Finding, NodeProblem, findings};
 use super::typed::JsonReply;
@@ -237,14 +237,14 @@ fn make_exact(problem: &mut Problem, state: &ClusterState, now: WallMs, may_scan
     let Some(filter) = problem.select.take() else {
         return;
     };
-    let takes_no_others = |selector: Selector| {
+    let takes_no_others = |selector: Matcher| {
         let taken = state
             .nodes()
             .filter(|node| selector.matches(state, node, now));
         taken.zip(0..=problem.count).count() as u64 == problem.count
     };
     let can_filter = may_scan && !filter.is_empty();
-    problem.select = if can_filter && Selector::parse(&filter).is_ok_and(takes_no_others) {
+    problem.select = if can_filter && Matcher::parse(&filter).is_ok_and(takes_no_others) {
         Some(filter)
     } else {
         // Without the last comma, a single name would count as consent despite a maintenance.

@@ -7,7 +7,7 @@ mod wanted;
 
 use self::wanted::BaselineValue;
 use super::error::AdminError;
-use super::select::Selector;
+use super::select::Matcher;
 use super::typed::{JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
@@ -200,7 +200,7 @@ pub(super) async fn list(
 }
 
 fn report(admin: &Admin, query: wire::BaselineQuery) -> JsonResult<wire::Baselines> {
-    let selector = Selector::parse(&query.select).map_err(AdminError::of_select)?;
+    let selector = Matcher::parse(&query.select).map_err(AdminError::of_select)?;
     let state = &admin.ports.state.copy();
     let runbooks: Vec<_> = match &query.runbook {
         Some(name) => vec![named(admin, name)?],

@@ -86,7 +86,7 @@ impl Plan {
         action: Action,
         select: &str,
     ) -> Result<Self, AdminError> {
-        let (mut nodes, mut warning) = selected_in(admin, records, select)?;
+        let (mut nodes, mut warning) = selected_in(admin, records, select, action.impact())?;
         let all = nodes.len();
         if let Action::Power(request) = action {
             let words: HashSet<&str> = select.split_whitespace().collect();

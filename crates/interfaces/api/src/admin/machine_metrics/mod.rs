@@ -6,7 +6,7 @@ mod names;
 mod samples;
 
 use super::error::AdminError;
-use super::select::Selector;
+use super::select::Matcher;
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
 use axum::body::Body;
@@ -42,7 +42,7 @@ pub(super) async fn scrape(
     Query(query): Query<ScrapeQuery>,
 ) -> Result<Response, AdminError> {
     let unavailable = |text| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text);
-    let selector = Selector::parse(&query.select).map_err(AdminError::of_select)?;
+    let selector = Matcher::parse(&query.select).map_err(AdminError::of_select)?;
     // A conductor that is cut off would report old values for nodes that others have taken over.
     let lease = async {
         while admin.ports.lease.remaining().is_zero() {
@@ -66,7 +66,7 @@ pub(super) async fn scrape(
     Ok(([(header::CONTENT_TYPE, kind)], Body::from_stream(chunks)).into_response())
 }
 
-fn collect(admin: &Admin, selector: &Selector) -> Exposition {
+fn collect(admin: &Admin, selector: &Matcher) -> Exposition {
     let ports = &admin.ports;
     let (state, now) = (ports.state.copy(), ports.env.clock.wall());
     let me = ports.cluster.report().me;

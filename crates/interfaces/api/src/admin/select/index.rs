@@ -1,6 +1,6 @@
 //! Finds the nodes of a selector without a scan, if it only lists names, UUIDs and MAC addresses.
 
-use super::{MachineIdent, Selector};
+use super::{MachineIdent, Matcher};
 use crate::http::ident::is_name;
 use baton_model::ids::NodeId;
 use baton_model::node::record::NodeRecord;
@@ -11,7 +11,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use uuid::Uuid;
 
-impl Selector {
+impl Matcher {
     /// Returns the nodes that can match or that [`super::Expected`] must see, in UUID order.
     pub(in crate::admin) fn candidates<'a>(
         &self,

@@ -53,7 +53,7 @@ fn fleet(name: &'static str) -> impl Strategy<Value = ClusterState> {
 }
 
 fn chosen(state: &ClusterState, text: &str) -> Vec<NodeId> {
-    let selector = Selector::parse(text).unwrap();
+    let selector = Matcher::parse(text).unwrap();
     ids(state, |node| selector.matches(state, node, NOW))
 }
 
@@ -63,7 +63,7 @@ fn ids(state: &ClusterState, is_wanted: impl Fn(&NodeRecord) -> bool) -> Vec<Nod
 }
 
 fn missing(state: &ClusterState, text: &str) -> Option<String> {
-    let mut expected = Selector::parse(text).unwrap().expected();
+    let mut expected = Matcher::parse(text).unwrap().expected();
     state.nodes().for_each(|node| expected.observe(state, node));
     expected.missing()
 }
@@ -194,7 +194,7 @@ proptest! {
         let state = ClusterState::restore(unique.cloned().map(Stored::Node));
         let id = state.nodes().nth(which.index(state.node_count())).unwrap().id.to_string();
         let text = format!("{} {}", names.join(","), &id[..length]);
-        let candidates = Selector::parse(&text).unwrap().candidates(&state);
+        let candidates = Matcher::parse(&text).unwrap().candidates(&state);
         prop_assert_eq!(Vec::from_iter(candidates.map(|node| node.id)), chosen(&state, &text));
     }
 
@@ -202,7 +202,7 @@ proptest! {
     /// than intended.
     #[test]
     fn every_word_counts_or_is_refused(word in "(age|power|state|group|owner|x)?[!=<>]{0,2}[^\\s]{1,6}") {
-        if let Ok(selector) = Selector::parse(&word) {
+        if let Ok(selector) = Matcher::parse(&word) {
             let names = selector.names.len() + selector.ranges.len() + selector.blocks.len();
             let terms = names + selector.tests.len();
             prop_assert!(terms == 1 || terms > 1 && word.contains(','));
