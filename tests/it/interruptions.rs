@@ -5,6 +5,7 @@
 mod fence_agent;
 mod fleet;
 mod openbmc;
+mod slips;
 mod without_majority;
 
 use crate::deploy::reaches;

@@ -740,6 +740,9 @@ impl Entry<'_> {
             if self.state.has(Feature::Preconditions) {
                 record.note_interventions(old, self.position.serial());
             }
+            if self.state.has(Feature::IntactSystems) {
+                record.follow_erasure(old);
+            }
             protections::update_hold(old, &mut record);
             protections::forget_identity(old, &mut record);
             record.update_queued(old, self.state.level());
@@ -876,7 +879,7 @@ pub fn illegal(record: &NodeRecord, verb: Verb) -> Refused {
 pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
     let held = Held::after_restore(node).filter(|_| PowerDriver::of(node).has_bmc());
     node.held = held.map(Box::new);
-    node.queued = None;
+    (node.queued, node.has_intact_system) = (None, false);
     let state = node.provision_state;
     if state.at_takeover() != Takeover::Keep {
         let error = format!(

@@ -237,6 +237,8 @@ features! {
         LeakChecks,
         /// A fence says whether it is the first half of a reboot.
         RebootFences,
+        /// A node says whether its disks are untouched since its undeployment.
+        IntactSystems,
     }
 }
 

@@ -3,13 +3,17 @@
 use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
-use baton_model::node::provision::Verb;
+use baton_model::node::provision::{ProvisionState, Verb};
+
+const INTACT: &str =
+    "the erasure had not begun; `baton adopt` and `baton power on` bring the system back";
 
 pub(crate) struct Abort;
 
 pub(crate) enum Stage {
     Nothing,
     Requested,
+    Failed,
     Ended,
 }
 
@@ -37,8 +41,15 @@ impl Kind for Abort {
             (Stage::Requested, None) if view.node.has_provision_lock() => {
                 Step::Wait(Some("aborting"))
             }
-            (Stage::Requested, None) => Step::Report(state.to_string(), Stage::Ended),
-            (Stage::Ended, _) => Step::Done,
+            (Stage::Requested, None) => Step::Report(state.to_string(), Stage::Failed),
+            (Stage::Failed, _) if view.node.has_intact_system => {
+                Step::Report(INTACT.into(), Stage::Ended)
+            }
+            (Stage::Failed, _) if state == ProvisionState::CleanFailed => Step::Report(
+                "the erasure of the disks may have begun".into(),
+                Stage::Ended,
+            ),
+            (Stage::Failed | Stage::Ended, _) => Step::Done,
         })
     }
 }

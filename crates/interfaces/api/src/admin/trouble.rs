@@ -56,6 +56,10 @@ pub(super) enum NodeProblem<'a> {
     Login,
     Fault(&'static str),
     Failed(&'static str),
+    /// In this failed state, after an undeployment that has not touched the disks.
+    FailedIntact(&'static str),
+    /// In this failed state of a backup. The machine may be in use.
+    FailedInBackup(&'static str),
     NotVerified,
     Health(Health),
     Log,
@@ -101,7 +105,9 @@ pub(super) fn findings<'a>(
             ProtectionKind::Leak => {
                 node.awaiting_decision().map(held_for) != Some(HoldReason::Fault)
             }
-            ProtectionKind::Erasure => !node.has_provision_lock(),
+            ProtectionKind::Erasure => {
+                !node.has_provision_lock() && !node.is_held_for(HoldReason::Restore)
+            }
             _ => true,
         };
         if is_reported {
@@ -180,6 +186,10 @@ impl NodeProblem<'_> {
             Some(Self::Login)
         } else if let Some(fault) = node.fault.filter(|fault| *fault == Fault::Power) {
             Some(Self::Fault(fault.as_str()))
+        } else if state.is_failed() && node.is_held_for(HoldReason::Restore) {
+            Some(Self::FailedInBackup(state.as_str()))
+        } else if state == ProvisionState::CleanFailed && node.has_intact_system {
+            Some(Self::FailedIntact(state.as_str()))
         } else if state.is_failed() {
             Some(Self::Failed(state.as_str()))
         } else {
@@ -217,7 +227,9 @@ impl NodeProblem<'_> {
             Self::Stale(seconds) => format!("power state not read for {seconds} s"),
             Self::Login => "login refused by the BMC".to_owned(),
             Self::Fault(fault) => fault.to_owned(),
-            Self::Failed(state) => state.to_owned(),
+            Self::Failed(state) | Self::FailedIntact(state) | Self::FailedInBackup(state) => {
+                state.to_owned()
+            }
             Self::NotVerified => "not manageable yet".to_owned(),
             Self::Log => "critical event in the log of the BMC".to_owned(),
             Self::Health(health) => format!("hardware health {}", health.as_str()),
@@ -238,7 +250,10 @@ impl NodeProblem<'_> {
             Self::Silent | Self::SilentSystem | Self::Update | Self::Stale(_) => String::new(),
             Self::Login => "login=refused".to_owned(),
             Self::Fault(fault) => format!("fault={}", fault.replace(' ', "-")),
-            Self::Failed(state) | Self::Boot(state) => format!("state={}", state.replace(' ', "-")),
+            Self::Failed(state)
+            | Self::FailedIntact(state)
+            | Self::FailedInBackup(state)
+            | Self::Boot(state) => format!("state={}", state.replace(' ', "-")),
             Self::NotVerified => "state=enroll error!=".to_owned(),
             Self::Log => "event=critical".to_owned(),
             Self::Health(health) => {
@@ -263,10 +278,10 @@ impl NodeProblem<'_> {
         let is = |state: ProvisionState| self == Self::Failed(state.as_str());
         match self {
             Self::Boot(_) => &["abort"],
-            Self::SilentSystem => &["reboot", "deploy"],
+            Self::SilentSystem => &["reboot"],
             Self::Health(_) => &["set-maintenance"],
             Self::Silent => &["sync"],
-            Self::Held(HoldReason::Restore, _) => &["adopt"],
+            Self::Held(HoldReason::Restore, _) | Self::FailedIntact(_) => &["adopt"],
             Self::Protected(ProtectionKind::Erasure) => &["erase"],
             _ if is(CleanFailed) => &["end-maintenance", "release"],
             _ if is(DeployFailed) => &["deploy", "release"],
@@ -292,7 +307,7 @@ impl NodeProblem<'_> {
                 "`baton node NAME` shows the details. baton repeats the boot once. `baton abort NAME` ends the wait."
             }
             Self::SilentSystem => {
-                "`baton console NAME` shows its boot. Reboot it, or deploy another image. For an image that cannot report, this ends after a day."
+                "`baton console NAME` shows its boot. If that has failed, reboot it, and check the image. For an image that cannot report, this ends after a day."
             }
             Self::Update => {
                 "Wait for the end of the task. If it hangs, `baton ignore-update NAME` overrides it."
@@ -334,8 +349,14 @@ impl NodeProblem<'_> {
             {
                 "Correct the cause, then run `baton rescue NAME`, or `baton rescue NAME --end`."
             }
+            Self::FailedIntact(_) => {
+                "The erasure had not begun. If the system is still needed, run `baton adopt NAME` and `baton power on NAME`. Otherwise correct the cause, and repeat the operation."
+            }
+            Self::FailedInBackup(_) => {
+                "This is the state in the backup, and the machine may be in use now. Check it first; `baton corrections` lists it."
+            }
             Self::NotVerified => {
-                "Correct the cause, then run `baton enroll` with its row, or `baton release NAME`, which also cleans it."
+                "Correct the cause, then run `baton enroll` with its row, or `baremetal node manage NAME`."
             }
             Self::Log => {
                 "`baton node NAME` and the node history show the event. This ends after a day, or when the log is cleared."

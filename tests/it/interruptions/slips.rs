@@ -1,0 +1,86 @@
+//! Typing mistakes in commands that erase, and the way back.
+
+use super::{ENDLESS, Node, start};
+use crate::support::{Dev, eventually, exchange, get};
+use serde_json::json;
+
+#[track_caller]
+fn baton(dev: &Dev, line: &str, code: i32) -> String {
+    let output = dev.baton(1, &Vec::from_iter(line.split(' ')));
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{line}: {text}");
+    text
+}
+
+#[test]
+#[ignore = "slow"]
+fn neither_an_empty_variable_nor_a_short_uuid_pattern_releases_a_machine() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = &start(data.path(), ENDLESS, false);
+    let [node, _] = Node::both(dev);
+    baton(dev, "adopt sim-00000", 0);
+    let uuid = node.record()["uuid"].take();
+    let pattern = |digits| format!("{:.digits$}*", uuid.as_str().unwrap());
+    for (select, cause) in [
+        (" state=active", "is empty"),
+        ("group=", "empty value"),
+        (&pattern(3), "by chance"),
+    ] {
+        for command in ["release --yes", "release --erase --yes"] {
+            assert!(baton(dev, &format!("{command} {select}"), 1).contains(cause));
+        }
+        for command in ["nodes", "power on --dry-run", "rack unset"] {
+            assert!(
+                baton(dev, &format!("{command} {select}"), 0).contains(cause),
+                "{command}"
+            );
+        }
+    }
+    let preview = |digits| {
+        get(
+            dev.admin(1),
+            &format!("/admin/v1/bulk/deploy?select={}", pattern(digits)),
+        )
+    };
+    assert!(preview(3).is_none() && preview(4).is_some());
+    assert_eq!(node.record()["provision_state"], "active");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_release_is_taken_back_until_the_erasure_begins() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = &start(data.path(), ENDLESS, false);
+    let [early, late] = Node::both(dev);
+    baton(dev, "adopt * --yes", 0);
+    let faults = format!("/v1/machines/{}/faults", early.name);
+    exchange(dev.control(), "PUT", &faults, r#"{"kind": "no-boot"}"#).unwrap();
+    for node in [&early, &late] {
+        node.set("/automated_clean", json!(true));
+        node.go("deleted", "clean wait");
+    }
+    assert!(baton(dev, "abort sim-00000", 0).contains("the erasure had not begun"));
+    let status = baton(dev, "status", 0);
+    assert!(
+        status.contains("baton adopt") && !status.contains("baton release"),
+        "{status}"
+    );
+    exchange(dev.control(), "DELETE", &faults, "").unwrap();
+    baton(dev, "adopt sim-00000", 0);
+    baton(dev, "power on sim-00000", 0);
+    early.runs_from_its_disk();
+    assert!(
+        !json!(early.entries("activity", "step"))
+            .to_string()
+            .contains("erase")
+    );
+
+    eventually("the erasure", || {
+        late.record()["clean_step"]["step"]
+            .is_string()
+            .then_some(())
+    });
+    assert!(baton(dev, "abort sim-00001", 0).contains("may have begun"));
+    let failure = baton(dev, "abort sim-00001", 1);
+    assert_eq!(failure.lines().count(), 2, "{failure}");
+}
