@@ -74,19 +74,23 @@ pub fn expand_home(path: &str) -> PathBuf {
     )
 }
 
-/// Finds `clouds.yaml` or `secure.yaml` by its `stem`, in the order of openstacksdk. The variable
-/// `named_by` wins.
+/// Finds a file such as `clouds.yaml` by its `stem`, in the order of openstacksdk. A readable file
+/// wins.
 #[must_use]
-pub fn openstack_file(stem: &str, named_by: &str) -> Option<PathBuf> {
+pub fn openstack_file(stem: &str) -> Option<PathBuf> {
+    let site = variable("XDG_CONFIG_DIRS").unwrap_or_else(|| "/etc/xdg".into());
     let folders = [
         Some(PathBuf::new()),
         in_config_home("openstack"),
+        Some(expand_home("~/.config/openstack")),
+        Some(PathBuf::from(site).join("openstack")),
         Some("/etc/openstack".into()),
     ];
-    let in_folder =
-        |folder: PathBuf| ["yaml", "yml"].map(|ending| folder.join(stem).with_extension(ending));
-    let mut usual = folders.into_iter().flatten().flat_map(in_folder);
-    variable(named_by)
-        .map(PathBuf::from)
-        .or_else(|| usual.find(|file| file.exists()))
+    let in_folder = |folder: PathBuf| {
+        ["yaml", "yml", "json"].map(|ending| folder.join(stem).with_extension(ending))
+    };
+    let files = folders.into_iter().flatten().flat_map(in_folder);
+    files
+        .filter(|file| file.exists())
+        .min_by_key(|file| std::fs::File::open(file).is_err())
 }

@@ -97,3 +97,16 @@ fn an_openrc_or_a_cloud_logs_in_to_keystone_and_ironic_gets_only_tokens() {
         None
     );
 }
+
+#[test]
+#[ignore = "needs programs"]
+fn clouds_and_variables_mean_what_they_mean_to_openstacksdk() {
+    let root = env!("CARGO_MANIFEST_DIR");
+    let ended = Command::new(format!("{root}/.venv/bin/python"))
+        .arg(format!("{root}/tests/it/import/clouds.py"))
+        .arg(BATON)
+        .output()
+        .expect("openstacksdk is missing: run scripts/setup");
+    let differences = String::from_utf8_lossy(&ended.stderr);
+    assert!(ended.status.success(), "{differences}");
+}

@@ -8,6 +8,7 @@ use super::screen::{ask_hidden, password_in};
 use super::{AdminClient, ClientError, parse, trusted_in};
 use baton_admin_types::{Endpoints, TOKEN_PREFIX, WhoAmI};
 use baton_config::{text_file, user};
+use baton_terminal::output;
 use hyper::{Method, Uri};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -116,11 +117,12 @@ impl Login {
                 "`auth_type` of that cloud is not http_basic; log in with a URL and a token of `baton user add`",
             ));
         }
+        cloud.warn_of_ignored(&["insecure", "cert"], &output::warn);
         Ok(Self {
             endpoint: cloud.endpoint().unwrap_or_default(),
             username: cloud.get("username"),
             password: cloud.get("password").unwrap_or_default(),
-            cacert: cloud.ca_file(),
+            cacert: cloud.file("cacert"),
             conductors: BTreeMap::new(),
         })
     }

@@ -6,13 +6,16 @@
 use super::requests::LOCK_WAIT;
 use crate::client::Client;
 use crate::cloud::Cloud;
-use crate::{AdminClient, ClientError, trusted_in};
+use crate::{AdminClient, ClientError};
 use baton_config::sections::Login;
+use baton_config::tls;
 use baton_model::port::service::Service;
 use baton_model::secret::Secret;
 use baton_model::url::Url;
 use hyper::{Method, Uri};
+use rustls::ClientConfig;
 use std::convert::Infallible;
+use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -82,6 +85,31 @@ fn cloud_for(name: &str, base: &str) -> Result<Cloud, ClientError> {
     Ok(cloud)
 }
 
+/// Returns the TLS settings of a cloud. An unusable client certificate is removed from the cloud
+/// with a warning, because the servers may not need it.
+fn tls_of(cloud: &mut Cloud, warn: &dyn Fn(&str)) -> Result<ClientConfig, ClientError> {
+    if cloud.has("insecure") {
+        warn("certificates are not verified, because of OS_INSECURE, `insecure` or `verify`");
+    }
+    let trust = tls::client(cloud.file("cacert").as_deref(), cloud.has("insecure"))
+        .map_err(ClientError::because("could not set up TLS"))?;
+    if let Some(cert) = cloud.file("cert") {
+        let key = cloud.file("key").unwrap_or_else(|| cert.clone());
+        let load = || -> Result<ClientConfig, Box<dyn Error>> {
+            let (chain, key) = (tls::certificates(&cert)?, tls::private_key(&key)?);
+            Ok(trust.clone().with_client_auth_cert(chain, key)?)
+        };
+        match load() {
+            Ok(config) => return Ok(config),
+            Err(error) => warn(&format!(
+                "the client certificate `cert` is not used: {error}"
+            )),
+        }
+        cloud.unset("cert");
+    }
+    Ok(trust.with_no_client_auth())
+}
+
 impl IronicLogin {
     fn cloud(&self, base: &str, warn: &dyn Fn(&str)) -> Cloud {
         let has_own = self.os_token.is_some() || self.os_username.is_some();
@@ -116,11 +144,15 @@ impl IronicLogin {
         warn: &dyn Fn(&str),
     ) -> Result<AdminClient, ClientError> {
         let base = base_url(address)?;
-        let cloud = self.cloud(&base, warn);
-        let mut client = match cloud.ca_file() {
-            Some(file) => Client::trusting(vec![base.clone()], trusted_in(&file)?, None),
-            None => Client::new(vec![base.clone()]),
-        };
+        let mut cloud = self.cloud(&base, warn);
+        if self.os_token.is_some() {
+            cloud.unset("auth_type");
+            if cloud.has("auth_url") {
+                warn("Ironic gets OS_TOKEN as it is; the variables for Keystone have no effect");
+            }
+        }
+        cloud.warn_of_ignored(&[], warn);
+        let mut client = Client::with_tls(vec![base.clone()], tls_of(&mut cloud, warn)?, None);
         let unreachable_message = format!("Ironic does not respond at {base}");
         let (login, user) = (
             cloud.keystone_login(&base),
