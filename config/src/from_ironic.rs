@@ -127,7 +127,8 @@ fn convert(files: &[(String, String)], folders: &[PathBuf]) -> Result<FromIronic
             sections.entry(section).or_default().push(Row {
                 key: key.clone(),
                 value: None,
-                comment: reason.to_owned(),
+                comment: ironic::misplaced(&config, section, key)
+                    .unwrap_or_else(|| reason.to_owned()),
             });
         }
     }

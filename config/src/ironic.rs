@@ -2,6 +2,8 @@
 //!
 //! They are listed in `config/ironic-options.txt`. The first lines of that file explain its format.
 
+use crate::config::Config;
+
 const TABLE: &str = include_str!("../ironic-options.txt");
 
 /// Returns the groups of refused options. Each group has a text that says what to use instead, and
@@ -21,4 +23,20 @@ pub(crate) fn instead_of(section: &str, key: &str) -> Option<&'static str> {
         refused().find_map(|(text, mut names)| names.any(|name| name == wanted).then_some(text))
     };
     text_of(format!("{section}.{key}")).or_else(|| text_of(format!("[{section}]")))
+}
+
+/// Names the right section for an option that is in another of baton's sections by mistake.
+pub(crate) fn misplaced(config: &Config, section: &str, key: &str) -> Option<String> {
+    let name = format!("{section}.{key}");
+    if refused().any(|(_, mut names)| names.any(|one| one == name))
+        || config.spec(section, key).is_some()
+        || !config.specs().any(|spec| spec.section == section)
+    {
+        return None;
+    }
+    let specs = config.specs().filter(|spec| spec.key == key);
+    let homes: Vec<_> = specs.map(|spec| format!("`[{}]`", spec.section)).collect();
+    // Ironic can have a common name, such as `username`, in this section too.
+    let is_ambiguous = homes.len() > 1 && instead_of(section, key).is_some();
+    (!homes.is_empty() && !is_ambiguous).then(|| format!("it belongs to {}", homes.join(" or ")))
 }

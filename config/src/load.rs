@@ -192,7 +192,8 @@ impl Loading {
     }
 
     fn unknown_key(&self, section: &str, key: &str, place: ConfigLocation) -> Problem {
-        if let Some(instead) = ironic::instead_of(section, key) {
+        let elsewhere = ironic::misplaced(&self.config, section, key);
+        if let Some(instead) = ironic::instead_of(section, key).filter(|_| elsewhere.is_none()) {
             return Problem::IronicOnly {
                 place,
                 name: dotted(section, key),
@@ -204,9 +205,8 @@ impl Loading {
             .iter()
             .filter(|spec| spec.section == section)
             .map(|spec| spec.key);
-        let elsewhere = specs.iter().find(|spec| spec.key == key);
         let hint = match (elsewhere, nearest(key, here)) {
-            (Some(spec), _) => format!(": it belongs to `[{}]`", spec.section),
+            (Some(hint), _) => format!(": {hint}"),
             (None, Some(near)) => format!(": did you mean `{near}`?"),
             (None, None) => String::new(),
         };

@@ -375,3 +375,55 @@ fn only_the_first_line_of_a_rejected_value_is_shown() {
         }
     }
 }
+
+/// The names are the entry points that Ironic 21.1, 26.1 or 31.0 has, and 39.0 lacks. Only `snmp`
+/// has no successor.
+#[test]
+fn a_removed_interface_becomes_its_successor() {
+    for (slot, names, successor) in [
+        ("bios", "idrac-wsman ilo irmc", "redfish"),
+        ("boot", "ilo-ipxe", "ipxe"),
+        ("boot", "ilo-pxe irmc-pxe", "pxe"),
+        (
+            "boot",
+            "ilo-uefi-https ilo-virtual-media irmc-virtual-media",
+            "redfish-virtual-media",
+        ),
+        ("console", "ilo ipmitool-shellinabox", "ipmitool-socat"),
+        ("inspect", "inspector", "agent"),
+        ("inspect", "idrac idrac-wsman ilo irmc", "redfish"),
+        (
+            "management",
+            "ibmc idrac idrac-wsman ilo ilo5 irmc xclarity",
+            "redfish",
+        ),
+        (
+            "power",
+            "ibmc idrac idrac-wsman ilo irmc xclarity",
+            "redfish",
+        ),
+        ("raid", "ibmc idrac idrac-wsman ilo5 irmc", "redfish"),
+        ("vendor", "ibmc idrac idrac-wsman ilo irmc", "redfish"),
+    ] {
+        let list = format!("enabled_{slot}_interfaces");
+        let default = format!("default_{slot}_interface");
+        for name in names.split(' ') {
+            let text = format!("{KEYSTONE}[DEFAULT]\n{list} = {name}\n{default} = {name}\n");
+            let toml = convert_text(&text).toml;
+            for line in [
+                format!("{list} = [\"{successor}\"]"),
+                format!("{default} = \"{successor}\""),
+                format!("`{successor}` instead of `{name}`"),
+            ] {
+                assert!(toml.contains(&line), "{line}: {toml}");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_option_in_the_wrong_section_is_left_out_and_names_the_right_one() {
+    let toml = convert_text(&format!("{KEYSTONE}[deploy]\nautomated_clean = false\n")).toml;
+    let comment = "# automated_clean: it belongs to `[conductor]`";
+    assert!(toml.contains(comment), "{toml}");
+}

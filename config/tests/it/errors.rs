@@ -88,6 +88,23 @@ fn a_key_in_the_wrong_section_or_in_none_gets_a_hint() {
 }
 
 #[test]
+fn every_section_names_the_right_one_for_a_misplaced_option() {
+    let mut sections = Vec::from_iter(Config::default().specs().map(|spec| spec.section));
+    sections.dedup();
+    for section in sections.into_iter().filter(|name| *name != "conductor") {
+        let found = problems(&format!("[{section}]\nautomated_clean = false\n"));
+        assert!(found[0].ends_with("belongs to `[conductor]`"), "{found:?}");
+    }
+    for (section, text) in [
+        ("api", "` or `["),
+        ("keystone_authtoken", "exists in Ironic"),
+    ] {
+        let found = problems(&format!("[{section}]\nproject_name = 'a'\n"));
+        assert!(found[0].contains(text), "{found:?}");
+    }
+}
+
+#[test]
 fn syntax_errors_have_their_line_and_ini_files_a_hint() {
     let found = problems("[DEFAULT]\nhost = conductor-1\n");
     assert!(

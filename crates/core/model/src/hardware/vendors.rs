@@ -24,10 +24,13 @@ pub fn general_type(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns the generic interface equivalent to `name`, if there is one.
+/// Returns the generic interface equivalent to `name`, or its successor, if there is one.
 #[must_use]
 pub fn general_interface(slot: Slot, name: &str) -> Option<&'static str> {
     let general = match resolve(name) {
+        "inspector" if slot == Slot::Inspect => "agent",
+        // Both were shellinabox in front of IPMI's serial console.
+        "ilo" | "ipmitool-shellinabox" if slot == Slot::Console => "ipmitool-socat",
         "idrac" | "idrac-wsman" | "ilo" | "ilo5" | "irmc" | "ibmc" | "xclarity" => "redfish",
         "ilo-virtual-media" | "ilo-uefi-https" | "irmc-virtual-media" | "redfish-https" => {
             "redfish-virtual-media"
