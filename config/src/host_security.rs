@@ -47,13 +47,32 @@ fn notes(config: &Config, root: &Path) -> Vec<String> {
         .as_ref()
         .filter(|_| is_enforcing)
     {
-        notes.push(format!(
-            "SELinux is enforcing, which is untested; allow dnsmasq to read {} and its TFTP files, and to write its leases. \
-             `ausearch -m avc -c dnsmasq` shows what is denied",
-            hosts.display()
-        ));
+        notes.push(selinux_note(hosts));
     }
     notes
+}
+
+/// The types are from `dnsmasq.te` of Fedora's policy. dnsmasq watches `hosts` with inotify, which
+/// that file allows for `etc_t`, but not for `dnsmasq_etc_t`.
+fn selinux_note(hosts: &Path) -> String {
+    let labels = [
+        ("etc_t", hosts.to_path_buf()),
+        ("public_content_t", hosts.with_file_name("tftp")),
+        ("dnsmasq_lease_t", hosts.with_file_name("leases")),
+    ];
+    let commands = labels.map(|(label, path)| {
+        let path = path.display();
+        // `-i`: the file of leases may not exist yet.
+        format!("  semanage fcontext -a -t {label} '{path}(/.*)?'\n  restorecon -Ri '{path}'\n")
+    });
+    format!(
+        "SELinux is enforcing; allow dnsmasq to read {} and its TFTP files, and to write its leases. \
+         Unless you have done so, run these untested commands for the dnsmasq of `baton setup`:\n\
+         {}  systemctl restart baton-dnsmasq\n\
+         `ausearch -m avc -c dnsmasq` shows what is still denied",
+        hosts.display(),
+        commands.concat()
+    )
 }
 
 #[cfg(test)]
@@ -74,5 +93,25 @@ mod tests {
         assert_eq!(notes_with(SELINUX, "0"), "");
         assert!(notes_with(FIREWALLD, "").contains("--add-port=8089/tcp --add-port=67/udp"));
         assert!(notes_with(SELINUX, "1").contains("read /boot/hosts"));
+    }
+
+    #[test]
+    fn the_note_on_selinux_has_commands_and_calls_them_untested() {
+        let note = selinux_note(Path::new("/boot/hosts"));
+        assert!(note.contains("these untested commands"), "{note}");
+        let commands: Vec<_> = note
+            .lines()
+            .filter_map(|line| line.strip_prefix("  "))
+            .collect();
+        let expected = [
+            "semanage fcontext -a -t etc_t '/boot/hosts(/.*)?'",
+            "restorecon -Ri '/boot/hosts'",
+            "semanage fcontext -a -t public_content_t '/boot/tftp(/.*)?'",
+            "restorecon -Ri '/boot/tftp'",
+            "semanage fcontext -a -t dnsmasq_lease_t '/boot/leases(/.*)?'",
+            "restorecon -Ri '/boot/leases'",
+            "systemctl restart baton-dnsmasq",
+        ];
+        assert_eq!(commands, expected);
     }
 }

@@ -404,6 +404,11 @@ pub async fn run(
         services::start(&layout, boot.is_some(), false).await?;
         return invitation::write_all(&args.invite, &site, &layout, clock.wall());
     }
+    // Before the start, which fails if SELinux denies dnsmasq its files.
+    config
+        .host_security_notes()
+        .iter()
+        .for_each(|note| output::warn(note));
     let commands = services::start(&layout, boot.is_some(), is_changed).await?;
     let boot = boot.map_or_else(
         || {
@@ -424,10 +429,6 @@ pub async fn run(
     };
     let text = summary(&site, &config, &layout, [&boot, &backups], &commands)?;
     output::print(&(text + &next_steps(&args, &site, &layout)));
-    config
-        .host_security_notes()
-        .iter()
-        .for_each(|note| output::warn(note));
     Ok(())
 }
 
