@@ -16,7 +16,7 @@ from typing import Any, Literal
 import jsonschema
 import openapi_spec_validator
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Route, expect, sync_playwright
+from playwright.sync_api import Page, Route, expect, sync_playwright
 
 base, control = sys.argv[1:]
 MARKUP = "<img src=x onerror=document.title='attacked'>"
@@ -43,6 +43,12 @@ def ask(path: str, method: str = "GET", body: object = None) -> Any:
     request = urllib.request.Request(base + path, method=method, data=data, headers=headers)
     with urllib.request.urlopen(request, timeout=20) as answer:
         return answer.read()
+
+
+def tables_fit(page: Page) -> None:
+    """A table scrolls in its own box, so the width of the page does not show that it is cut off."""
+    hidden = page.locator(".scroll").evaluate_all("all => all.map(one => one.scrollWidth - one.clientWidth)")
+    assert not any(hidden), (page.url, page.viewport_size, hidden)
 
 
 # What Grafana and the alerts ask for is told.
@@ -93,7 +99,31 @@ with sync_playwright() as playwright:
             assert not found, (place, scheme, width, [(one["id"], one["nodes"][0]["html"]) for one in found])
             too_wide = page.evaluate("document.documentElement.scrollWidth - innerWidth")
             assert too_wide <= 0, (place, width, too_wide)
+            tables_fit(page)
     assert page.title() == "sim-00003 · baton", "what users write is run"
+
+    # The fleet fits with all its columns, and with values as long as those of a real site.
+    full = json.loads(ask("/admin/v1/fleet"))
+    full |= {"address": ["198.51.100.123"] * 10, "groups": ["room-2"], "group": [0] * 10}
+    full["conductors"] = [f"{host}.dc1.example.org" for host in full["conductors"]]
+    details = json.loads(ask("/admin/v1/fleet/details?nodes=" + ",".join(full["name"])))
+    for one in details["nodes"]:
+        one.update(model="ProLiant DL380 Gen10 Plus", image="Rocky-9-GenericCloud-Base.latest.x86_64.qcow2")
+        one.update(cpus=128, memory_mb=1 << 20, disk_bytes=[480e9] + [1.92e12] * 4)
+    sized = browser.new_page(viewport={"width": 1280, "height": 900})
+    sized.route("**/admin/v1/fleet?*", lambda route: route.fulfill(json=full))
+    sized.route("**/admin/v1/fleet/details?*", lambda route: route.fulfill(json=details))
+    sized.goto(base + "/#/fleet")
+    expect(sized.locator("tbody")).to_contain_text("GenericCloud", timeout=20000)
+    expect(sized.locator("th:visible")).to_have_count(14)
+    tables_fit(sized)
+    sized.set_viewport_size({"width": 390, "height": 900})
+    tables_fit(sized)
+    # A phone shows every value of a conductor, with its title.
+    sized.goto(base + "/#/cluster")
+    expect(sized.get_by_role("cell", name=re.compile(r"^Address ?127\.")).first).to_be_visible(timeout=20000)
+    expect(sized.locator("tbody tr").first.locator("td:visible")).to_have_count(11)
+    sized.close()
 
     # What a BMC has logged is shown, and only as text.
     page.goto(base + "/#/node/sim-00005")

@@ -47,8 +47,11 @@ export const bytes = (n) => {
 export const table = (head, rows, empty) => {
   if (rows.length === 0) return el('p', { class: 'none' }, empty);
   const header = el('tr', {}, head.map(([text, kind]) => el('th', { class: kind, scope: 'col' }, text)));
-  const body = rows.map((cells) => el('tr', {}, cells.map((cell, at) => el('td', { class: head[at][1] }, cell))));
-  return el('div', { class: 'scroll', tabindex: 0 }, el('table', {}, el('thead', {}, header), el('tbody', {}, body)));
+  // A phone has room for three columns. With more, each value gets a line with its title.
+  const isStacked = head.length > 3 && head.every(([text]) => typeof text === 'string');
+  const cell = (content, at) => el('td', { class: head[at][1], 'data-title': isStacked && head[at][0] }, content);
+  const body = rows.map((cells) => el('tr', {}, cells.map(cell)));
+  return el('div', { class: 'scroll', tabindex: 0 }, el('table', { class: isStacked && 'stacked' }, el('thead', {}, header), el('tbody', {}, body)));
 };
 
 /** The name of a view, for those who cannot see it. */

@@ -17,18 +17,18 @@ const address = (all, at) => all.address[at] ?? (all.silentSet.has(at) ? 'not re
 
 /** `key` sorts the whole fleet, and is also the text unless there is a `cell`. A column without `key` needs the details. */
 const COLUMNS = [
-  { title: 'Node', key: (all, at) => all.name[at], cell: (all, at) => node(all.name[at]) },
+  { title: 'Node', kind: 'long', key: (all, at) => all.name[at], cell: (all, at) => node(all.name[at]) },
   { title: 'Attention', kind: 'attention', key: (all, at) => -all.care[at], cell: (all, at, details) => attention(all.care[at], details) },
   { title: 'State', key: (all, at) => all.states[all.state[at]] },
   { title: 'Power', key: (all, at) => POWER[all.power[at]].word },
   { title: 'Address', key: address, isShown: (all) => all.silent.length > 0 || all.address.some(Boolean) },
   { title: 'Rack', key: (all, at) => all.racks[all.rack[at]] },
-  { title: 'Model', detail: (one) => one.model },
+  { title: 'Model', detail: (one) => one.model, kind: 'long' },
   { title: 'CPUs', detail: (one) => one.cpus && count(one.cpus), kind: 'number' },
   { title: 'Memory', detail: memory, kind: 'number' },
   { title: 'Disks', detail: disks },
-  { title: 'Image', detail: (one) => one.image },
-  { title: 'Conductor', key: (all, at) => all.conductors[all.conductor[at]] || 'none' },
+  { title: 'Image', detail: (one) => one.image, kind: 'long' },
+  { title: 'Conductor', kind: 'long', key: (all, at) => all.conductors[all.conductor[at]] || 'none' },
   { title: 'Group', key: (all, at) => all.groups[all.group[at]] || '–', isShown: (all) => all.groups.some(Boolean) },
 ];
 
