@@ -261,11 +261,23 @@ fn backups_and_restores_destroy_nothing_newer_or_foreign() {
 mod nightly {
     use super::*;
 
+    const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systemd/run");
+
     /// Quicker: `a_backup_and_its_key_restore_the_site`.
     #[test]
     #[ignore = "needs root"]
     fn under_systemd_a_site_survives_the_loss_of_one_host_and_of_all() {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systemd/run");
-        succeeds(Command::new(script).arg(BATON));
+        succeeds(Command::new(SCRIPT).arg(BATON));
+    }
+
+    /// Quicker: `a_backup_and_its_key_restore_the_site`.
+    #[test]
+    #[ignore = "needs root"]
+    fn on_debian_13_a_site_survives_the_loss_of_one_host_and_of_all() {
+        succeeds(
+            Command::new(SCRIPT)
+                .arg(BATON)
+                .env("DEBIAN_RELEASE", "trixie"),
+        );
     }
 }
