@@ -30,7 +30,8 @@ section! {
     /// request there needs a login, so this has no effect if `auth_strategy` is `noauth`.
     on_api_port: bool = false, ours;
     /// Without a terminal, `baton` commands that would ask for confirmation need `--yes`. Otherwise
-    /// those of version 0.3 warn, and act. The command reads this option, and not the conductor.
+    /// `deploy`, `baseline`, `power`, `password rotate` and `corrections` warn, and act. The
+    /// command reads this option, and not the conductor.
     require_yes: bool = false, ours;
     /// Certificate chain of the listener, PEM. Together with `key_file` it enables TLS. baton loads
     /// a renewed file within seconds. The certificate of `[cluster]` can be used here too.

@@ -4,6 +4,12 @@
 //!
 //! A *search* is a round that discovers the sources: it reads every source that the BMC lists.
 //! Later rounds read only the sources that had sensors, and retry those that could not be read.
+//! The next search is after one to two hours, or when the power state changes. With Redfish, a
+//! change to or from a bad health also starts one.
+//!
+//! After a search, a Redfish round reads the system, `Thermal`, `Power`, each controller and each
+//! drive, and where necessary each memory module and `Sensor`. The calls never change the limit of
+//! the pool. They have a limit of their own, which falls when the network loses them.
 
 use super::interface::CallError;
 use baton_model::env::Mono;

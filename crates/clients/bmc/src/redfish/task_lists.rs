@@ -3,6 +3,10 @@
 //!
 //! An incomplete read is an error, because a skipped task could be writing firmware, unless it has
 //! found a running task already.
+//!
+//! The first read after a login takes five to ten requests, and later reads one for each list. A
+//! BMC that cannot expand its lists also gets one request for each task. For a long list,
+//! `task_cache` saves most of these, and `read_ahead` sends the rest in parallel.
 
 use super::conversation::Conversation;
 use super::decode;
