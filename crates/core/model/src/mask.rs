@@ -133,7 +133,10 @@ pub fn unmask(new: &mut Value, stored: &Value) {
 
 /// Every text that [`mask`] could change contains one of these substrings.
 const STEMS: &[&[u8]] = &[
-    b"pass",
+    b"pas",
+    b"word",
+    b"pw",
+    b"kg",
     b"token",
     b"secret",
     b"key",
@@ -155,7 +158,7 @@ pub fn may_hold_secret(text: &str) -> bool {
         *byte == b'\\'
             || (matches!(
                 byte.to_ascii_lowercase(),
-                b'p' | b't' | b's' | b'k' | b'c' | b'i' | b':'
+                b'p' | b't' | b's' | b'k' | b'c' | b'i' | b'w' | b':'
             ) && STEMS.iter().any(|stem| {
                 bytes
                     .get(at..at.saturating_add(stem.len()))
@@ -168,7 +171,25 @@ pub fn may_hold_secret(text: &str) -> bool {
 #[must_use]
 pub fn is_secret_key(key: &str) -> bool {
     let lower = key.to_ascii_lowercase();
-    SECRET_PARTS.iter().any(|part| lower.contains(part)) || SECRET_KEYS.contains(&last_segment(key))
+    SECRET_PARTS.iter().any(|part| lower.contains(part))
+        || SECRET_KEYS.contains(&last_segment(key))
+        || is_mistyped_secret(&lower)
+}
+
+/// Whether a key in lower case was probably meant for a password. Abbreviations count only in the
+/// keys of a BMC: Ignition's `passwd`, for example, is a list of users.
+fn is_mistyped_secret(key: &str) -> bool {
+    let mut words = key.split(|letter: char| !letter.is_ascii_alphabetic());
+    let is_of_bmc = words.clone().any(|word| matches!(word, "ipmi" | "redfish"));
+    let edits_max = if is_of_bmc { 2 } else { 1 };
+    words.any(|word| match word {
+        "pass" | "pw" | "pwd" | "pswd" | "kg" => is_of_bmc,
+        // `may_hold_secret` relies on these stems. One typing error leaves one of them intact.
+        _ => {
+            (word.contains("pas") || word.contains("word"))
+                && strsim::osa_distance(word, "password") <= edits_max
+        }
+    })
 }
 
 fn last_segment(path: &str) -> &str {
@@ -280,6 +301,31 @@ mod tests {
         assert!(!may_hold_secret(
             r#"{"cpu_arch":"x86_64","cpus":4,"ipmi_address":"h"}"#
         ));
+    }
+
+    #[test]
+    fn a_mistyped_password_is_masked() {
+        let mut words = ["passwd", "pass", "pwd", "PASWORD", "kg_key"]
+            .map(String::from)
+            .to_vec();
+        for at in 0..8 {
+            let (head, tail) = "password".split_at(at);
+            let (letter, rest) = tail.split_at(1);
+            let (next, end) = rest.split_at(rest.len().min(1));
+            words.extend([
+                format!("{head}{rest}"),
+                format!("{head}x{rest}"),
+                format!("{head}x{tail}"),
+                format!("{head}{next}{letter}{end}"),
+            ]);
+        }
+        for word in words {
+            let key = format!("ipmi_{word}");
+            assert!(is_secret_key(&key) && may_hold_secret(&key), "{key}");
+        }
+        for key in ["passwd", "passport", "keyword", "weight_kg", "ipmi_port"] {
+            assert!(!is_secret_key(key), "{key}");
+        }
     }
 
     #[test]

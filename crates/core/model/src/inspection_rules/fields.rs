@@ -18,7 +18,8 @@ const CHANGED_BYTES_MAX: usize = 256 << 10;
 const SHARD_CHARS_MAX: usize = 255;
 
 /// Returns the fields that rules can read, by their names in the API.
-pub(super) fn of(node: &NodeRecord) -> Map<String, Value> {
+#[must_use]
+pub fn of(node: &NodeRecord) -> Map<String, Value> {
     let kept = |name: &str| serde_json::from_str::<Value>(node.kept.get(name)?).ok();
     let named = [
         ("uuid", json!(node.id)),

@@ -12,6 +12,8 @@ mod fields;
 mod pattern;
 mod template;
 
+pub use fields::of as node_fields;
+
 use crate::command::PortEdit;
 use crate::hardware::Enabled;
 use crate::inspection::ports::Ports;

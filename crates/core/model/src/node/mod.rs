@@ -18,6 +18,7 @@ mod intact_system;
 pub mod intent;
 pub mod jobs;
 pub mod kept;
+pub mod keys;
 mod last_error;
 pub mod live;
 pub mod logins;
