@@ -2,6 +2,8 @@
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
+mod edits;
+
 use crate::deploy::{machine, reaches};
 use crate::support::{BATON, Dev, Running, eventually, exchange, get};
 use base64::Engine as _;

@@ -38,7 +38,12 @@ fn an_export_changes_nothing_and_rebuilds_the_nodes() {
         .chain([all.into()]);
     let formats = columns.map(|some| format!("csv --columns name,{some}"));
     for format in formats.chain(["csv".into(), "inventory".into()]) {
-        save(&run(&format!("nodes --format {format}"), ""));
+        let export = site
+            .laptop("ann", &format!("nodes --format {format}"))
+            .output()
+            .unwrap();
+        assert!(export.status.success(), "{export:?}");
+        save(&String::from_utf8_lossy(&export.stdout));
         run("enroll file --dry-run", "6 unchanged");
     }
 

@@ -77,6 +77,9 @@ pub struct EnrollMachine {
     /// The fields of an existing node that would change. Since 0.5.0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<String>,
+    /// The old and the new values, as lines for people. Secrets are masked. Since 0.6.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

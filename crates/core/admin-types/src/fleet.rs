@@ -110,6 +110,9 @@ pub struct Details {
     /// The `problems`, with their causes and remedies.
     #[serde(default)]
     pub attention: Vec<NodeProblem>,
+    /// The names of its other settings for disks and network. Since 0.6.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further_settings: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -12,6 +12,7 @@
 pub mod backend;
 pub mod bulk;
 mod compat;
+mod differences;
 pub mod kind;
 pub mod kinds;
 mod preview;

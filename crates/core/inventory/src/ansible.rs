@@ -111,7 +111,7 @@ fn machines(groups: Groups) -> Result<Inventory, FileError> {
         };
         let variables = flattened(host.variables);
         if variables.keys().any(|key| is_bmc(key)) {
-            let machine = machine(&host.name, variables, &mut entries, &mut list);
+            let machine = machine(&host.name, variables, &mut entries);
             list.push(
                 place,
                 machine.map_err(|cause| format!("host {label}: {cause}")),
@@ -171,12 +171,7 @@ fn flattened(variables: Object) -> Object {
     all
 }
 
-fn machine(
-    name: &str,
-    variables: Object,
-    entries: &mut Entries,
-    list: &mut List,
-) -> Result<Machine, String> {
+fn machine(name: &str, variables: Object, entries: &mut Entries) -> Result<Machine, String> {
     let (mut draft, mut used) = (Draft::default(), Vec::new());
     draft.set(Field::Name, name)?;
     let mut variables = object("the host", Value::Object(variables))?;
@@ -205,7 +200,7 @@ fn machine(
         }
     }
     entries.set_by_title(&mut draft, used)?;
-    Ok(draft.finish(list)?)
+    Ok(draft.finish()?)
 }
 
 /// Of a host with addresses for both protocols, removes the variables of the one that is not used.

@@ -52,7 +52,7 @@ pub(crate) fn read(tree: Tree) -> Result<Inventory, FileError> {
     };
     let mut entries = Entries::default();
     for (at, (name, node)) in nodes.into_iter().enumerate() {
-        let machine = entries.machine(name, node, &mut list);
+        let machine = entries.machine(name, node);
         list.push(Place::Entry(at + 1), machine)?;
     }
     entries.warn(&mut list);

@@ -1,7 +1,6 @@
 //! Builds a [`Machine`] from single values, with the same checks for all formats.
 
 use crate::address::{self, Cause};
-use crate::list::List;
 use crate::machine::{Bmc, Machine, Protocol, StaticAddress};
 use baton_model::hardware::root_device::check_hints;
 use baton_model::hardware::{Slot, general_interface, known_interface};
@@ -141,7 +140,7 @@ impl Draft {
             Field::AddressMac => self.address_mac = Some(address::mac(text).ok_or(NO_MAC)?),
             Field::Vlan => {
                 let id = whole.parse().ok().filter(|id| *id <= 4094);
-                self.vlan = Some(id.ok_or("not a VLAN ID from 1 to 4094")?).filter(|id| *id != 0);
+                self.vlan = Some(id.ok_or("not a VLAN ID from 1 to 4094")?);
             }
             Field::RootDevice if text.starts_with("/dev/") => {
                 let is_path = text.starts_with("/dev/disk/by-path/");
@@ -231,10 +230,7 @@ impl Draft {
         Ok(())
     }
 
-    pub(crate) fn finish(mut self, list: &mut List) -> Result<Machine, Cause> {
-        if let (Some((_, None)), None) = (self.address, self.netmask) {
-            list.warn("IP addresses without a prefix length or netmask get /24, or /64 for IPv6");
-        }
+    pub(crate) fn finish(mut self) -> Result<Machine, Cause> {
         self.machine.address = self.static_address()?;
         match self.machine.bmc.take() {
             Some(bmc) => self.machine.bmc = Some(self.completed(bmc)?),
@@ -270,8 +266,7 @@ impl Draft {
         };
         let cause = "the netmask differs from the prefix length of the IP address";
         let prefix = agreed(prefix, self.netmask, cause)?;
-        let is_bare =
-            (prefix, self.gateway, self.vlan) == (None, None, None) && self.nameservers.is_empty();
+        let has_prefix = prefix.is_some();
         let prefix = prefix.unwrap_or(usual);
         if prefix > longest {
             return Err("the prefix length of the IP address is above 32");
@@ -288,8 +283,9 @@ impl Draft {
             gateway: self.gateway,
             nameservers: std::mem::take(&mut self.nameservers),
             mac: self.address_mac.take(),
-            vlan: self.vlan,
-            is_bare,
+            vlan: self.vlan.filter(|id| *id != 0),
+            has_prefix,
+            is_untagged: self.vlan == Some(0),
         }))
     }
 }

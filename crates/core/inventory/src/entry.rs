@@ -6,6 +6,7 @@ use crate::draft::{Draft, Field, interface, is_blank, is_placeholder};
 use crate::list::{List, joined};
 use crate::machine::{Machine, Protocol};
 use crate::title::{self, Rank};
+use baton_model::driver::passwords::LOGIN_KEYS;
 use baton_model::hardware::{HardwareType, Slot};
 use baton_model::mask::MASK;
 use serde_json::{Map, Value};
@@ -28,6 +29,8 @@ const NODE_FIELDS: &[&str] = &[
     "shard",
     "traits",
 ];
+
+const RAID: &str = "target_raid_config";
 
 /// Fields of a port that are passed on unchanged.
 const PORT_FIELDS: &[&str] = &[
@@ -65,6 +68,10 @@ pub fn write_entry(node: &Value, ports: &[Value], rack: Option<&str>) -> Value {
     let copy = |record: &Value, is_wanted: fn(&str) -> bool| {
         let mut fields = record.as_object().cloned().unwrap_or_default();
         fields.retain(|key, value| is_wanted(key) && !value.is_null() && *value != "");
+        // An enrollment replaces these as a whole, so a part of one would delete the rest.
+        fields.retain(|key, value| {
+            !([RAID, "network_data"].contains(&key.as_str()) && value.to_string().contains(MASK))
+        });
         for map in fields.values_mut().filter_map(Value::as_object_mut) {
             map.retain(|_, value| !value.to_string().contains(MASK));
         }
@@ -72,7 +79,7 @@ pub fn write_entry(node: &Value, ports: &[Value], rack: Option<&str>) -> Value {
         fields
     };
     let mut entry = copy(node, |key| match key {
-        "name" | "uuid" => true,
+        "name" | "uuid" | RAID => true,
         "instance_info" | "chassis_uuid" => false,
         _ => is_setting(key),
     });
@@ -82,6 +89,22 @@ pub fn write_entry(node: &Value, ports: &[Value], rack: Option<&str>) -> Value {
     entry.insert("ports".into(), ports.collect());
     entry.extend(rack.map(|rack| ("rack".into(), rack.into())));
     entry.into()
+}
+
+/// Names the settings of a node that its entry lacks, apart from the password of the BMC.
+#[must_use]
+pub fn omitted_settings(node: &Value, entry: &Value) -> Vec<String> {
+    let mut omitted = Vec::new();
+    for field in ["driver_info", "instance_info", "network_data", RAID] {
+        for key in node[field].as_object().into_iter().flat_map(Map::keys) {
+            let is_setting = field != "instance_info" || key == "root_device";
+            if is_setting && !LOGIN_KEYS.contains(&key.as_str()) && entry[field].get(key).is_none()
+            {
+                omitted.push(format!("{field}/{key}"));
+            }
+        }
+    }
+    omitted
 }
 
 /// The prefixes of the keys in `driver_info` that describe a BMC, the preferred one first.
@@ -118,12 +141,7 @@ impl Entries {
     }
 
     /// `name` is the key of the entry in a file of Bifrost.
-    pub(crate) fn machine(
-        &mut self,
-        name: Option<String>,
-        node: Value,
-        list: &mut List,
-    ) -> Result<Machine, String> {
+    pub(crate) fn machine(&mut self, name: Option<String>, node: Value) -> Result<Machine, String> {
         let mut node = object("the entry", node)?;
         if let Some(name) = name {
             node.entry("name").or_insert(name.into());
@@ -140,6 +158,13 @@ impl Entries {
         if let Some(info) = node.remove("driver_info") {
             set_driver_info(&mut draft, protocol.flatten(), info)?;
         }
+        // The API refuses it without a RAID interface. The key is then reported as ignored.
+        if node
+            .get("raid_interface")
+            .is_some_and(|name| name != "no-raid")
+        {
+            draft.fields.extend(node.remove_entry(RAID));
+        }
         let mut others = Vec::new();
         for (key, value) in node {
             if let Some(value) = self.set_structured(&mut draft, &key, value)? {
@@ -147,7 +172,7 @@ impl Entries {
             }
         }
         self.set_by_title(&mut draft, others)?;
-        Ok(draft.finish(list)?)
+        Ok(draft.finish()?)
     }
 
     /// Takes a key that only JSON and YAML have. Returns the value of any other.

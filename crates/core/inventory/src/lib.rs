@@ -23,7 +23,7 @@ mod tree;
 mod xlsx;
 
 pub use delimited::write_csv;
-pub use entry::{is_setting, write_entry};
+pub use entry::{is_setting, omitted_settings, write_entry};
 pub use list::{FILE_BYTES_MAX, FileError, Inventory, ROWS_MAX};
 pub use machine::{Bmc, Machine, Place, Protocol, Row, StaticAddress};
 

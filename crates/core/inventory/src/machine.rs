@@ -71,8 +71,10 @@ pub struct StaticAddress {
     pub mac: Option<String>,
     /// The VLAN, if the network is tagged.
     pub vlan: Option<u16>,
-    /// Whether the row has only the address, as `baton nodes --columns address` writes it.
-    pub is_bare: bool,
+    /// Whether `prefix` comes from the file, and is not the default.
+    pub has_prefix: bool,
+    /// Whether the file has the VLAN 0, which removes the VLAN of a node.
+    pub is_untagged: bool,
 }
 
 /// A machine. A row has at least a name or the address of a BMC.

@@ -138,7 +138,7 @@ impl Reader {
         }
         self.entries.ignore_camel_case(&spec);
         self.entries.ignore_camel_case(&bmc);
-        Ok(draft.finish(&mut self.list)?)
+        Ok(draft.finish()?)
     }
 
     /// A manifest without a namespace gets one when it is applied, so it can be in any.

@@ -148,5 +148,5 @@ fn machine(
             );
         }
     }
-    Ok(draft.finish(list)?)
+    Ok(draft.finish()?)
 }

@@ -8,6 +8,7 @@ use baton_admin_types as wire;
 use hyper::Method;
 use serde::Serialize;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 /// Number of machines that the summary names for each cause: what fits on a line.
 const NAMES_MAX: usize = 8;
@@ -50,7 +51,7 @@ impl AdminClient {
     }
 
     /// Has the conductor check the first request for each machine, and puts the refusals into the
-    /// preview. A conductor before 0.5.0 cannot do that.
+    /// preview, with the effects of an edit. A conductor before 0.5.0 cannot do that.
     pub(super) async fn check_bulk(
         &self,
         path: &str,
@@ -62,7 +63,18 @@ impl AdminClient {
                 dry_run: true,
                 ..body
             };
-            *refusals = self.follow_bulk(path, &body, &|_| {}).await?.causes;
+            let mut effects = BTreeMap::<String, Vec<String>>::new();
+            let note = |node: &str, text: &str| {
+                effects
+                    .entry(text.to_owned())
+                    .or_default()
+                    .push(node.to_owned());
+            };
+            *refusals = self.read_bulk(path, &body, note, &|_| {}).await?.causes;
+            if body.edit.is_some() {
+                let effect = |(cause, nodes)| wire::FailureCause { cause, nodes };
+                preview.effects = effects.into_iter().map(effect).collect();
+            }
         }
         Ok(())
     }
@@ -74,9 +86,21 @@ impl AdminClient {
         body: &impl Serialize,
         print: &dyn Fn(&str),
     ) -> Result<wire::BulkSummary, ClientError> {
+        let progress = |node: &str, text: &str| print(&format!("{node}: {text}"));
+        self.read_bulk(path, body, progress, print).await
+    }
+
+    /// Like [`Self::follow_bulk`], but gives the node and the text of each report to `progress`.
+    async fn read_bulk(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+        mut progress: impl FnMut(&str, &str),
+        print: &dyn Fn(&str),
+    ) -> Result<wire::BulkSummary, ClientError> {
         let (mut reported, mut summary) = (0, None);
         let on_line = |line| match line {
-            wire::BulkLine::Progress(line) => print(&format!("{}: {}", line.node, line.progress)),
+            wire::BulkLine::Progress(line) => progress(&line.node, &line.progress),
             wire::BulkLine::Result(result) => {
                 reported += 1;
                 if let Some(error) = &result.error {

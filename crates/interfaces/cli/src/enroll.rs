@@ -151,12 +151,15 @@ fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
         ]
     }));
     let mut text = columns(&rows);
-    let (mut errors, mut warnings) = (String::new(), BTreeMap::<_, Vec<_>>::new());
+    let (mut notes, mut warnings) = (String::new(), BTreeMap::<_, Vec<_>>::new());
     for machine in machines {
         let [place, node] = cells![machine.place, machine.node];
+        for difference in &machine.differences {
+            notes.push_str(&format!("{place}: {node}: {difference}\n"));
+        }
         match (&machine.error, &machine.warning) {
-            (Some(error), _) if node == place => errors.push_str(&format!("{place}: {error}\n")),
-            (Some(error), _) => errors.push_str(&format!("{place}: {node}: {error}\n")),
+            (Some(error), _) if node == place => notes.push_str(&format!("{place}: {error}\n")),
+            (Some(error), _) => notes.push_str(&format!("{place}: {node}: {error}\n")),
             (None, Some(text)) => warnings
                 .entry(text)
                 .or_default()
@@ -165,14 +168,14 @@ fn preview_text(format: &str, machines: &[wire::EnrollMachine]) -> String {
         }
     }
     for (warning, rows) in warnings {
-        errors.push_str(&match &rows[..] {
+        notes.push_str(&match &rows[..] {
             [only] => format!("{only}: {warning}\n"),
             _ => format!("{} and {} more: {warning}\n", rows[0], rows.len() - 1),
         });
     }
     text.push_str(&certificates_text(machines));
-    if !errors.is_empty() {
-        text.push_str(&format!("\n{errors}"));
+    if !notes.is_empty() {
+        text.push_str(&format!("\n{notes}"));
     }
     let [create, update, unchanged, error] = [Create, Update, Unchanged, Error]
         .map(|action| machines.iter().filter(|one| one.action == action).count());

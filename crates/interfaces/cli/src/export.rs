@@ -224,6 +224,21 @@ fn ansible(rows: &[Row], chosen: &[Column]) -> String {
     text
 }
 
+/// Warns once of each setting that an export lacks. `omitted` has those of each row.
+fn warn_of_omitted(rows: &[Row], omitted: Vec<Vec<String>>, advice: &str) {
+    let mut groups = BTreeMap::new();
+    for ((_, details), settings) in rows.iter().zip(omitted) {
+        for setting in settings {
+            groups.entry(setting).or_insert((0_usize, &details.name)).0 += 1;
+        }
+    }
+    for (setting, (count, first)) in groups {
+        output::warn(&format!(
+            "the export lacks `{setting}` for {count} of the nodes, such as {first}; {advice}"
+        ));
+    }
+}
+
 impl AdminClient {
     /// Formats the selected nodes.
     pub(super) async fn nodes(
@@ -251,7 +266,7 @@ impl AdminClient {
 
     /// Formats the whole records of nodes as an inventory file.
     async fn full_inventory(&self, rows: &[Row]) -> Result<String, ClientError> {
-        let mut nodes = Vec::new();
+        let (mut nodes, mut omitted) = (Vec::new(), Vec::new());
         for (_, details) in rows {
             let uuid = details.uuid.as_deref().unwrap_or_default();
             let node = self.get(&format!("/v1/nodes/{uuid}")).await?;
@@ -264,12 +279,11 @@ impl AdminClient {
                     details.name
                 ));
             }
-            nodes.push(baton_inventory::write_entry(
-                &node,
-                &ports,
-                details.rack.as_deref(),
-            ));
+            let entry = baton_inventory::write_entry(&node, &ports, details.rack.as_deref());
+            omitted.push(baton_inventory::omitted_settings(&node, &entry));
+            nodes.push(entry);
         }
+        warn_of_omitted(rows, omitted, "set it again on another site");
         Ok(format!("{:#}", json!({"nodes": nodes})))
     }
 
@@ -300,6 +314,12 @@ impl AdminClient {
             .into_iter()
             .filter_map(|node| details.remove(node.name.as_str()).map(|one| (node, one)));
         let rows: Vec<Row> = rows.collect();
+        // Without the BMC, a file creates no nodes.
+        if format == Format::Csv && (chosen.is_empty() || chosen.contains(&Column::Bmc)) {
+            let omitted = rows.iter().map(|(_, one)| one.further_settings.clone());
+            let advice = "for another site, use `--format inventory`";
+            warn_of_omitted(&rows, omitted.collect(), advice);
+        }
         let keys: Vec<String> = chosen.iter().map(|column| column.key()).collect();
         let values = |row| chosen.iter().map(move |column| column.of(row));
         let text = match format {

@@ -1,13 +1,15 @@
 //! Changes fields of a node.
 
 use crate::backend::Request;
-use crate::kind::{Kind, Next, Step, View};
+use crate::differences;
+use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use baton_admin_types::EditRequest;
 use baton_model::driver::BmcTarget;
 use baton_model::hardware::bmc_target;
 use baton_model::json::Json;
 use baton_model::nic;
+use baton_model::node::keys;
 use baton_model::node::record::NodeRecord;
 use baton_model::url::Url;
 use serde_json::{Value, json};
@@ -20,21 +22,54 @@ const OTHER_SECRETS: [&str; 3] = [
 
 pub(super) struct Edit<'a>(pub(super) &'a EditRequest);
 
+pub(super) enum Editing {
+    Warn,
+    Describe,
+    Send,
+    End,
+}
+
 impl Kind for Edit<'_> {
-    type Stage = bool;
-    const FIRST: bool = false;
+    type Stage = Editing;
+    const FIRST: Editing = Editing::Warn;
     const RETRIES: Retries = Retries::TAKEOVER;
 
-    fn next(&self, is_sent: &bool, view: &View<'_>) -> Next<bool> {
-        if *is_sent {
-            return Ok(Step::Done);
+    fn next(&self, stage: &Editing, view: &View<'_>) -> Next<Editing> {
+        let (lines, next) = match stage {
+            Editing::Warn => (self.warnings(), Editing::Describe),
+            Editing::Describe => {
+                let lines = differences::of(view.state, view.node, &self.request(view)?);
+                (lines, Editing::Send)
+            }
+            Editing::Send => return Ok(Step::Send(self.request(view)?, Editing::End)),
+            Editing::End => return Ok(Step::Done),
+        };
+        Ok(if lines.is_empty() {
+            Step::Enter(next)
+        } else {
+            Step::Report(lines.join("; "), next)
+        })
+    }
+}
+
+impl Edit<'_> {
+    fn warnings(&self) -> Vec<String> {
+        let mut all = Vec::new();
+        for change in &self.0.patch {
+            if let (Some(path), Some(value)) = (change["path"].as_str(), change.get("value")) {
+                all.extend(keys::warnings(path, value));
+            }
         }
+        all.iter().map(|text| format!("warning: {text}")).collect()
+    }
+
+    fn request(&self, view: &View<'_>) -> Result<Request, Failure> {
         if let Some(request) = self.0.patch.iter().find_map(|one| own_request(one, view)) {
             // Of two requests, the second could be refused after the first has changed the node.
             if self.0.patch.len() > 1 || self.0.bmc.is_some() {
                 return Err("target_raid_config and each port need an edit of their own".into());
             }
-            return Ok(Step::Send(request?, true));
+            return request.map_err(Failure::from);
         }
         let mut patch = self.0.patch.clone();
         if let Some(bmc) = &self.0.bmc {
@@ -55,7 +90,7 @@ impl Kind for Edit<'_> {
                 );
             }
         }
-        Ok(Step::Send(Request::Patch(patch.into()), true))
+        Ok(Request::Patch(patch.into()))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Enrolls the machine of one row. Each step is chosen from the node as it is, so a later run
 //! continues an interrupted one, and finds nothing to do after a complete one.
 
+mod address;
 mod fields;
 mod identity;
 mod login;

@@ -59,10 +59,7 @@ fn bifrost() {
     assert_eq!(rows(BIFROST.replace('\n', "\r\n")), expected);
     assert_eq!(
         warnings(BIFROST),
-        [
-            "IP addresses without a prefix length or netmask get /24, or /64 for IPv6",
-            "these keys are ignored: `host_groups`, `instance_info`"
-        ]
+        ["these keys are ignored: `host_groups`, `instance_info`"]
     );
     let all = machines(BIFROST);
     let expected = json!({

@@ -294,7 +294,8 @@ fn static_addresses() {
     assert_has(&address("192.0.2.9,255.0.255.0,"), "column `netmask`");
     assert_has(&address("192.0.2.9/33,,"), "above 32");
     assert_has(&address("192.0.2.9/24,,2001:db8::1"), "both");
-    assert_has(&warnings("bmc,ip\nb.example,192.0.2.9")[0], "/24");
+    let bare = machines("bmc,ip\nb.example,192.0.2.9").remove(0);
+    assert!(!bare.address.unwrap().has_prefix);
 }
 
 /// The columns of `pkg/providers/tinkerbell/hardware/machine.go`.
@@ -319,7 +320,8 @@ fn eks_anywhere() {
         nameservers: vec![[192, 0, 2, 2].into(), [192, 0, 2, 3].into()],
         mac: None,
         vlan: Some(200),
-        is_bare: false,
+        has_prefix: true,
+        is_untagged: false,
     };
     assert_eq!(machine.address, Some(expected));
     assert_eq!(warnings(file), ["these columns are ignored: `labels`"]);

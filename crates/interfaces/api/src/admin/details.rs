@@ -120,7 +120,27 @@ fn details(
         error: one.error.map(str::to_owned),
         help: one.kind.help().replace("NAME", &node.label()),
     });
+    let network = node.kept.get("network_data");
+    let further = [
+        (
+            "properties/root_device",
+            !properties["root_device"].is_null(),
+        ),
+        (
+            "properties/skip_block_devices",
+            !properties["skip_block_devices"].is_null(),
+        ),
+        (
+            "instance_info/root_device",
+            !instance["root_device"].is_null(),
+        ),
+        ("target_raid_config", !node.target_raid_config.is_empty()),
+        ("network_data", network.is_some_and(|text| text != "{}")),
+        ("automated_clean", node.automated_clean.is_some()),
+    ];
+    let further = further.into_iter().filter(|(_, is_set)| *is_set);
     wire::Details {
+        further_settings: further.map(|(name, _)| name.to_owned()).collect(),
         uuid: Some(node.id.to_string()),
         serial: text(&vendor["serial_number"]),
         bmc,

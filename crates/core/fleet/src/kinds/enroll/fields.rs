@@ -11,6 +11,9 @@ use serde_json::{Map, Value, json};
 /// The fields that change with the user of a machine. An old file must not take the machine away.
 pub(super) const OF_USERS: [&str; 3] = ["owner", "lessee", "instance_info"];
 
+/// A field that has a request of its own.
+pub(super) const RAID: &str = "target_raid_config";
+
 /// The properties that an inspection measures, in place of those of the file.
 const MEASURED: [&str; 4] = ["cpus", "cpu_arch", "memory_mb", "local_gb"];
 
@@ -75,7 +78,7 @@ pub(super) fn patch(
     for (field, value) in wanted.fields.expose().as_object().into_iter().flatten() {
         match field.as_str() {
             // These are compared with the login, the ports and the rack.
-            "driver_info" | "extra" | "traits" => {}
+            "driver_info" | "extra" | "traits" | RAID => {}
             "driver" if !is_verified => {}
             "properties" => {
                 let stored = node.properties.to_map();
@@ -101,11 +104,13 @@ pub(super) fn patch(
 fn properties(node: &NodeRecord, of_row: &Value) -> Map<String, Value> {
     let mut all = node.properties.to_map();
     for (key, value) in of_row.as_object().into_iter().flatten() {
-        let is_measured = MEASURED.contains(&key.as_str())
-            && node.inspection_finished_at.is_some()
-            && all.get(key).is_some_and(|own| own != "");
+        // Clients of Ironic store these numbers as texts.
+        let stays = MEASURED.contains(&key.as_str())
+            && all.get(key).is_some_and(|own| {
+                is_like(own, value) || (node.inspection_finished_at.is_some() && own != "")
+            });
         match value.as_str() {
-            _ if is_measured => {}
+            _ if stays => {}
             // An inspection adds capabilities, such as the boot mode.
             Some(list) if key == "capabilities" && !list.starts_with('{') => {
                 for (name, value) in list.split(',').filter_map(|item| item.split_once(':')) {

@@ -4,6 +4,7 @@
 //! that has never logged in to a BMC) with its name, UUID or MAC address, so that a corrected file
 //! can correct the address.
 
+use super::address::lacks_prefix;
 use super::fields::{OF_USERS, differs};
 use super::row::{Defaults, Wanted, authority, default_name, protocol_of, target, word};
 use crate::bulk::Item;
@@ -12,16 +13,22 @@ use baton_model::driver::BmcTarget;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::{NodeId, parse_uuid};
 use baton_model::nic;
+use baton_model::node::keys;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use baton_model::url::Url;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The ports of IPMI, HTTPS and HTTP. On one host, they all belong to one BMC.
 const DEFAULT_PORTS: [u16; 3] = [623, 443, 80];
+
+const NO_PREFIX: &str = "IP addresses without a prefix length or netmask get /24, or /64 for IPv6";
+
+/// Maximum number of warnings about the values of rows. Nobody reads more.
+const WARNINGS_MAX: usize = 20;
 
 /// A row of the file, and its node.
 pub struct Entry {
@@ -115,6 +122,7 @@ struct Matcher {
     other_credentials: Vec<String>,
     /// The nodes for which the file has another value of a field in [`OF_USERS`], by the field.
     other_values: BTreeMap<&'static str, Vec<String>>,
+    warnings: BTreeSet<String>,
 }
 
 /// Returns an entry for each row, and warnings. Takes seconds for a large file.
@@ -150,7 +158,8 @@ pub fn entries(
             "the file has another `{field}` for {count} of the enrolled nodes, such as {first}; they keep theirs"
         ))
     });
-    (entries, warning.into_iter().chain(others).collect())
+    let of_rows = matcher.warnings.iter().take(WARNINGS_MAX).cloned();
+    (entries, of_rows.chain(warning).chain(others).collect())
 }
 
 impl Matcher {
@@ -163,9 +172,19 @@ impl Matcher {
         let bmc = bmc.map(authority).unwrap_or_default();
         let wanted = row.machine.and_then(|machine| {
             let wanted = Wanted::new(machine, defaults)?;
-            if let Some(found) = self.find(state, &wanted, &row.place)? {
-                if let (None, Some(kept)) = (&wanted.name, &found.name) {
-                    name = kept.to_string();
+            let found = self.find(state, &wanted, &row.place)?;
+            self.warnings
+                .extend(keys::warnings("", wanted.fields.expose()));
+            if wanted
+                .address
+                .as_ref()
+                .is_some_and(|one| lacks_prefix(found.as_deref(), one))
+            {
+                self.warnings.insert(NO_PREFIX.to_owned());
+            }
+            if let Some(found) = found {
+                if wanted.name.is_none() && (found.name.is_some() || is_verified(&found)) {
+                    name = found.label().into();
                 }
                 if is_verified(&found) && has_other_credentials(&found, &wanted) {
                     self.other_credentials.push(name.clone());

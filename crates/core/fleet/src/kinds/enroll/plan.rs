@@ -1,12 +1,13 @@
 //! Compares a row with its node, and lists the requests that make them equal. The preview shows the
 //! result, and the kind carries it out.
 
-use super::fields::{self, add, differs, pointer};
+use super::fields::{self, RAID, add, differs, pointer};
 use super::login::{Detector, Found, Login, Trust};
 use super::matching::{Entry, is_verified};
 use super::ports;
 use super::row::{Wanted, protocol_of, word};
 use crate::backend::Request;
+use crate::differences;
 use baton_admin_types::{Certificate, EnrollAction, EnrollMachine};
 use baton_inventory::Protocol;
 use baton_model::boot_report::has_port;
@@ -148,9 +149,16 @@ impl Planner {
             .iter()
             .filter(|_| action == EnrollAction::Update)
             .flat_map(|plan| &plan.edits);
+        let mut values = Vec::new();
+        if let Some(node) = self.node(&entry) {
+            for edit in edits.clone() {
+                values.extend(differences::of(&self.state.copy(), &node, edit));
+            }
+        }
         let changes = std::collections::BTreeSet::from_iter(edits.flat_map(changed_fields));
         EnrollMachine {
             changes: changes.into_iter().map(str::to_owned).collect(),
+            differences: values,
             place: entry.place.to_string(),
             node: entry.name,
             bmc: entry.bmc,
@@ -204,11 +212,12 @@ fn changed_fields(request: &Request) -> Vec<&str> {
         Request::CreatePort(_) | Request::PatchPort(..) | Request::DeletePort(_) => vec!["ports"],
         Request::SetRack(_) => vec!["rack"],
         Request::SetTraits(_) => vec!["traits"],
+        Request::SetRaid(_) => vec![RAID],
         _ => Vec::new(),
     }
 }
 
-/// Returns the requests for the rack and the traits that a node lacks.
+/// Returns the requests for the rack, the traits and the RAID configuration that a node lacks.
 fn additions(wanted: &Wanted, node: Option<&NodeRecord>) -> impl Iterator<Item = Request> {
     let rack = wanted.rack.clone();
     let has_rack = node.is_some_and(|node| Some(&*node.rack()) == rack.as_deref());
@@ -218,7 +227,11 @@ fn additions(wanted: &Wanted, node: Option<&NodeRecord>) -> impl Iterator<Item =
     let new: Vec<Value> = new.filter(|name| !own.contains(name)).cloned().collect();
     let rack = rack.filter(|_| !has_rack).map(Request::SetRack);
     let traits = (!new.is_empty()).then(|| Request::SetTraits([own, new].concat()));
-    rack.into_iter().chain(traits)
+    let stored = node.map(|node| node.target_raid_config.to_map());
+    let raid = wanted.field(RAID);
+    let has_raid = raid.is_null() || raid.as_object() == Some(&stored.unwrap_or_default());
+    let raid = (!has_raid).then(|| Request::SetRaid(raid.clone()));
+    rack.into_iter().chain(traits).chain(raid)
 }
 
 /// Returns the driver for a node: that of the file, such as `idrac`, or that of the protocol.
@@ -231,6 +244,7 @@ fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &Login) -> Va
     let mut body = wanted.fields.expose().clone();
     if let Some(fields) = body.as_object_mut() {
         fields.remove("traits");
+        fields.remove(RAID);
     }
     body["name"] = name.into();
     body["driver"] = driver(wanted, login).into();
@@ -290,10 +304,10 @@ fn patch(
         let gone = stored.keys().filter(|key| !login.info.contains_key(*key));
         patch.extend(gone.map(|key| json!({"op": "remove", "path": path_of(key)})));
     }
-    if node.name.as_deref() != Some(name) {
+    if &*node.label() != name {
         patch.push(add("/name", &name.into()));
     }
-    patch.extend(ports::patch(state, node, wanted, has_new_hardware));
+    patch.extend(ports::patch(state, node, wanted, has_new_hardware)?);
     let own = bmc_target(node).ok();
     if own.as_ref().and_then(protocol_of) != Some(login.protocol)
         || differs(state, node, "driver", wanted.field("driver"))

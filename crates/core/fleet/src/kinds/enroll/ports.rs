@@ -1,8 +1,10 @@
 //! Keeps the ports of a node equal to its row and to its machine, whose cards can be replaced.
 
+use super::address;
 use super::fields::{add, is_like, kept, pointer};
 use super::row::{STATIC_ADDRESS, Wanted};
 use crate::backend::Request;
+use crate::differences::port_fields;
 use baton_model::hardware::InspectInterface;
 use baton_model::host_interface::is_host_interface;
 use baton_model::machine::Inventory;
@@ -63,15 +65,11 @@ pub(super) fn of_row(
         let Some(port) = node.and_then(|node| port(state, node, mac)) else {
             return Some(Request::CreatePort(fields.clone()));
         };
-        let mut stored = json!({
-            "uuid": port.id.to_string(), "name": port.name, "pxe_enabled": true, "is_smartnic": false,
+        let stored = port_fields(port);
+        let changed = fields.iter().filter(|(key, value)| match key.as_str() {
+            "description" | "name" | "physical_network" => stored[key] != **value,
+            _ => !is_like(&stored[key], value),
         });
-        for (key, value) in port.fields() {
-            stored[key] = value;
-        }
-        let changed = fields
-            .iter()
-            .filter(|(key, value)| !is_like(&stored[key], value));
         let patch = Vec::from_iter(changed.map(|(key, value)| add(&format!("/{key}"), value)));
         (!patch.is_empty()).then(|| Request::PatchPort(port.id.to_string(), patch.into()))
     };
@@ -88,27 +86,34 @@ pub(super) fn patch(
     node: &NodeRecord,
     wanted: &Wanted,
     has_new_hardware: bool,
-) -> Vec<Value> {
+) -> Result<Vec<Value>, String> {
     let (stored, has_new_mac) = (kept(node, "extra"), has_new_mac(state, node, wanted));
     let named = stored[NAMED_MAC].as_str().map(str::to_ascii_lowercase);
     let is_named = named
         .as_ref()
         .is_some_and(|mac| port(state, node, mac).is_some());
+    // An export lists the only port of a node, or the one that its static address names.
+    let is_choice = !is_named
+        && nic::ports(state, node.id).len() > 1
+        && nic::named(state, node).as_deref() != wanted.macs().next();
     let mut extra =
-        wanted.extra((has_new_mac || !is_named) && named.as_deref() != Some(nic::NO_PORT));
-    if wanted
-        .bare_address
-        .is_some_and(|address| has_system_address(node, address))
-    {
-        extra.remove(STATIC_ADDRESS);
+        wanted.extra((has_new_mac || is_choice) && named.as_deref() != Some(nic::NO_PORT));
+    // A static address must not keep naming a deleted port.
+    let follows_port =
+        !extra.contains_key(STATIC_ADDRESS) && replaced(state, node, wanted, &mut None).is_some();
+    if wanted.address.is_some() || follows_port {
+        extra.insert(
+            STATIC_ADDRESS.to_owned(),
+            address::of_node(state, node, wanted)?,
+        );
     }
     if has_new_hardware && is_inspected_by_bmc(node) {
         extra.insert(CHECK_DUE.to_owned(), true.into());
     }
     let changed = extra.iter().filter(|(key, value)| stored[key] != **value);
-    changed
+    Ok(changed
         .map(|(key, value)| add(&pointer("/extra", key), value))
-        .collect()
+        .collect())
 }
 
 /// Whether this is the static address of the node's system, or the address that it has reported.

@@ -34,10 +34,8 @@ pub(super) struct Wanted {
     pub(super) password: Option<Secret<String>>,
     pub(super) rack: Option<Box<str>>,
     pub(super) ports: Vec<Map<String, Value>>,
-    /// The value of `extra.static_address`.
-    static_address: Option<Value>,
-    /// Its IP address, if the row says nothing else about the network.
-    pub(super) bare_address: Option<std::net::IpAddr>,
+    /// The address of the installed system.
+    pub(super) address: Option<StaticAddress>,
     /// Further fields of the node, as an object.
     pub(super) fields: Secret<Value>,
 }
@@ -49,9 +47,6 @@ impl Wanted {
             return Err("a name has at most 255 letters from A to Z, digits and `-._~`".into());
         }
         let rack = machine.rack.as_ref().or(defaults.rack.as_ref());
-        let first_mac = machine.ports.first().and_then(|port| port.get("address"));
-        let address = machine.address.as_ref();
-        let static_address = address.map(|address| static_address(address, first_mac));
         Ok(Self {
             name: machine.name,
             bmc,
@@ -59,8 +54,7 @@ impl Wanted {
             password: machine.password.or_else(|| defaults.password.clone()),
             rack: rack.map(|rack| rack::name_for(rack)).transpose()?,
             ports: machine.ports,
-            bare_address: address.filter(|one| one.is_bare).map(|one| one.address),
-            static_address,
+            address: machine.address,
             fields: Secret::new(machine.fields.expose().clone().into()),
         })
     }
@@ -107,7 +101,10 @@ impl Wanted {
     /// MAC address of a row becomes the primary one if `names_port`. Several only list the cards.
     pub(super) fn extra(&self, names_port: bool) -> Map<String, Value> {
         let mut extra = self.field("extra").as_object().cloned().unwrap_or_default();
-        let address = self.static_address.clone();
+        let address = self
+            .address
+            .as_ref()
+            .map(|one| static_address(one, self.macs().next()));
         extra.extend(address.map(|address| (STATIC_ADDRESS.to_owned(), address)));
         if let Some(only) = self.macs().next()
             && self.ports.len() == 1
@@ -173,12 +170,13 @@ pub(super) fn target(protocol: Protocol, info: &Info) -> Result<BmcTarget, Strin
     target.map_err(|error| error.to_string().replace(&named, "the node"))
 }
 
-fn static_address(wanted: &StaticAddress, first_mac: Option<&Value>) -> Value {
+/// Returns `extra.static_address` for a node that has none.
+pub(super) fn static_address(wanted: &StaticAddress, mac: Option<&str>) -> Value {
     let mut value = json!({
         "address": format!("{}/{}", wanted.address, wanted.prefix),
         "gateway": wanted.gateway,
         "nameservers": wanted.nameservers,
-        "mac": wanted.mac.as_deref().or(first_mac.and_then(Value::as_str)),
+        "mac": wanted.mac.as_deref().or(mac),
         "vlan": wanted.vlan,
     });
     if let Some(fields) = value.as_object_mut() {

@@ -1,0 +1,128 @@
+//! Describes a request by the old and the new value of each field, without secrets.
+
+use crate::backend::Request;
+use baton_model::inspection_rules::node_fields;
+use baton_model::mask::{Audience, MASK, mask};
+use baton_model::nic;
+use baton_model::node::record::NodeRecord;
+use baton_model::object::Object;
+use baton_model::state::ClusterState;
+use baton_model::text::one_line;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// Maximum length of a shown value. A URL or the volumes of a usual RAID fit.
+const VALUE_CHARS_MAX: usize = 200;
+
+/// Returns a line such as `rack: "r1" -> "r2"` for each value that the request changes.
+pub(crate) fn of(state: &ClusterState, node: &NodeRecord, request: &Request) -> Vec<String> {
+    let mut old = Value::Object(node_fields(node));
+    old["rack"] = json!(node.rack());
+    old["chassis_uuid"] = json!(node.chassis_uuid.map(|id| id.to_string()));
+    let reason = node.kept.get("protected_reason").unwrap_or_default();
+    old["protected_reason"] = serde_json::from_str(reason).unwrap_or_default();
+    let ports = nic::ports(state, node.id);
+    let port = |id: &str| ports.iter().find(|(_, port)| port.id.to_string() == id);
+    let set = |path: &str, value: Value| json!([{"op": "add", "path": path, "value": value}]);
+    let mut prefix = String::new();
+    let patch = match request {
+        Request::Patch(patch) | Request::ChangeDriver(patch) => patch.clone(),
+        Request::SetRack(rack) => set("/rack", json!(rack)),
+        Request::SetTraits(traits) => set("/traits", json!(traits)),
+        Request::SetRaid(config) => set("/target_raid_config", config.clone()),
+        Request::CreatePort(fields) => set("/port", json!(fields.get("address"))),
+        Request::DeletePort(id) => {
+            old["port"] = json!(port(id).map(|(mac, _)| mac));
+            set("/port", Value::Null)
+        }
+        Request::PatchPort(id, patch) => {
+            let Some((mac, port)) = port(id) else {
+                return Vec::new();
+            };
+            (prefix, old) = (format!("ports/{mac}"), port_fields(port));
+            patch.clone()
+        }
+        _ => Value::Null,
+    };
+    mask(&mut old, Audience::Reader);
+    let mut lines = Vec::new();
+    for change in patch.as_array().into_iter().flatten() {
+        let path = change["path"].as_str().unwrap_or_default();
+        let before = old.pointer(path).unwrap_or(&Value::Null);
+        let mut after = json!({ path: change["value"] });
+        mask(&mut after, Audience::Reader);
+        let after = match change["op"].as_str() {
+            Some("remove") => &Value::Null,
+            // A value can be secret because of a key beside it.
+            _ if *before == MASK => before,
+            _ => &after[path],
+        };
+        // Only masked values are compared, so that a preview confirms no guessed password.
+        if before != after || after.to_string().contains(MASK) {
+            describe(&format!("{prefix}{path}"), before, after, &mut lines);
+        }
+    }
+    lines
+}
+
+/// Returns the fields of a port, including the defaults that are not stored.
+pub(crate) fn port_fields(port: &Object) -> Value {
+    let mut fields = json!({
+        "uuid": port.id.to_string(), "name": port.name, "pxe_enabled": true, "is_smartnic": false,
+    });
+    for (key, value) in port.fields() {
+        fields[key] = value;
+    }
+    fields
+}
+
+fn describe(path: &str, old: &Value, new: &Value, lines: &mut Vec<String>) {
+    if let (Value::Object(one), Value::Object(other)) = (old, new)
+        && one != other
+    {
+        for key in BTreeSet::from_iter(one.keys().chain(other.keys())) {
+            if old[key] != new[key] {
+                describe(&format!("{path}/{key}"), &old[key], &new[key], lines);
+            }
+        }
+        return;
+    }
+    let [old, new] = [old, new].map(|value| match value {
+        Value::Null => "none".to_owned(),
+        _ => one_line(&value.to_string(), VALUE_CHARS_MAX),
+    });
+    let field = one_line(path.trim_start_matches('/'), VALUE_CHARS_MAX);
+    lines.push(format!("{field}: {old} -> {new}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::ids::{NodeId, WallMs};
+    use baton_model::json::Json;
+
+    #[test]
+    fn both_values_are_shown_without_secrets() {
+        let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
+        node.driver_info = Json::parse(r#"{"ipmi_password": "A", "ipmi_port": 623}"#).unwrap();
+        node.properties = Json::parse(r#"{"cpus": 4, "local_gb": 9}"#).unwrap();
+        let patch = json!([
+            {"op": "add", "path": "/driver_info/ipmi_password", "value": "A"},
+            {"op": "add", "path": "/driver_info/ipmi_pasword", "value": "B"},
+            {"op": "remove", "path": "/driver_info/ipmi_port"},
+            {"op": "add", "path": "/extra/url", "value": "http://u:C@h/a"},
+            {"op": "add", "path": "/properties", "value": {"cpus": 8, "local_gb": 9}},
+            {"op": "add", "path": "/driver", "value": "ipmi"},
+        ]);
+        assert_eq!(
+            of(&ClusterState::default(), &node, &Request::Patch(patch)),
+            [
+                r#"driver_info/ipmi_password: "******" -> "******""#,
+                r#"driver_info/ipmi_pasword: none -> "******""#,
+                "driver_info/ipmi_port: 623 -> none",
+                r#"extra/url: none -> "http://******@h/a""#,
+                "properties/cpus: 4 -> 8",
+            ]
+        );
+    }
+}
