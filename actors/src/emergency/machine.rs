@@ -33,8 +33,8 @@ pub(super) async fn switch_off(
             let (limit, has_login_to_spare) =
                 (shared.settings().change_timeout, node.logins.is_none());
             let check = |uuid| match records.identify(node, uuid) {
-                Identity::Other(found) => Err(node.other_machine_error(found).to_string()),
-                Identity::Own(_) | Identity::First(_) | Identity::InDoubt(_) => Ok(()),
+                Some(Identity::Other(found)) => Err(node.other_machine_error(found).to_string()),
+                _ => Ok(()),
             };
             let result = until_off(&mut bmc, check, limit, has_login_to_spare).await;
             bmc.close();
@@ -46,7 +46,7 @@ pub(super) async fn switch_off(
 /// Repeats the command until the BMC accepts it, and the read until the machine is off.
 async fn until_off(
     bmc: &mut DirectCalls<'_>,
-    check_identity: impl Fn(SystemUuid) -> Result<(), String>,
+    check_identity: impl Fn(Option<SystemUuid>) -> Result<(), String>,
     limit: Duration,
     mut has_login_to_spare: bool,
 ) -> Result<(), String> {
@@ -54,7 +54,7 @@ async fn until_off(
     loop {
         let response = bmc.call(Call::ReadPower).await;
         if let Ok(CallResponse::Power(read)) = &response {
-            read.uuid.map_or(Ok(()), &check_identity)?;
+            check_identity(read.uuid)?;
         }
         let failure: Option<Failure> = match response {
             Ok(CallResponse::Power(read)) if read.power == PowerReading::Off => return Ok(()),

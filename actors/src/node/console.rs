@@ -100,6 +100,9 @@ impl NodeActor {
         if record.login_refused.is_some() {
             return Err("the BMC has refused the login; see `baton password set`".to_owned());
         }
+        if record.has_other_machine() {
+            return Err("the address of the BMC leads to another machine".to_owned());
+        }
         let node = login::with_password(record, self.core.uses_previous_password());
         let target = ConsoleTarget::parse(&node, interface).map_err(|error| error.to_string())?;
         let state = self.shared.state.read();

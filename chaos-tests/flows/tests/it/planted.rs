@@ -80,7 +80,7 @@ impl Bug {
     pub(crate) const fn identity(self, identity: Identity) -> Option<Identity> {
         match (self, identity) {
             (Self::SkipIdentity, _) => None,
-            (Self::RejectMainboard, Identity::InDoubt(uuid)) => Some(Identity::Other(uuid)),
+            (Self::RejectMainboard, Identity::InDoubt(uuid)) => Some(Identity::Other(Some(uuid))),
             _ => Some(identity),
         }
     }

@@ -149,14 +149,14 @@ impl Context<'_> {
 pub type CallerId = u64;
 
 impl Input {
-    /// If this is a power state with a UUID, returns whose machine that is.
+    /// If this is a power state, returns whose machine that is.
     #[must_use]
     pub fn identity(&self, state: &ClusterState, node: &NodeRecord) -> Option<Identity> {
         match self {
             Self::Response {
                 result: Ok(CallResponse::Power(read)),
                 ..
-            } => Some(state.identify(node, read.uuid?)),
+            } => state.identify(node, read.uuid),
             _ => None,
         }
     }

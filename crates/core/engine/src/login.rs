@@ -45,7 +45,12 @@ pub fn with_password(node: &NodeRecord, previous: bool) -> Cow<'_, NodeRecord> {
 /// # Errors
 /// Those of [`bmc_target`].
 pub fn target(node: &NodeRecord, previous: bool) -> Result<BmcTarget, DriverInfoError> {
-    bmc_target(&with_password(node, previous))
+    let mut target = bmc_target(&with_password(node, previous))?;
+    if let BmcTarget::Ipmi(ipmi) = &mut target {
+        // The client then takes a failed read of the UUID for an error.
+        std::sync::Arc::make_mut(ipmi).system_uuid = ipmi.system_uuid.or(node.identity);
+    }
+    Ok(target)
 }
 
 /// Address, user name and password.

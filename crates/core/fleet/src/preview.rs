@@ -75,7 +75,7 @@ impl Action {
         summary.line(nodes.len(), false).causes
     }
 
-    /// Groups nodes by what the action does to their disks or protections, if that depends on the node.
+    /// Groups nodes by what the action does to their disks or protections, if they differ.
     #[must_use]
     pub fn effects(self, nodes: &[Arc<NodeRecord>], provided: Provided) -> Vec<FailureCause> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();

@@ -1,4 +1,4 @@
-//! A site with one or two machines: the [`World`], the fleet operations that run, and the [`Judge`].
+//! A site: the [`World`], the fleet operations that run, and the [`Judge`].
 
 use super::backend::{FleetOperation, Responder};
 use super::events::Event;

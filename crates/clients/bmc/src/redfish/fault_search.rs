@@ -50,6 +50,14 @@ impl Search {
         self.sources.append(&mut self.detectors);
     }
 
+    pub(super) fn leads_to_detectors(&self) -> bool {
+        !self.detectors.is_empty()
+            || self
+                .sources
+                .iter()
+                .any(|one| *one != SensorSource::All && !may_skip(one))
+    }
+
     pub(super) fn next_source(&mut self, deadline: Option<Instant>) -> Option<SensorSource> {
         let source = self.sources.get(self.done)?;
         if self.sources.len() > SOURCES_MAX || deadline.is_some_and(|at| at <= Instant::now()) {

@@ -38,7 +38,7 @@ impl Conversation<'_> {
     }
 
     /// Runs before most starts. So while the system is healthy, a search that has found no detector
-    /// is not repeated, and a slow or failed one is no error.
+    /// is not repeated, and a slow or failed one is no error unless it has come to detectors.
     pub(super) async fn read_leaks(&mut self) -> Result<Faults, BmcError> {
         let has_detectors = self.link.leak_detectors.as_ref().map(|all| !all.is_empty());
         if has_detectors == Some(true) || self.read_power().await?.health > Some(Health::Ok) {
@@ -49,9 +49,10 @@ impl Conversation<'_> {
         }
         match timeout(hazards::READ_WITHIN, self.read_leak_detectors()).await {
             Ok(result @ (Ok(_) | Err(BmcError::Refused { .. }))) => result,
+            _ if self.progress().leads_to_detectors() => self.read_leak_detectors().await,
             _ => Ok(Faults {
                 may_lack_detectors: true,
-                ..self.progress().sensors.clone().into()
+                ..Faults::default()
             }),
         }
     }
@@ -68,11 +69,13 @@ impl Conversation<'_> {
             return Ok(sensors.into());
         }
         let found = self.search(Scope::Leaks, None).await?;
-        if !found.has_gaps {
+        // A BMC that restarts lacks its detectors for a while.
+        let has_gaps = found.has_gaps || found.detectors.is_empty() && !known.is_empty();
+        if !has_gaps {
             self.link.leak_detectors = Some(found.detectors.into());
         }
         Ok(Faults {
-            may_lack_detectors: found.has_gaps && found.sensors.is_empty(),
+            may_lack_detectors: has_gaps && found.sensors.is_empty(),
             ..found.sensors.into()
         })
     }

@@ -46,6 +46,9 @@ impl Conversation<'_> {
         let Some(found) = self.resource(&self.parse_path(&path)?).await? else {
             return Ok(SensorPart::default());
         };
+        if found.get("DetectorState").is_some() {
+            self.link.leak_detectors.take_if(|known| known.is_empty());
+        }
         let system = self.system_path().await?;
         Ok(match source {
             SensorSource::AllChassis => SensorPart {

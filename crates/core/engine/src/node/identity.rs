@@ -1,9 +1,11 @@
 //! Compares the UUID in each read of the power state with that of the node's machine (ADR 70).
 //! Every command needs the BMC session of a recent read, so this one check covers them all.
 
+use super::sync::needs_recovery;
 use super::{NodeCore, Phase};
 use crate::interface::{CallError, Context, Effect};
 use baton_model::command::NodeChange;
+use baton_model::env::Mono;
 use baton_model::level::Feature;
 use baton_model::machine::{CallResponse, PowerRead, PowerReading};
 use baton_model::node::edit::NodeEdit;
@@ -35,8 +37,10 @@ impl NodeCore {
             self.identity =
                 (!is_own || self.record.has_other_machine()).then(|| Box::new(identity));
         }
-        let (Identity::InDoubt(found) | Identity::Other(found)) = identity else {
-            return result;
+        let found = match identity {
+            Identity::Own(_) | Identity::First(_) => return result,
+            Identity::InDoubt(found) => Some(found),
+            Identity::Other(found) => found,
         };
         self.contact.forget();
         match &self.phase {
@@ -59,16 +63,22 @@ impl NodeCore {
                 .is_some_and(|lock| lock.request.is_some()),
             _ => true,
         };
-        (is_requested || self.may_have_new_mainboard) && !node.is_protected_by(Kind::Fence)
+        (is_requested || self.may_have_new_mainboard || needs_recovery(node))
+            && !node.is_protected_by(Kind::Fence)
     }
 
     /// Follows a change of the record. `reconfigured` says whether `driver_info` has changed.
-    pub(super) fn update_identity(&mut self, old: &NodeRecord, reconfigured: bool) {
+    pub(super) fn update_identity(&mut self, now: Mono, old: &NodeRecord, reconfigured: bool) {
         let node = &self.record;
-        let has_ended = |kind| old.is_protected_by(kind) && !node.is_protected_by(kind);
-        self.may_have_new_mainboard |= has_ended(Kind::Maintenance)
-            || has_ended(Kind::Lockout)
+        let is_repaired = old.maintenance
+            && !node.maintenance
+            && !old.is_protected_by(Kind::Fence)
+            && !needs_recovery(old)
             || reconfigured && old.configured_uuid() != node.configured_uuid();
+        if is_repaired && node.identity.is_some() {
+            // A takeover before the next read would lose the flag.
+            (self.may_have_new_mainboard, self.due) = (true, now);
+        }
         if reconfigured || old.identity != node.identity {
             self.identity = None;
         }
@@ -86,7 +96,7 @@ impl NodeCore {
                     .then_some(NodeEdit::Lift(Kind::Identity)),
                 Some(*found),
             ),
-            Some(Identity::InDoubt(found) | Identity::Other(found))
+            Some(Identity::InDoubt(found) | Identity::Other(Some(found)))
                 if !node.has_other_machine() =>
             {
                 let reason = format!("the BMC now reports the machine {found}").into();

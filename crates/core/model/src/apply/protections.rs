@@ -78,7 +78,7 @@ pub(super) fn leave_maintenance(record: &mut NodeRecord, fault: Fault) {
 
 /// Records an emergency power-off, whether or not it has reached the machine.
 pub(super) fn note_emergency(record: &mut NodeRecord) {
-    let is_covered = record.must_stay_off() || record.is_fenced_for_reboot();
+    let is_covered = record.must_stay_off() && !record.is_fenced_for_reboot();
     // With `disable_power_off`, it would strike whenever somebody clears that flag.
     if is_migrated(record) && !is_covered && !record.disable_power_off {
         record.protect(Kind::EmergencyStop, None);
@@ -91,6 +91,7 @@ pub(super) fn follow_request(record: &mut NodeRecord, work: &IntentKind) {
         caller: Some(Caller::Emergency),
         ..
     } = work
+        && !record.is_fenced_for_reboot()
     {
         note_emergency(record);
     } else if work.asks_for_start() && is_migrated(record) {

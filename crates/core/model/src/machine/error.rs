@@ -1,6 +1,5 @@
 //! The errors of BMC calls.
 
-use super::system_uuid::SystemUuid;
 use super::{BmcSession, BootDevice, Discard};
 use std::time::Duration;
 
@@ -145,7 +144,7 @@ pub enum BmcError {
         /// Address or name.
         bmc: Box<str>,
         /// The UUID of its machine.
-        found: SystemUuid,
+        found: Box<str>,
         /// How an operator accepts that machine.
         remedy: Box<str>,
     },

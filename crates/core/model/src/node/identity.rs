@@ -16,7 +16,8 @@ pub enum Identity {
     /// It has a new mainboard, or baton does not manage it.
     InDoubt(SystemUuid),
     /// That of another node, or not the one that `driver_info` demands.
-    Other(SystemUuid),
+    /// `None` if such a BMC now reports no UUID.
+    Other(Option<SystemUuid>),
 }
 
 impl NodeRecord {
@@ -34,7 +35,8 @@ impl NodeRecord {
 
     /// Returns the error for a BMC that reports `found` in place of [`Self::system_uuid`].
     #[must_use]
-    pub fn other_machine_error(&self, found: SystemUuid) -> BmcError {
+    pub fn other_machine_error(&self, found: Option<SystemUuid>) -> BmcError {
+        let found = found.map_or_else(|| "0".into(), |uuid| uuid.to_string().into());
         let target = bmc_target(self).ok();
         let bmc = target.as_ref().and_then(|target| target.host());
         let bmc = bmc.unwrap_or_default().into();
@@ -49,17 +51,20 @@ impl NodeRecord {
 }
 
 impl ClusterState {
-    /// Judges the UUID that the node's BMC has reported.
+    /// Judges what the node's BMC has reported; `None` if that says nothing.
     #[must_use]
-    pub fn identify(&self, node: &NodeRecord, found: SystemUuid) -> Identity {
-        if self.has_system_uuid(node.id, found) {
+    pub fn identify(&self, node: &NodeRecord, found: Option<SystemUuid>) -> Option<Identity> {
+        let Some(found) = found else {
+            return node.has_other_machine().then_some(Identity::Other(None));
+        };
+        Some(if self.has_system_uuid(node.id, found) {
             Identity::Own(found)
         } else if node.system_uuid().is_none() {
             Identity::First(found)
         } else if node.configured_uuid().is_some() || self.node_by_system_uuid(found).is_some() {
-            Identity::Other(found)
+            Identity::Other(Some(found))
         } else {
             Identity::InDoubt(found)
-        }
+        })
     }
 }

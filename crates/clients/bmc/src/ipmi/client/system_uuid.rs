@@ -60,11 +60,14 @@ impl IpmiClient {
         let mut response = self.call(target, &Call::ReadPower, budget).await?;
         let (key, session) = (self.uuid_key(target), self.session_ids(target));
         let mut known = self.uuids().get(&key).copied().unwrap_or_default();
+        let has_uuid = known.uuid.or(target.system_uuid).is_some();
         if (session.is_none() || known.session != session) && known.failures < FAILURES_MAX {
             match self
                 .read_uuid(target, budget.saturating_sub(started.elapsed()))
                 .await
             {
+                // A BMC that has just restarted will know it soon.
+                Ok(None) if has_uuid => return Ok(response),
                 Ok(uuid) => {
                     known = KnownUuid {
                         session,
@@ -72,7 +75,7 @@ impl IpmiClient {
                         failures: 0,
                     }
                 }
-                Err(error) if known.uuid.or(target.system_uuid).is_some() => return Err(error),
+                Err(error) if has_uuid => return Err(error),
                 Err(_) => known.failures += 1,
             }
             self.uuids().insert(key, known);

@@ -5,7 +5,7 @@ use super::fake::{FakeBmc, json_response};
 use super::server::{Reply, Server, http_response};
 use super::tasks::{link, members};
 use super::{Calls as _, client, target};
-use baton_model::machine::{BmcError, Call, CallResponse};
+use baton_model::machine::{BmcError, Call, CallResponse, Health, SensorKind};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,7 +30,19 @@ async fn read(
     })
     .await;
     let (client, target) = (client(), target(&server.origin, json!({})));
+    let leaks = |result: &Result<_, _>| match result {
+        Ok(CallResponse::Faults(found)) => Some(
+            found
+                .sensors
+                .iter()
+                .filter(|one| one.kind == SensorKind::Leak && one.health > Some(Health::Ok))
+                .count(),
+        ),
+        _ => None,
+    };
+    let quick = super::client().call_once(&target, Call::ReadLeaks).await;
     let first = client.call_once(&target, Call::ReadFaults).await;
+    assert_eq!(leaks(&quick), leaks(&first));
     assert_eq!(first, client.call_once(&target, Call::ReadFaults).await);
     first
 }

@@ -117,3 +117,26 @@ fn a_request_reaches_no_machine_of_another_node_unless_its_uuid_is_a_duplicate()
         assert_eq!(world.record().is_protected_by(Identity), others == 1);
     }
 }
+
+#[test]
+fn another_machine_stays_one_while_its_bmc_reports_no_uuid() {
+    let mut world = moved(machine(2), false);
+    world.hardware.uuid = None;
+    world.power(2, PowerRequest::Off);
+    world.advance(SECOND * 5);
+    assert_eq!(world.commands, []);
+}
+
+#[test]
+fn a_new_mainboard_ends_the_power_fault_of_its_repair() {
+    let mut world = moved(machine(1), false);
+    world.bmc = dead();
+    world.advance(SECOND * 600);
+    assert!(world.record().maintenance);
+    (world.hardware.uuid, world.bmc) = (machine(2), Ok(PowerReading::Off));
+    world.advance(SECOND * 600);
+    assert_eq!(
+        (world.record().protections().len(), world.record().identity),
+        (0, machine(2))
+    );
+}

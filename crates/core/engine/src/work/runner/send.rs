@@ -245,6 +245,9 @@ impl Work {
         // The BMC session can expire during the reads.
         self.session_attempts = 0;
         match result {
+            Ok(CallResponse::Faults(found)) if found.may_lack_detectors => {
+                self.warn("Could not check for a leak: a chassis is unreadable".to_owned());
+            }
             Ok(CallResponse::Faults(found)) => {
                 let leak = safety::leak(&found.sensors);
                 if let Some(change) =

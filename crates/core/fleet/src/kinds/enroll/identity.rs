@@ -19,22 +19,23 @@ pub(super) fn request(
 ) -> Result<Option<Request>, String> {
     let target = bmc_target(node).map_err(|error| error.to_string())?;
     let key = target.system_uuid_key();
+    if node.system_uuid().is_some_and(|own| own != found)
+        && let Some(other) = state.node_by_system_uuid(found)
+    {
+        let name = other.label();
+        return Err(format!(
+            "the address of its BMC leads to the machine of {name}"
+        ));
+    }
     match target.system_uuid() {
         Some(stored) if stored == found => return Ok(None),
-        Some(_) => {
-            if let Some(other) = state.node_by_system_uuid(found) {
-                let name = other.label();
-                return Err(format!(
-                    "the address of its BMC leads to the machine of {name}"
-                ));
-            } else if !has_new_hardware {
-                return Err(format!(
-                    "the address of its BMC leads to another machine; after a change of the mainboard, \
-                     give the row the new MAC address, or remove `{key}` from driver_info"
-                ));
-            }
+        Some(_) if !has_new_hardware => {
+            return Err(format!(
+                "the address of its BMC leads to another machine; after a change of the mainboard, \
+                 give the row the new MAC address, or remove `{key}` from driver_info"
+            ));
         }
-        None => {}
+        _ => {}
     }
     let patch = json!([add(&pointer("/driver_info", key), &json!(found))]);
     Ok(Some(Request::Patch(patch)))
