@@ -486,6 +486,33 @@ fn a_bond_is_used_and_the_preview_names_hints_and_networks_that_do_not_fit() {
 
 #[test]
 #[ignore = "needs programs"]
+fn a_restore_can_also_protect_machines_that_are_off() {
+    let mut site = Rehearsal::enroll("--ipmi 1 --redfish 1 --step-ms 50");
+    let (deploy, setup) = (site.shown("baton deploy"), "baton setup --dir site");
+    site.succeeds(&format!("baton power off rack=r1 --yes {CONFIG}"));
+    site.succeeds(&format!(
+        "{setup} --backup && cp site/backups/*.backup saved"
+    ));
+    site.conductor = None;
+    site.succeeds(&format!(
+        "rm -r site/data && {setup} --restore saved --protect-all"
+    ));
+    site.start_conductor();
+    eventually("the first reads", || {
+        site.nodes()
+            .iter()
+            .all(|node| node["power_state"] == "power off")
+            .then_some(())
+    });
+    assert!(!site.run(&deploy).0);
+    assert_eq!(site.machine(0, "/disk")["writes"], 0);
+    site.succeeds(&format!(
+        "baton corrections accept rack=r1 --yes {CONFIG} && {deploy} --dry-run"
+    ));
+}
+
+#[test]
+#[ignore = "needs programs"]
 fn no_deployment_overwrites_a_system_that_is_newer_than_the_restored_backup() {
     let mut site = Rehearsal::enroll("--ipmi 1 --redfish 1 --step-ms 50");
     let (deploy, setup) = (site.shown("baton deploy"), "baton setup --dir site");

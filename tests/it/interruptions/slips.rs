@@ -84,3 +84,54 @@ fn a_release_is_taken_back_until_the_erasure_begins() {
     let failure = baton(dev, "abort sim-00001", 1);
     assert_eq!(failure.lines().count(), 2, "{failure}");
 }
+
+#[test]
+#[ignore = "slow"]
+fn other_slips_are_refused_or_get_a_warning() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = &start(data.path(), ENDLESS, false);
+    let nodes = Node::both(dev);
+    let file = |name: &str, text: &str| {
+        std::fs::write(data.path().join(name), text).unwrap();
+        data.path().join(name).display().to_string()
+    };
+    let private = file("key", "-----BEGIN OPENSSH PRIVATE KEY-----\nAAAA\n");
+    let deploy = format!(
+        "deploy sim-00000 --image /none/disk.raw --ssh-key {}",
+        file("key.pub", super::fence_agent::KEY)
+    );
+    for (line, code, cause) in [
+        ("power on sim-* !sim-00001* --yes", 1, "cannot be excluded"),
+        ("power on sim-00000 –dry-run", 1, "typographic dash"),
+        ("power off sim-[0-1] sim-00000", 0, "leading zeros"),
+        ("power off web-* sim-00000", 0, "`web-*` matches no name"),
+        ("release age --yes", 1, "quote"),
+        (
+            "edit sim-00000 --set extra/a=1 --set extra/a=2",
+            0,
+            "set twice",
+        ),
+        (
+            "edit sim-00000 --set extra/a= --dry-run",
+            0,
+            "becomes empty",
+        ),
+        ("edit sim-00000 --set extra/a=1,owner=b", 0, "its own --set"),
+        (
+            &format!("rescue sim-00000 --password-file {private} --yes"),
+            1,
+            "several lines",
+        ),
+        (
+            &format!("{deploy} --user-data {private}"),
+            1,
+            "is a private key",
+        ),
+        (&format!("{deploy} --wait 30"), 1, "--wait=30"),
+    ] {
+        let text = baton(dev, line, code);
+        assert!(text.contains(cause), "{line}: {text}");
+    }
+    assert!(!baton(dev, &deploy, 1).contains("Glance"));
+    assert!(nodes.iter().all(|node| !node.is_on()));
+}

@@ -42,7 +42,7 @@ impl<'a> Selector<'a> {
             .flat_map(|argument| argument.split_whitespace())
     }
 
-    /// Looks for the trace of an empty shell variable, and returns a warning about it.
+    /// Returns a warning about a slip, such as an empty shell variable.
     ///
     /// # Errors
     /// The selection could be too wide for this impact.
@@ -50,6 +50,23 @@ impl<'a> Selector<'a> {
         let has_empty_argument = self.0.iter().any(|argument| argument.trim().is_empty());
         if self.terms().next().is_none() && impact != Impact::Reads {
             return Err("the selector is empty; `*` selects all nodes".to_owned());
+        }
+        let mut names = self
+            .terms()
+            .filter(|term| !Self::is_filter(term))
+            .flat_map(|term| term.split(','));
+        if let Some(name) = names.find(|name| name.starts_with(['!', '–', '—'])) {
+            let cause = if name.starts_with('!') {
+                "a name cannot be excluded; use a filter such as `rack!=r2`"
+            } else {
+                "an option begins with `--`, and this is a typographic dash"
+            };
+            let slip = format!("`{name}`: {cause}");
+            return if impact == Impact::Reads {
+                Ok(Some(slip))
+            } else {
+                Err(slip)
+            };
         }
         if !self.terms().all(Self::is_filter) {
             return Ok(

@@ -120,7 +120,19 @@ fn read_user_data(path: &Path) -> Result<String, ClientError> {
         "{} is not text in UTF-8; user data cannot be compressed",
         path.display()
     );
-    String::from_utf8(read_file(path, "user data")?).map_err(|_| ClientError::new(text))
+    let data =
+        String::from_utf8(read_file(path, "user data")?).map_err(|_| ClientError::new(text))?;
+    if data
+        .lines()
+        .next()
+        .is_some_and(|line| line.starts_with("-----BEGIN") && line.contains("PRIVATE KEY"))
+    {
+        return Err(ClientError::new(format!(
+            "{} is a private key, and no user data",
+            path.display()
+        )));
+    }
+    Ok(data)
 }
 
 /// Whether cloud-init would create no default user, who is the one that gets the SSH keys.

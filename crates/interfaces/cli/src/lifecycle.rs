@@ -343,15 +343,20 @@ impl Selection {
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
         let count = preview.matching;
+        (body.select, body.as_of) = (select, preview.as_of);
+        let must_ask = !self.yes && count >= asks as usize;
+        if self.dry_run || must_ask && body.edit.is_some() {
+            operator
+                .check_bulk(&path, super::parse(&json!(body))?, &mut preview)
+                .await?;
+        }
         let effects = preview
             .effects
             .iter()
             .map(describe)
             .collect::<Vec<_>>()
             .join("\n");
-        (body.select, body.as_of) = (select, preview.as_of);
         if self.dry_run {
-            operator.check_bulk(&path, body, &mut preview).await?;
             let names = preview.names.iter().map(display_text);
             let lines = names.chain([
                 effects,
@@ -362,7 +367,7 @@ impl Selection {
             print(&self.form.either(&preview, lines.join("\n")));
             return end_dry_run(&preview);
         }
-        if !self.yes && count >= asks as usize {
+        if must_ask {
             let names = || render::names(&preview.names, count as u64);
             let shown = if effects.is_empty() { names() } else { effects };
             let shown = format!("{shown}\n{}", refusals(&preview));

@@ -74,6 +74,12 @@ impl AdminClient {
 pub(super) fn password_in(file: &Path) -> Result<String, ClientError> {
     let what = format!("could not read {}", file.display());
     let text = baton_config::text_file::read(file).map_err(ClientError::because(what))?;
+    if text.trim_end().lines().count() > 1 {
+        baton_terminal::output::warn(&format!(
+            "{} has several lines; the first one is the password",
+            file.display()
+        ));
+    }
     let line = text.lines().next().filter(|line| !line.is_empty());
     let empty = || ClientError::new(format!("the first line of {} is empty", file.display()));
     line.map(str::to_owned).ok_or_else(empty)

@@ -55,9 +55,23 @@ impl Kind for Edit<'_> {
 impl Edit<'_> {
     fn warnings(&self) -> Vec<String> {
         let mut all = Vec::new();
-        for change in &self.0.patch {
+        for (at, change) in self.0.patch.iter().enumerate() {
             if let (Some(path), Some(value)) = (change["path"].as_str(), change.get("value")) {
                 all.extend(keys::warnings(path, value));
+                let (field, text) = (path.trim_start_matches('/'), value.as_str());
+                let has_second = |text: &str| {
+                    text.split_once(',')
+                        .is_some_and(|(first, rest)| !first.contains('=') && rest.contains('='))
+                };
+                if self.0.patch[..at].iter().any(|other| other["path"] == path) {
+                    all.push(format!("{field} is set twice, and the last value counts"));
+                } else if text == Some("") {
+                    all.push(format!("{field} becomes empty"));
+                } else if text.is_some_and(has_second) {
+                    all.push(format!(
+                        "a comma is part of {field}; each field needs its own --set"
+                    ));
+                }
             }
         }
         all.iter().map(|text| format!("warning: {text}")).collect()

@@ -81,7 +81,12 @@ fn each_selected(
         return Err(AdminError::not_found(format!("select: {text}")));
     }
     let warning = impact.judge(slip).map_err(AdminError::of_select)?;
-    Ok((state.node_count(), warning.or(selector.warning())))
+    Ok((
+        state.node_count(),
+        warning
+            .or(selector.warning())
+            .or_else(|| selector.unused_term(state)),
+    ))
 }
 
 /// Returns the nodes that match `select`, sorted by name, and a warning about the selector. This is

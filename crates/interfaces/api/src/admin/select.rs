@@ -372,6 +372,23 @@ impl Matcher {
             && self.tests.iter().all(|test| test.fits(state, node, now))
     }
 
+    /// Warns of a pattern or a host range that matches nothing, which other names would hide.
+    pub(super) fn unused_term(&self, state: &ClusterState) -> Option<String> {
+        if self.names.len() + self.ranges.len() < 2 {
+            return None;
+        }
+        let names = || state.nodes().map(|node| node.label().to_lowercase());
+        let mut patterns = self.names.iter().filter(|word| word.contains('*'));
+        if let Some(word) = patterns.find(|word| !names().any(|name| glob_matches(word, &name))) {
+            return Some(format!("`{word}` matches no name"));
+        }
+        let are_used = self
+            .ranges
+            .iter()
+            .all(|range| names().any(|name| range.matches(&name)));
+        (!are_used).then(|| "a host range matches no name; leading zeros count".to_owned())
+    }
+
     /// Describes the match of a named node that only a few digits of its UUID have caused.
     pub(super) fn chance_match(&self, state: &ClusterState, node: &NodeRecord) -> Option<String> {
         let (name, id) = (node.name.as_deref()?, node.id);
@@ -518,6 +535,9 @@ impl Expected {
     pub(super) fn missing(self) -> Option<String> {
         let name = self.names.into_iter().min();
         let name = name.map(|name| {
+            if name == "age" {
+                return "there is no node 'age'; in a shell, quote a filter such as 'age>1h'".to_owned();
+            }
             format!("there is no node '{name}'; `{name}*` matches names with this prefix, `*{name}*` names that contain it, `rack={name}` a rack")
         });
         let value = self.values.into_iter().next();

@@ -31,7 +31,7 @@ const note = (...words) => el('p', { class: 'none' }, ...words);
 const more = (all) => all.length > ROWS_MAX && note(`and ${count(all.length - ROWS_MAX)} more`);
 
 const row = (one) => [one.place, one.node === one.place ? '–' : one.node, one.bmc || '–', PROTOCOLS[one.protocol] ?? '–', one.rack ?? '–',
-  one.action === 'error' ? marked(CARE[3], prose(one.error)) : marked(CARE[0], prose([ACTIONS[one.action], one.changes?.join(', '), one.warning].filter(Boolean).join('; ')))];
+  one.action === 'error' ? marked(CARE[3], prose(one.error)) : marked(CARE[0], prose([ACTIONS[one.action], (one.differences ?? one.changes)?.join(', '), one.warning].filter(Boolean).join('; ')))];
 
 const preview = ({ format, warnings, machines: all }, enroll) => {
   const having = (action) => all.filter((one) => one.action === action);
