@@ -47,7 +47,7 @@ pub struct EnrollPreview {
 #[serde(untagged)]
 pub enum EnrollLine {
     Head(EnrollHead),
-    Machine(EnrollMachine),
+    Machine(Box<EnrollMachine>),
     #[schemars(skip)]
     Other(Value),
 }

@@ -576,7 +576,9 @@ impl Entry<'_> {
                 protections::enter_maintenance(record, fault, &reason);
             }
             NodeChange::LeaveMaintenance(fault) => protections::leave_maintenance(record, fault),
-            NodeChange::Identity(uuid) => record.identity = Some(uuid),
+            NodeChange::Identity(uuid) => {
+                (record.identity, record.may_have_new_mainboard) = (Some(uuid), false)
+            }
             NodeChange::Layout(layout) => record.layout = Some(layout),
             NodeChange::RanAfterReboot(reboot) => {
                 record.cleared_reboot = reboot.max(record.cleared_reboot);
@@ -745,6 +747,9 @@ impl Entry<'_> {
             }
             protections::update_hold(old, &mut record);
             protections::forget_identity(old, &mut record);
+            if self.state.has(Feature::Repairs) {
+                protections::note_repair(old, &mut record);
+            }
             record.update_queued(old, self.state.level());
             if old.login_refused.is_some() && record.login_refused.is_none() {
                 record.login_reason = self.position.index;

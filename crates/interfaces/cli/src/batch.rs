@@ -63,12 +63,12 @@ impl AdminClient {
                 dry_run: true,
                 ..body
             };
-            let mut effects = BTreeMap::<String, Vec<String>>::new();
+            let mut effects = BTreeMap::<String, Vec<_>>::new();
             let note = |node: &str, text: &str| {
                 effects
                     .entry(text.to_owned())
                     .or_default()
-                    .push(node.to_owned());
+                    .push(node.into());
             };
             *refusals = self.read_bulk(path, &body, note, &|_| {}).await?.causes;
             if body.edit.is_some() {

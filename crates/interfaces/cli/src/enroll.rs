@@ -192,7 +192,7 @@ impl AdminClient {
         let (mut head, mut machines) = (None, Vec::new());
         let on_line = |line| match line {
             wire::EnrollLine::Head(first) => head = Some(first),
-            wire::EnrollLine::Machine(machine) => machines.push(machine),
+            wire::EnrollLine::Machine(machine) => machines.push(*machine),
             wire::EnrollLine::Other(_) => {}
         };
         let path = "/admin/v1/enroll/preview";

@@ -26,7 +26,10 @@ fn holds(defaults: Defaults, start: &[Event]) {
 
 fn holds_after(defaults: Defaults, start: &[Event], first: &[Event]) {
     let (mut search, all) = (Search::new(defaults, start), Event::all());
-    search.run([first, &all, &all]);
+    // These act only on later events.
+    let mut last = all.clone();
+    last.retain(|event| !matches!(event, Event::Backup | Event::FailingStep));
+    search.run([first, &all, &last]);
     assert!(search.violations.is_empty(), "{}", search.report());
 }
 

@@ -380,7 +380,11 @@ fn describe(node: &NodeRecord) -> String {
             .as_ref()
             .map(|held| (held.reason, held.expected, held.fault.is_some())),
         node.retired,
-        (node.ignores_leak, node.is_fenced_for_reboot()),
+        (
+            node.ignores_leak,
+            node.may_have_new_mainboard,
+            node.is_fenced_for_reboot(),
+        ),
         node.instance_uuid,
         node.instance_info.len(),
     );

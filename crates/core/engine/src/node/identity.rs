@@ -5,13 +5,11 @@ use super::sync::needs_recovery;
 use super::{NodeCore, Phase};
 use crate::interface::{CallError, Context, Effect};
 use baton_model::command::NodeChange;
-use baton_model::env::Mono;
 use baton_model::level::Feature;
-use baton_model::machine::{CallResponse, PowerRead, PowerReading};
+use baton_model::machine::{CallResponse, PowerRead, PowerReading, SystemUuid};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::identity::Identity;
 use baton_model::node::protection::ProtectionKind as Kind;
-use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::Initiator;
 
 impl NodeCore {
@@ -25,17 +23,17 @@ impl NodeCore {
     ) -> Result<CallResponse, CallError> {
         let identity = match context.identity {
             None => return result,
-            Some(Identity::InDoubt(found)) if self.accepts_new_mainboard() => {
+            Some(Identity::InDoubt(found)) if self.accepts_new_mainboard(found) => {
                 Identity::First(found)
             }
             Some(identity) => identity,
         };
-        let is_own = matches!(identity, Identity::Own(_));
         if is_current {
-            // It stays set until the accepted UUID is stored.
-            self.may_have_new_mainboard = context.identity != Some(identity);
-            self.identity =
-                (!is_own || self.record.has_other_machine()).then(|| Box::new(identity));
+            let node = &self.record;
+            let is_news = !matches!(identity, Identity::Own(_))
+                || node.has_other_machine()
+                || node.may_have_new_mainboard;
+            self.identity = is_news.then(|| Box::new(identity));
         }
         let found = match identity {
             Identity::Own(_) | Identity::First(_) => return result,
@@ -53,7 +51,7 @@ impl NodeCore {
     }
 
     /// Whether an unknown UUID is learned: after a repair, or for a request. A fence needs proof.
-    fn accepts_new_mainboard(&self) -> bool {
+    fn accepts_new_mainboard(&self, found: SystemUuid) -> bool {
         let node = &self.record;
         let is_requested = match Initiator::of_lock(node) {
             // Power sync repeats emergency power-offs, which then have no request.
@@ -63,30 +61,17 @@ impl NodeCore {
                 .is_some_and(|lock| lock.request.is_some()),
             _ => true,
         };
-        (is_requested || self.may_have_new_mainboard || needs_recovery(node))
+        let is_accepted = self.identity.as_deref() == Some(&Identity::First(found));
+        (is_accepted || is_requested || node.may_have_new_mainboard || needs_recovery(node))
             && !node.is_protected_by(Kind::Fence)
-    }
-
-    /// Follows a change of the record. `reconfigured` says whether `driver_info` has changed.
-    pub(super) fn update_identity(&mut self, now: Mono, old: &NodeRecord, reconfigured: bool) {
-        let node = &self.record;
-        let is_repaired = old.maintenance
-            && !node.maintenance
-            && !old.is_protected_by(Kind::Fence)
-            && !needs_recovery(old)
-            || reconfigured && old.configured_uuid() != node.configured_uuid();
-        if is_repaired && node.identity.is_some() {
-            // A takeover before the next read would lose the flag.
-            (self.may_have_new_mainboard, self.due) = (true, now);
-        }
-        if reconfigured || old.identity != node.identity {
-            self.identity = None;
-        }
     }
 
     /// Proposes what the last read changes. Returns whether anything was proposed.
     pub(super) fn store_identity(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
-        let (node, read) = (&self.record, self.identity.take());
+        let (node, read) = (&self.record, self.identity.clone());
+        // No later read may accept the UUID again, so it stays until it is stored.
+        self.identity
+            .take_if(|one| !matches!(**one, Identity::First(_)));
         let (edit, uuid) = match read
             .filter(|_| context.has(Feature::Protections))
             .as_deref()

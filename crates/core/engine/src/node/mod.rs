@@ -236,8 +236,6 @@ pub struct NodeCore {
     leak: Option<Box<protections::LeakReport>>,
     /// The result of the last read, if the record may not show it yet.
     identity: Option<Box<baton_model::node::identity::Identity>>,
-    /// Whether a repair has ended since the last read.
-    may_have_new_mainboard: bool,
     /// The BMC's paths, if the record has others. They are not worth a log entry of their own.
     new_layout: Option<Arc<Layout>>,
     /// The most recent actions and observations.
@@ -315,7 +313,6 @@ impl NodeCore {
             faults: None,
             leak: None,
             identity: None,
-            may_have_new_mainboard: false,
             new_layout: None,
             timeline: NodeTimeline::default(),
         }

@@ -41,7 +41,9 @@ impl NodeCore {
         let reconfigured = old.driver_info != self.record.driver_info
             || old.interfaces.power != self.record.interfaces.power;
         self.update_side_reads(context.now, &old, reconfigured, out);
-        self.update_identity(context.now, &old, reconfigured);
+        if reconfigured || old.identity != self.record.identity {
+            self.identity = None;
+        }
         self.log_lock_change(context, &old, out);
         if old.login_reason != self.record.login_reason {
             self.login = LoginStatus::default();

@@ -131,3 +131,19 @@ pub(super) fn forget_identity(old: &NodeRecord, record: &mut NodeRecord) {
         record.identity = None;
     }
 }
+
+/// Notes the end of a maintenance, or the removal of the UUID from `driver_info`. Nobody opens a
+/// machine for a fence, and the read that ends a power fault has seen the UUID.
+pub(super) fn note_repair(old: &NodeRecord, record: &mut NodeRecord) {
+    let has_ended = old.maintenance
+        && !record.maintenance
+        && old.fault != Some(Fault::Power)
+        && old
+            .protections()
+            .iter()
+            .any(|one| one.kind.is_maintenance() && one.kind != Kind::Fence);
+    let is_removed = old.driver_info != record.driver_info
+        && old.configured_uuid().is_some()
+        && record.configured_uuid().is_none();
+    record.may_have_new_mainboard |= record.identity.is_some() && (has_ended || is_removed);
+}

@@ -229,6 +229,9 @@ pub struct NodeRecord {
     /// Whether an operator has lifted the protection `leak`, and no read has been dry since.
     #[serde(default, with = "Since::<6>")]
     pub ignores_leak: bool,
+    /// Whether a repair has ended, and the UUID of the machine has not been read since.
+    #[serde(default, with = "Since::<6>")]
+    pub may_have_new_mainboard: bool,
     /// Whether the node was undeployed, and no step can have touched its disks since.
     #[serde(default, with = "Since::<6>")]
     pub has_intact_system: bool,

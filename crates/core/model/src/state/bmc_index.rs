@@ -25,10 +25,13 @@ enum Key {
 }
 
 impl Key {
-    /// Returns no keys if `driver_info` is invalid.
+    /// Returns only a learned UUID if `driver_info` is invalid.
     fn of(node: &NodeRecord) -> Vec<(Self, NodeId)> {
         let Ok(target) = bmc_target(node) else {
-            return Vec::new();
+            return Vec::from_iter(
+                node.identity
+                    .map(|uuid| (Self::SystemUuid(uuid.canonical()), node.id)),
+            );
         };
         let bmc = || Endpoint::of(node.id, &target, BlockPrefix::default()).bmc;
         let all = [

@@ -1,7 +1,6 @@
 //! Merges the static address of a row into that of its node. What the row omits stays.
 
-use super::fields::is_like;
-use super::ports::has_system_address;
+use super::fields::{is_like, kept};
 use super::row::{STATIC_ADDRESS, Wanted, static_address};
 use baton_inventory::StaticAddress;
 use baton_model::inspection::subnet::is_in;
@@ -10,6 +9,18 @@ use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use serde_json::{Value, json};
 use std::net::IpAddr;
+
+/// Whether this is the static address of the node's system, or the address that it has reported.
+pub(super) fn has_system_address(node: &NodeRecord, address: IpAddr) -> bool {
+    let started = node
+        .system
+        .as_ref()
+        .and_then(|system| system.started.as_ref());
+    let extra = kept(node, "extra");
+    let fixed = extra[STATIC_ADDRESS]["address"].as_str();
+    fixed.and_then(|text| text.split('/').next()?.parse().ok()) == Some(address)
+        || started.is_some_and(|started| started.address == address)
+}
 
 /// Whether the row only repeats the node's address, as `baton nodes --columns address` writes it.
 fn is_repeated(node: &NodeRecord, row: &StaticAddress) -> bool {

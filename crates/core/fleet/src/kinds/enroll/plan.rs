@@ -4,8 +4,8 @@
 use super::fields::{self, RAID, add, differs, pointer};
 use super::login::{Detector, Found, Login, Trust};
 use super::matching::{Entry, is_verified};
-use super::ports;
 use super::row::{Wanted, protocol_of, word};
+use super::{address, ports};
 use crate::backend::Request;
 use crate::differences;
 use baton_admin_types::{Certificate, EnrollAction, EnrollMachine};
@@ -80,7 +80,7 @@ impl Planner {
         let node = node.as_deref();
         // In a file without a column for the BMC, a column `address` takes its place.
         if let (Some(node), Ok(address)) = (node, wanted.bmc.host.parse())
-            && ports::has_system_address(node, address)
+            && address::has_system_address(node, address)
             && bmc_target(node).is_ok_and(|bmc| bmc.ip() != Some(address))
         {
             return Err(format!(

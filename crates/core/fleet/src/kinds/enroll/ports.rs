@@ -116,18 +116,6 @@ pub(super) fn patch(
         .collect())
 }
 
-/// Whether this is the static address of the node's system, or the address that it has reported.
-pub(super) fn has_system_address(node: &NodeRecord, address: std::net::IpAddr) -> bool {
-    let started = node
-        .system
-        .as_ref()
-        .and_then(|system| system.started.as_ref());
-    let extra = kept(node, "extra");
-    let fixed = extra[STATIC_ADDRESS]["address"].as_str();
-    fixed.and_then(|text| text.split('/').next()?.parse().ok()) == Some(address)
-        || started.is_some_and(|started| started.address == address)
-}
-
 /// Returns the deletion of a node's only port, if an earlier row has named it and this one has
 /// another MAC address. Of other ports that no BMC lists, only the operator knows whether their
 /// cards are gone, so `warning` names them.
