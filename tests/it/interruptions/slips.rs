@@ -26,7 +26,11 @@ fn neither_an_empty_variable_nor_a_short_uuid_pattern_releases_a_machine() {
         ("group=", "empty value"),
         (&pattern(3), "by chance"),
     ] {
-        for command in ["release --yes", "release --erase --yes"] {
+        for command in [
+            "release --yes",
+            "release --erase --yes",
+            "baseline --apply CUSTOM_A --yes",
+        ] {
             assert!(baton(dev, &format!("{command} {select}"), 1).contains(cause));
         }
         for command in ["nodes", "power on --dry-run", "rack unset"] {

@@ -9,6 +9,8 @@ pub struct Selector<'a>(Vec<&'a str>);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Impact {
     Reads,
+    /// An emergency stop, which no slip may delay.
+    Stops,
     Changes,
     Erases,
 }
@@ -62,7 +64,7 @@ impl<'a> Selector<'a> {
                 "an option begins with `--`, and this is a typographic dash"
             };
             let slip = format!("`{name}`: {cause}");
-            return if impact == Impact::Reads {
+            return if matches!(impact, Impact::Reads | Impact::Stops) {
                 Ok(Some(slip))
             } else {
                 Err(slip)
@@ -76,12 +78,19 @@ impl<'a> Selector<'a> {
         let lacks_value = |term: &&str| {
             let (key, values) = term.split_once('=').unwrap_or_default();
             // Only these two are empty for most nodes.
-            matches!(key, "group" | "error") && values.split(',').any(str::is_empty)
+            matches!(key, "group" | "group!" | "error") && values.split(',').any(str::is_empty)
         };
         let cause = match self.terms().find(lacks_value) {
             _ if has_empty_argument => "an argument is empty".to_owned(),
             Some(term) => format!("`{term}` has an empty value"),
-            None => return Ok(None),
+            // Scripts that join their terms have such spaces too.
+            None => {
+                let has_gap = self.0.iter().any(|one| one.split(' ').any(str::is_empty));
+                return Ok(has_gap.then(|| {
+                    "the selector has a spare space, and names no node; is a variable empty?"
+                        .to_owned()
+                }));
+            }
         };
         impact.judge(Some(format!(
             "{cause}, and the selector names no node; if you mean all that match, add `'*'`"
@@ -105,6 +114,8 @@ mod tests {
             ("|state=active", true, true),
             ("age>1h| ", true, true),
             ("group=", true, true),
+            ("group!=", true, true),
+            (" state=active", false, true),
             ("group=a, state=active", true, true),
             ("|db-1", false, true),
             ("*|group=", false, false),

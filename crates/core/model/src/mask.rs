@@ -180,7 +180,12 @@ pub fn is_secret_key(key: &str) -> bool {
 /// keys of a BMC: Ignition's `passwd`, for example, is a list of users.
 fn is_mistyped_secret(key: &str) -> bool {
     let mut words = key.split(|letter: char| !letter.is_ascii_alphabetic());
-    let is_of_bmc = words.clone().any(|word| matches!(word, "ipmi" | "redfish"));
+    let is_of_bmc = words.clone().any(|word| {
+        matches!(
+            word,
+            "ipmi" | "redfish" | "bmc" | "drac" | "idrac" | "ilo" | "irmc"
+        )
+    });
     let edits_max = if is_of_bmc { 2 } else { 1 };
     words.any(|word| match word {
         "pass" | "pw" | "pwd" | "pswd" | "kg" => is_of_bmc,

@@ -154,11 +154,21 @@ impl AdminClient {
         warn: &dyn Fn(&str),
     ) -> Result<(), ClientError> {
         let impact = if args.apply.is_some() {
-            Impact::Changes
+            // A runbook can have any step.
+            Impact::Erases
         } else {
             Impact::Reads
         };
         let select = selector(&args.select, impact)?;
+        if impact == Impact::Erases && select.contains('*') {
+            // This preview refuses a pattern that fits a UUID by chance.
+            let query = wire::SelectQuery {
+                select: select.clone(),
+                limit: Some(0),
+            };
+            self.get(&with_query("/admin/v1/bulk/deploy", &query))
+                .await?;
+        }
         let runbook = args.apply.as_deref().or(args.runbook.as_deref());
         let mut nodes = self.selected(&select, warn).await?;
         let mut raw = self.compare(runbook, &select).await?;

@@ -189,7 +189,14 @@ impl AdminClient {
         if args.emergency && args.action != PowerAction::Off {
             return Err(ClientError::new("--emergency works only with `off`"));
         }
-        selector(&args.select, Impact::Changes)?;
+        selector(
+            &args.select,
+            if args.emergency {
+                Impact::Stops
+            } else {
+                Impact::Changes
+            },
+        )?;
         let path = args.path();
         // Only a dry run prints the names, which can be too many for one response.
         let (select, limit) = (args.selector(), (!args.dry_run).then_some(0));

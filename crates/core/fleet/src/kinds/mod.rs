@@ -110,6 +110,7 @@ impl Action {
     pub const fn impact(self) -> Impact {
         match self {
             Self::Deploy | Self::Release | Self::Erase => Impact::Erases,
+            _ if self.is_emergency() => Impact::Stops,
             _ => Impact::Changes,
         }
     }

@@ -53,13 +53,15 @@ pub(super) enum NodeProblem<'a> {
     /// current power state.
     Held(HoldReason, Option<PowerState>),
     Protected(ProtectionKind),
+    /// The protection `erasure` of a node that is `FailedIntact`.
+    ErasureNotBegun,
     Login,
     Fault(&'static str),
     Failed(&'static str),
     /// In this failed state, after an undeployment that has not touched the disks.
     FailedIntact(&'static str),
-    /// In this failed state of a backup. The machine may be in use.
-    FailedInBackup(&'static str),
+    /// In this failed state, which can be that of a backup. The machine may be in use.
+    FailedInUse(&'static str),
     NotVerified,
     Health(Health),
     Log,
@@ -95,6 +97,7 @@ pub(super) fn findings<'a>(
         let since = (reason != HoldReason::Restore).then_some(held.since);
         add(NodeProblem::Held(reason, node.power_state), since, None);
     }
+    let management = NodeProblem::management_problem(node);
     for protection in node.protections().iter() {
         let is_reported = match protection.kind {
             // The summary counts the nodes in maintenance.
@@ -104,6 +107,10 @@ pub(super) fn findings<'a>(
             ProtectionKind::Fault(fault) => node.fault != Some(fault),
             ProtectionKind::Leak => {
                 node.awaiting_decision().map(held_for) != Some(HoldReason::Fault)
+            }
+            ProtectionKind::Erasure if matches!(management, Some(NodeProblem::FailedIntact(_))) => {
+                add(NodeProblem::ErasureNotBegun, Some(protection.since), None);
+                false
             }
             ProtectionKind::Erasure => {
                 !node.has_provision_lock() && !node.is_held_for(HoldReason::Restore)
@@ -118,7 +125,6 @@ pub(super) fn findings<'a>(
             );
         }
     }
-    let management = NodeProblem::management_problem(node);
     if let Some(kind) = management {
         let since = match kind {
             NodeProblem::Login => Onsets::of(node).login,
@@ -186,8 +192,10 @@ impl NodeProblem<'_> {
             Some(Self::Login)
         } else if let Some(fault) = node.fault.filter(|fault| *fault == Fault::Power) {
             Some(Self::Fault(fault.as_str()))
-        } else if state.is_failed() && node.is_held_for(HoldReason::Restore) {
-            Some(Self::FailedInBackup(state.as_str()))
+        } else if state.is_failed() && node.is_held_for(HoldReason::Restore)
+            || state == ProvisionState::DeployFailed && node.instance_uuid.is_some()
+        {
+            Some(Self::FailedInUse(state.as_str()))
         } else if state == ProvisionState::CleanFailed && node.has_intact_system {
             Some(Self::FailedIntact(state.as_str()))
         } else if state.is_failed() {
@@ -214,6 +222,7 @@ impl NodeProblem<'_> {
                 }
             }
             Self::Protected(kind) => kind.description().to_owned(),
+            Self::ErasureNotBegun => Self::Protected(ProtectionKind::Erasure).description(),
             Self::NoConductor => "node without a conductor".to_owned(),
             Self::NoRoute(host) => {
                 format!("BMC not reachable from conductor {host}, but from another one")
@@ -227,7 +236,7 @@ impl NodeProblem<'_> {
             Self::Stale(seconds) => format!("power state not read for {seconds} s"),
             Self::Login => "login refused by the BMC".to_owned(),
             Self::Fault(fault) => fault.to_owned(),
-            Self::Failed(state) | Self::FailedIntact(state) | Self::FailedInBackup(state) => {
+            Self::Failed(state) | Self::FailedIntact(state) | Self::FailedInUse(state) => {
                 state.to_owned()
             }
             Self::NotVerified => "not manageable yet".to_owned(),
@@ -243,6 +252,7 @@ impl NodeProblem<'_> {
                 format!("held={} power={}", reason.as_str(), power_word(power))
             }
             Self::Protected(kind) => format!("protection={}", kind.as_str()),
+            Self::ErasureNotBegun => Self::Protected(ProtectionKind::Erasure).select(),
             Self::NoConductor => "conductor=none".to_owned(),
             Self::NoRoute(_) => "route=broken".to_owned(),
             Self::PreviousPassword => "login=previous".to_owned(),
@@ -252,7 +262,7 @@ impl NodeProblem<'_> {
             Self::Fault(fault) => format!("fault={}", fault.replace(' ', "-")),
             Self::Failed(state)
             | Self::FailedIntact(state)
-            | Self::FailedInBackup(state)
+            | Self::FailedInUse(state)
             | Self::Boot(state) => format!("state={}", state.replace(' ', "-")),
             Self::NotVerified => "state=enroll error!=".to_owned(),
             Self::Log => "event=critical".to_owned(),
@@ -293,6 +303,9 @@ impl NodeProblem<'_> {
     pub(super) fn help(self) -> &'static str {
         match self {
             Self::Protected(kind) => kind.remedy(),
+            Self::ErasureNotBegun => {
+                "If the system is still needed, run `baton lift erasure NAME` before you adopt it."
+            }
             Self::NoConductor => "Start a conductor in their conductor group.",
             Self::NoRoute(_) => {
                 "Check the routes and the firewall of this conductor. Others manage these nodes, unless they are pinned. They return some minutes after the repair."
@@ -338,7 +351,7 @@ impl NodeProblem<'_> {
                 "Check the network and the power of the BMCs. The fault clears automatically when they respond."
             }
             Self::Failed(state) if state == ProvisionState::CleanFailed.as_str() => {
-                "Correct the cause, then run `baton maintenance off NAME` and `baton release NAME`."
+                "Correct the cause, then run `baton maintenance off NAME` and `baton release NAME`. To keep what is left on the disks, run `baton adopt NAME` instead."
             }
             Self::Failed(state) if state == ProvisionState::DeployFailed.as_str() => {
                 "Correct the cause, then run `baton deploy NAME` again, or `baton release NAME`."
@@ -352,8 +365,8 @@ impl NodeProblem<'_> {
             Self::FailedIntact(_) => {
                 "The erasure had not begun. If the system is still needed, run `baton adopt NAME` and `baton power on NAME`. Otherwise correct the cause, and repeat the operation."
             }
-            Self::FailedInBackup(_) => {
-                "This is the state in the backup, and the machine may be in use now. Check it first; `baton corrections` lists it."
+            Self::FailedInUse(_) => {
+                "The machine may be in use: it has an instance, or this state is from a backup. Check it first; `baton node NAME` shows what happened."
             }
             Self::NotVerified => {
                 "Correct the cause, then run `baton enroll` with its row, or `baremetal node manage NAME`."

@@ -229,7 +229,9 @@ fn additions(wanted: &Wanted, node: Option<&NodeRecord>) -> impl Iterator<Item =
     let traits = (!new.is_empty()).then(|| Request::SetTraits([own, new].concat()));
     let stored = node.map(|node| node.target_raid_config.to_map());
     let raid = wanted.field(RAID);
-    let has_raid = raid.is_null() || raid.as_object() == Some(&stored.unwrap_or_default());
+    let has_raid = raid.is_null()
+        || *raid == json!({})
+        || raid.as_object() == Some(&stored.unwrap_or_default());
     let raid = (!has_raid).then(|| Request::SetRaid(raid.clone()));
     rack.into_iter().chain(traits).chain(raid)
 }

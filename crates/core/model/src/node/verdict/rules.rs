@@ -193,6 +193,9 @@ fn hold(
     request: PowerRequest,
 ) -> Result<(), Refused> {
     let forbids = |held: &&Held| match initiator {
+        Compute if held.reason == HoldReason::Restore && request.target() == PowerState::Off => {
+            true
+        }
         _ if request.target() != held.expected => false,
         Compute | Relative if held.fault.is_some() => true,
         Compute => {
