@@ -16,7 +16,6 @@ use hyper::{Method, Uri};
 use rustls::ClientConfig;
 use std::convert::Infallible;
 use std::error::Error;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Creates a client of Keystone, which another crate has.
@@ -41,7 +40,7 @@ pub(crate) struct IronicLogin {
     os_cloud: Option<String>,
     /// CA certificates that verify Ironic and Keystone. Default: the system's trust store.
     #[arg(long, env, value_name = "FILE")]
-    os_cacert: Option<PathBuf>,
+    os_cacert: Option<String>,
     /// Keystone token. baton cannot renew it.
     #[arg(long, env, hide_env_values = true, value_parser = secret)]
     os_token: Option<Secret<String>>,
@@ -111,8 +110,19 @@ fn tls_of(cloud: &mut Cloud, warn: &dyn Fn(&str)) -> Result<ClientConfig, Client
 }
 
 impl IronicLogin {
+    /// An `openrc` file can leave any variable empty.
+    fn token(&self) -> Option<&Secret<String>> {
+        self.os_token
+            .as_ref()
+            .filter(|token| !token.expose().is_empty())
+    }
+
     fn cloud(&self, base: &str, warn: &dyn Fn(&str)) -> Cloud {
-        let has_own = self.os_token.is_some() || self.os_username.is_some();
+        let has_own = self.token().is_some()
+            || self
+                .os_username
+                .as_ref()
+                .is_some_and(|name| !name.is_empty());
         let name = self
             .os_cloud
             .as_ref()
@@ -127,12 +137,7 @@ impl IronicLogin {
             "password",
             self.os_password.as_ref().map(|one| one.expose().clone()),
         );
-        cloud.set(
-            "cacert",
-            self.os_cacert
-                .as_ref()
-                .map(|file| file.display().to_string()),
-        );
+        cloud.set("cacert", self.os_cacert.clone());
         cloud
     }
 
@@ -145,7 +150,7 @@ impl IronicLogin {
     ) -> Result<AdminClient, ClientError> {
         let base = base_url(address)?;
         let mut cloud = self.cloud(&base, warn);
-        if self.os_token.is_some() {
+        if self.token().is_some() {
             cloud.unset("auth_type");
             if cloud.has("auth_url") {
                 warn("Ironic gets OS_TOKEN as it is; the variables for Keystone have no effect");
@@ -158,7 +163,7 @@ impl IronicLogin {
             cloud.keystone_login(&base),
             cloud.get("username").zip(cloud.get("password")),
         );
-        if let Some(token) = &self.os_token {
+        if let Some(token) = self.token() {
             client.authenticate_with_token(token.expose());
         } else if login.is_some() || user.is_some() {
             let scheme = client.challenge("/v1/nodes?limit=1").await;
