@@ -32,6 +32,12 @@ impl Site<'_> {
         let is_qualifying = self.is_qualifying();
         let (node, world) = (self.now.world.node().clone(), &mut self.now.world);
         match event {
+            // Pacemaker runs one action at a time for a machine.
+            Event::Named(Action::Fence)
+                if self
+                    .operations
+                    .iter()
+                    .any(|(one, _)| *one == Event::FenceReboot) => {}
             Event::Named(action) => self.start(event, action, &node.label()),
             Event::Selected(action) => self.start(event, action, "rack=r1"),
             Event::Lift(_) => self.start(event, Action::Lift, "rack=r1"),

@@ -92,6 +92,10 @@ impl Kind for Unfence {
         let node = view.node;
         match stage {
             Stage::Result => result(PowerRequest::On, view),
+            // It ends even if a newer power-off forbids the start.
+            Stage::Protection if node.is_fenced_for_reboot() && !needs_operator(node) => {
+                Ok(Step::Send(Request::RebootFence(false), Stage::Power))
+            }
             Stage::Protection if node.is_protected_by(Fence) && !needs_operator(node) => {
                 Ok(Step::Send(Request::Lift(Fence), Stage::Power))
             }
