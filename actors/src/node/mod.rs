@@ -82,7 +82,7 @@ impl NodeActor {
     #[must_use]
     pub fn new(shared: Arc<Shared>, record: Arc<NodeRecord>, first: FirstRead) -> Self {
         let settings = shared.settings();
-        let context = context(&shared, &settings, &[], &record);
+        let context = context(&shared, &settings, &[], &record, None);
         let random = shared.env.entropy.next_u64();
         let (id, mut core) = (record.id, NodeCore::new(record, context, first, random));
         if shared
@@ -123,8 +123,7 @@ impl NodeActor {
         let Some(input) = self.preload(input, &record, &written, ctx) else {
             return;
         };
-        let mut context = context(&self.shared, &settings, &written, &record);
-        context.identity = input.identity(&self.shared.state.read(), &record);
+        let context = context(&self.shared, &settings, &written, &record, Some(&input));
         let (readings, former) = (self.core.sensor_snapshot(), self.core.record().clone());
         let coverage = self.core.coverage();
         let problem = self.core.problem();
@@ -205,6 +204,7 @@ fn context<'a>(
     settings: &'a NodeSettings,
     written: &'a [Arc<Object>],
     record: &NodeRecord,
+    input: Option<&Input>,
 ) -> interface::Context<'a> {
     let session = shared.lease.session();
     let state = shared.state.read();
@@ -227,7 +227,7 @@ fn context<'a>(
         is_locked_by_other: other_holds,
         has_children,
         relative_flashes: relative_flashes(&state, record),
-        identity: None,
+        identity: input.and_then(|input| input.identity(&state, record)),
         possible_stop: state.possible_stop(record),
         parent: Parent::of(&state, record),
         turn: state.queue_status(record),

@@ -50,7 +50,7 @@ pub struct DeployPlan {
     pub address: String,
 }
 
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BulkRequest {
     pub select: String,
@@ -119,7 +119,7 @@ impl BulkRequest {
     }
 }
 
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditRequest {
     /// A JSON patch of a node of the Bare Metal API.
@@ -129,7 +129,7 @@ pub struct EditRequest {
 }
 
 /// The new address of a BMC, which gets no stored password.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MovedBmc {
     /// Without a port or a scheme, the former ones stay.
@@ -145,7 +145,7 @@ const fn default_failures() -> usize {
     5
 }
 
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DeployRequest {
     pub image: String,

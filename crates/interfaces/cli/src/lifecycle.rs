@@ -347,7 +347,7 @@ impl Selection {
         let must_ask = !self.yes && count >= asks as usize;
         if self.dry_run || must_ask && body.edit.is_some() {
             operator
-                .check_bulk(&path, super::parse(&json!(body))?, &mut preview)
+                .check_bulk(&path, body.clone(), &mut preview)
                 .await?;
         }
         let effects = preview

@@ -10,7 +10,7 @@ use crate::node::record::NodeRecord;
 use crate::text::one_line;
 use serde_json::Value;
 
-const NAMES: [&str; 12] = [
+pub(crate) const NAMES: [&str; 12] = [
     "size",
     "model",
     "wwn",

@@ -1,7 +1,7 @@
 //! Finds typing errors in the keys of fields that accept any key, such as `driver_info`.
 
 use crate::authority::authors::NETWORK_KEYS;
-use crate::hardware::{Enabled, HARDWARE_TYPES, properties};
+use crate::hardware::{Enabled, HARDWARE_TYPES, properties, root_device};
 use crate::nic::NAMED_MAC;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -53,20 +53,7 @@ fn known(parent: &str) -> &'static [&'static str] {
             "kernel_append_params",
             "root_device",
         ],
-        "/properties/root_device" | "/instance_info/root_device" => &[
-            "by_path",
-            "hctl",
-            "model",
-            "name",
-            "rotational",
-            "serial",
-            "size",
-            "tran",
-            "vendor",
-            "wwn",
-            "wwn_vendor_extension",
-            "wwn_with_extension",
-        ],
+        "/properties/root_device" | "/instance_info/root_device" => &root_device::NAMES,
         "/extra" => &[NAMED_MAC, "static_address"],
         "/extra/static_address" => &["address", "gateway", "mac", "nameservers", "vlan"],
         _ => &[],

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// A BMC that has never told a UUID is not asked again after this many failures in a row. Some
+/// A BMC that has never reported a UUID is not asked again after this many failures in a row. Some
 /// ignore a command that they lack, and each attempt then delays a read.
 const FAILURES_MAX: u8 = 2;
 

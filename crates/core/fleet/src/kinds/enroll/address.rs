@@ -1,6 +1,6 @@
 //! Merges the static address of a row into that of its node. What the row omits stays.
 
-use super::fields::{is_like, kept};
+use super::fields::is_like;
 use super::row::{STATIC_ADDRESS, Wanted, static_address};
 use baton_inventory::StaticAddress;
 use baton_model::inspection::subnet::is_in;
@@ -16,7 +16,7 @@ pub(super) fn has_system_address(node: &NodeRecord, address: IpAddr) -> bool {
         .system
         .as_ref()
         .and_then(|system| system.started.as_ref());
-    let extra = kept(node, "extra");
+    let extra = nic::extra(node);
     let fixed = extra[STATIC_ADDRESS]["address"].as_str();
     fixed.and_then(|text| text.split('/').next()?.parse().ok()) == Some(address)
         || started.is_some_and(|started| started.address == address)
