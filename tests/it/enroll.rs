@@ -716,11 +716,10 @@ fn a_bmc_that_leads_to_another_machine_gets_no_command() {
             String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert_line(&printed, &[name, "belongs to another machine", &key]);
         assert_eq!(commands(), before);
-        eventually("the doctor's finding", || {
-            let doctor = site.dev.baton(1, &["doctor", name]).stdout;
-            String::from_utf8_lossy(&doctor)
-                .contains("belongs to another machine")
-                .then_some(())
-        });
+        let doctor = site.dev.baton(1, &["doctor", name]).stdout;
+        assert_line(
+            &String::from_utf8_lossy(&doctor),
+            &["belongs to another machine"],
+        );
     }
 }

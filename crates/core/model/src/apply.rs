@@ -577,7 +577,8 @@ impl Entry<'_> {
             }
             NodeChange::LeaveMaintenance(fault) => protections::leave_maintenance(record, fault),
             NodeChange::Identity(uuid) => {
-                (record.identity, record.may_have_new_mainboard) = (Some(uuid), false)
+                record.identity = Some(uuid);
+                (record.may_have_new_mainboard, record.has_new_address) = (false, false);
             }
             NodeChange::Layout(layout) => record.layout = Some(layout),
             NodeChange::RanAfterReboot(reboot) => {
@@ -746,7 +747,7 @@ impl Entry<'_> {
                 record.follow_erasure(old);
             }
             protections::update_hold(old, &mut record);
-            protections::forget_identity(old, &mut record);
+            protections::forget_identity(self.state, old, &mut record);
             if self.state.has(Feature::Repairs) {
                 protections::note_repair(old, &mut record);
             }

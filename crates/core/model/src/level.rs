@@ -237,7 +237,7 @@ features! {
         LeakChecks,
         /// A fence says whether it is the first half of a reboot.
         RebootFences,
-        /// A node remembers a repair until the UUID of its machine is read.
+        /// A node remembers a repair or a new BMC address until the UUID of its machine is read.
         Repairs,
         /// A node says whether its disks are untouched since its undeployment.
         IntactSystems,

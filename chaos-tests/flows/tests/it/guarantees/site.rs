@@ -382,7 +382,7 @@ fn describe(node: &NodeRecord) -> String {
         node.retired,
         (
             node.ignores_leak,
-            node.may_have_new_mainboard,
+            (node.may_have_new_mainboard, node.has_new_address),
             node.is_fenced_for_reboot(),
         ),
         node.instance_uuid,

@@ -10,6 +10,7 @@ use crate::node::power::{Caller, PowerState};
 use crate::node::protection::ProtectionKind as Kind;
 use crate::node::record::{Fault, NodeRecord};
 use crate::qualification::{Saved, fingerprint};
+use crate::state::ClusterState;
 
 impl Entry<'_> {
     /// Like [`apply_edit`]. A user who ends the protection `leak` says that the detector is wrong.
@@ -124,12 +125,20 @@ pub(super) fn accept(record: &mut NodeRecord) {
 }
 
 /// Forgets the machine of a node that a user has given another BMC address.
-pub(super) fn forget_identity(old: &NodeRecord, record: &mut NodeRecord) {
+pub(super) fn forget_identity(state: &ClusterState, old: &NodeRecord, record: &mut NodeRecord) {
     let is_edited = old.driver_info != record.driver_info || old.driver != record.driver;
-    if record.identity.is_some() && is_edited && fingerprint(old) != fingerprint(record) {
+    if !is_edited || fingerprint(old) == fingerprint(record) {
+        return;
+    }
+    if record.checks_identity() {
         record.lift(|kind| kind == Kind::Identity);
         record.identity = None;
     }
+    let was_unique = old
+        .system_uuid()
+        .and_then(|uuid| state.node_by_system_uuid(uuid))
+        .is_some();
+    record.has_new_address = state.has(Feature::Repairs) && (was_unique || old.has_new_address);
 }
 
 /// Notes the end of a maintenance, or the removal of the UUID from `driver_info`. Nobody opens a

@@ -33,6 +33,11 @@ impl NodeRecord {
         self.configured_uuid().or(self.identity)
     }
 
+    /// Whether baton has learned enough to tell the node's machine from that of another node.
+    pub(crate) const fn checks_identity(&self) -> bool {
+        self.identity.is_some() || self.has_new_address
+    }
+
     /// Returns the error for a BMC that reports `found` in place of [`Self::system_uuid`].
     #[must_use]
     pub fn other_machine_error(&self, found: Option<SystemUuid>) -> BmcError {
@@ -59,10 +64,12 @@ impl ClusterState {
         };
         Some(if self.has_system_uuid(node.id, found) {
             Identity::Own(found)
-        } else if node.system_uuid().is_none() {
-            Identity::First(found)
-        } else if node.configured_uuid().is_some() || self.node_by_system_uuid(found).is_some() {
+        } else if node.configured_uuid().is_some()
+            || node.checks_identity() && self.node_by_system_uuid(found).is_some()
+        {
             Identity::Other(Some(found))
+        } else if node.identity.is_none() {
+            Identity::First(found)
         } else {
             Identity::InDoubt(found)
         })

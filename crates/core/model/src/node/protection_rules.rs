@@ -34,7 +34,7 @@ impl NodeRecord {
     /// Whether the BMC's address is known to lead to another machine than the node's.
     #[must_use]
     pub fn has_other_machine(&self) -> bool {
-        self.identity.is_some() && self.is_protected_by(ProtectionKind::Identity)
+        self.checks_identity() && self.is_protected_by(ProtectionKind::Identity)
     }
 
     /// Whether power sync switches the machine off whenever it runs, even in maintenance.
@@ -96,8 +96,9 @@ impl NodeRecord {
             })
         });
         // Power sync then learns the machine that the address leads to now.
-        self.identity
-            .take_if(|_| ended.iter().any(|one| one.kind == ProtectionKind::Identity));
+        if ended.iter().any(|one| one.kind == ProtectionKind::Identity) {
+            (self.identity, self.has_new_address) = (None, false);
+        }
         self.ignores_leak &= !ends(ProtectionKind::Leak);
         self.store_protections(kept);
     }

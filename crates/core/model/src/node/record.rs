@@ -232,6 +232,10 @@ pub struct NodeRecord {
     /// Whether a repair has ended, and the UUID of the machine has not been read since.
     #[serde(default, with = "Since::<6>")]
     pub may_have_new_mainboard: bool,
+    /// Whether the BMC address of a machine with a unique UUID was edited, and no UUID has been
+    /// learned since.
+    #[serde(default, with = "Since::<6>")]
+    pub has_new_address: bool,
     /// Whether the node was undeployed, and no step can have touched its disks since.
     #[serde(default, with = "Since::<6>")]
     pub has_intact_system: bool,

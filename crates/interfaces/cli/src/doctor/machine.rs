@@ -2,6 +2,7 @@
 //! files.
 
 use super::CheckResult;
+use crate::BMC_LIMIT;
 use crate::client::Client;
 use crate::status::display_text;
 use crate::{AdminClient, ClientError, list};
@@ -30,9 +31,12 @@ pub(super) async fn examine(
     let node = operator.get(&path).await?;
     let uuid = display_text(&node["uuid"]);
     let boot_device = format!("{path}/management/boot_device");
-    let device = operator
+    let mut device = operator
         .ask_bmc(Method::GET, &boot_device, Value::Null)
         .await;
+    if device.is_ok() {
+        device = check_identity(operator, &uuid).await.and(device);
+    }
     let details = operator.fetch(&format!("/admin/v1/nodes/{uuid}")).await;
     let details = details.ok();
     let mut found = vec![bmc(&node, details.as_ref(), device)];
@@ -94,6 +98,21 @@ pub(super) async fn examine(
         });
     }
     Ok(found)
+}
+
+/// Reads the power state, which fails if the BMC belongs to another machine.
+async fn check_identity(operator: &AdminClient, uuid: &str) -> Result<(), ClientError> {
+    let (path, body) = (format!("/admin/v1/nodes/{uuid}/power/read"), Value::Null);
+    match operator
+        .client
+        .send_within(BMC_LIMIT, Method::POST, &path, &body)
+        .await?
+    {
+        // The node has no BMC, the user may not switch it, or the conductor is too old. Then the
+        // stored protection is the only evidence.
+        (400 | 403..=405, _) => Ok(()),
+        (status, body) => operator.checked(status, body).map(drop),
+    }
 }
 
 /// Reports an operation that runs or has failed. `details` is the node in the admin API.

@@ -12,9 +12,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-/// A BMC that has never reported a UUID is not asked again after this many failures in a row. Some
-/// ignore a command that they lack, and each attempt then delays a read.
+/// A BMC that has never reported a UUID is asked only once in `RETRY_AFTER` after this many
+/// failures in a row. Some ignore a command that they lack, and each attempt then delays a read.
 const FAILURES_MAX: u8 = 2;
+/// That delays one in 30 reads at the default interval of power sync.
+const RETRY_AFTER: Duration = Duration::from_hours(1);
 
 /// What the last reads of one machine have returned.
 #[derive(Clone, Copy, Default)]
@@ -22,6 +24,18 @@ pub(super) struct KnownUuid {
     session: Option<SessionIds>,
     uuid: Option<SystemUuid>,
     failures: u8,
+    retry_at: Option<Instant>,
+}
+
+impl KnownUuid {
+    fn needs_read(&self, session: Option<SessionIds>, has_uuid: bool, now: Instant) -> bool {
+        (session.is_none() || self.session != session) && (has_uuid || self.retry_at <= Some(now))
+    }
+
+    fn on_failure(&mut self, now: Instant) {
+        self.failures = self.failures.saturating_add(1);
+        self.retry_at = (self.failures >= FAILURES_MAX).then(|| now + RETRY_AFTER);
+    }
 }
 
 impl IpmiClient {
@@ -61,7 +75,7 @@ impl IpmiClient {
         let (key, session) = (self.uuid_key(target), self.session_ids(target));
         let mut known = self.uuids().get(&key).copied().unwrap_or_default();
         let has_uuid = known.uuid.or(target.system_uuid).is_some();
-        if (session.is_none() || known.session != session) && known.failures < FAILURES_MAX {
+        if known.needs_read(session, has_uuid, started) {
             match self
                 .read_uuid(target, budget.saturating_sub(started.elapsed()))
                 .await
@@ -72,11 +86,11 @@ impl IpmiClient {
                     known = KnownUuid {
                         session,
                         uuid,
-                        failures: 0,
+                        ..KnownUuid::default()
                     }
                 }
                 Err(error) if has_uuid => return Err(error),
-                Err(_) => known.failures += 1,
+                Err(_) => known.on_failure(started),
             }
             self.uuids().insert(key, known);
         }
@@ -84,5 +98,21 @@ impl IpmiClient {
             read.uuid = known.uuid;
         }
         Ok(response)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bmc_that_has_failed_twice_is_asked_again_later_or_if_a_uuid_is_expected() {
+        let (mut known, now) = (KnownUuid::default(), Instant::now());
+        for is_asked in [true, false] {
+            known.on_failure(now);
+            assert_eq!(known.needs_read(None, false, now), is_asked);
+        }
+        assert!(known.needs_read(None, true, now));
+        assert!(known.needs_read(None, false, now + RETRY_AFTER));
     }
 }

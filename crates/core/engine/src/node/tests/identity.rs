@@ -96,20 +96,65 @@ fn an_operator_accepts_a_new_mainboard_without_a_request() {
     );
 }
 
+fn add_node(world: &mut World, number: u128, uuid: Option<SystemUuid>) {
+    let mut other = NodeRecord::new(
+        NodeId(Uuid::from_u128(100 + number)),
+        "redfish".into(),
+        WallMs(0),
+    );
+    let info = format!(r#"{{"redfish_address": "https://192.0.2.{number}"}}"#);
+    (other.interfaces.power, other.identity) = ("redfish".into(), uuid);
+    other.driver_info = Json::parse(&info).expect("valid");
+    world.commit(Command::NodeCreate(Box::new(other)));
+}
+
+/// Edits the address, so that it leads to the running machine `uuid`. Returns whether that machine
+/// then gets a command.
+fn obeys_at(world: &mut World, host: u8, uuid: u128) -> bool {
+    let info = format!(r#"{{"ipmi_address": "198.51.100.{host}"}}"#);
+    (world.hardware.uuid, world.bmc) = (machine(uuid), Ok(PowerReading::On));
+    world.commands.clear();
+    world.edit(NodeEdit::DriverInfo(Json::parse(&info).expect("valid")));
+    world.power(host.into(), PowerRequest::Off);
+    world.advance(SECOND * 600);
+    !world.commands.is_empty()
+}
+
+fn beside_a_node_with(uuid: u128) -> World {
+    let mut world = moved(machine(1), false);
+    world.commit(Command::RaiseLevel(6));
+    add_node(&mut world, 0, machine(uuid));
+    world
+}
+
+#[test]
+fn a_mistyped_address_switches_no_machine_of_another_node_until_it_is_corrected_or_confirmed() {
+    for is_corrected in [true, false] {
+        let mut world = beside_a_node_with(2);
+        assert!(!obeys_at(&mut world, 10, 2) && !obeys_at(&mut world, 11, 2));
+        assert!(world.record().has_other_machine());
+        if is_corrected {
+            assert!(obeys_at(&mut world, 12, 1));
+        } else {
+            world.edit(NodeEdit::Lift(Identity));
+            assert!(obeys_at(&mut world, 12, 2));
+        }
+        assert!(world.record().protections().is_empty());
+    }
+}
+
+#[test]
+fn a_new_address_may_lead_to_an_unknown_machine_or_to_a_duplicate_uuid() {
+    assert!(obeys_at(&mut beside_a_node_with(2), 10, 3));
+    assert!(obeys_at(&mut beside_a_node_with(1), 10, 1));
+}
+
 #[test]
 fn a_request_reaches_no_machine_of_another_node_unless_its_uuid_is_a_duplicate() {
     for (others, commands) in [(0, vec![OFF]), (1, vec![]), (2, vec![OFF])] {
         let mut world = moved(machine(2), false);
         for number in 0..others {
-            let mut other = NodeRecord::new(
-                NodeId(Uuid::from_u128(100 + number)),
-                "redfish".into(),
-                WallMs(0),
-            );
-            let info = format!(r#"{{"redfish_address": "https://192.0.2.{number}"}}"#);
-            (other.interfaces.power, other.identity) = ("redfish".into(), machine(2));
-            other.driver_info = Json::parse(&info).expect("valid");
-            world.commit(Command::NodeCreate(Box::new(other)));
+            add_node(&mut world, number, machine(2));
         }
         world.power(2, PowerRequest::Off);
         world.advance(SECOND * 5);
