@@ -180,3 +180,32 @@ pub(crate) fn scenarios(kind: Flow) -> Vec<Scenario> {
     all.push(for_children);
     all
 }
+
+#[test]
+fn a_restart_of_the_bmc_that_a_takeover_has_prevented_is_made_up_for_soon() {
+    use crate::world::{Point, World};
+    use baton_engine::interface::Effect;
+    use baton_model::machine::{BmcCommand, Call, Job};
+    let scenario = one("firmware.update", "redfish", Flow::Clean).expect("a scenario");
+    let scenario = scenario.prepared(|machine| machine.set_vendor(Vendor::Lenovo));
+    let mut world = World::new(&scenario);
+    let next_restart = |world: &mut World| loop {
+        let point = world.next_point().expect("a restart");
+        if let Point::Effect(Effect::Call { call, .. }) = &point
+            && let Call::Send {
+                command: BmcCommand::Job(job),
+                ..
+            } = call
+            && job.1 == Job::RestartBmc
+        {
+            break (point, world.now);
+        }
+        world.pass(point);
+    };
+    let (_, lost_at) = next_restart(&mut world);
+    world.take_over();
+    let (restart, sent_at) = next_restart(&mut world);
+    assert!((60..90).contains(&sent_at.since(lost_at).as_secs()));
+    world.pass(restart);
+    world.ends_in(scenario.goal);
+}

@@ -23,6 +23,10 @@ const UNVERIFIED_WAIT: Duration = Duration::from_secs(300);
 /// that was lost.
 const BMC_RESTARTS_MAX: u64 = 2;
 
+/// After a takeover, an announced restart may never have been sent. A BMC goes down within seconds
+/// of that command, so it has not arrived if the old version still responds after this time.
+const LOST_RESTART_WAIT: Duration = Duration::from_secs(60);
+
 /// Versions as short as `1.0` are too common to link a file to one of a machine's many parts.
 const COMMON_VERSION_LEN: usize = 3;
 
@@ -127,8 +131,12 @@ pub(super) fn on_versions(
     let restarts = announced.unwrap_or_default();
     // Most BMCs restart by themselves, and must not be disturbed then. So unless the BMC asks for
     // the restart, wait until it is clear that none comes.
-    let is_due =
-        update.is_for_bmc() && sent.awaits_activation && restarts == 0 || waited >= READY_LIMIT;
+    let is_due = waited
+        >= match restarts {
+            0 if update.is_for_bmc() && sent.awaits_activation => Duration::ZERO,
+            1 if run.view.taken_over => LOST_RESTART_WAIT,
+            _ => READY_LIMIT,
+        };
     let may_be_for_bmc =
         update.is_for_bmc() || update.component.is_none() && sent.awaits_activation;
     if may_be_for_bmc && sent.is_confirmed && is_due && restarts < BMC_RESTARTS_MAX {
