@@ -74,8 +74,19 @@ impl Conversation<'_> {
         if !has_gaps {
             self.link.leak_detectors = Some(found.detectors.into());
         }
+        let may_lack_detectors = has_gaps && found.sensors.is_empty();
+        if may_lack_detectors
+            && !known.is_empty()
+            && (found.has_gaps || self.read_power().await?.health > Some(Health::Ok))
+        {
+            return Err(BmcError::Busy {
+                bmc: self.name(),
+                reason: "it does not show the leak detectors that it has had".into(),
+                retry_after: None,
+            });
+        }
         Ok(Faults {
-            may_lack_detectors: has_gaps && found.sensors.is_empty(),
+            may_lack_detectors,
             ..found.sensors.into()
         })
     }

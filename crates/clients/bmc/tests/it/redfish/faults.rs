@@ -185,3 +185,33 @@ async fn an_unreadable_sensor_is_reported_as_a_gap() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_known_detector_that_is_missing_fails_the_read_unless_all_else_is_well() {
+    for (health, chassis, fails) in [
+        ("OK", "{", true),
+        ("Critical", "{}", true),
+        ("OK", "{}", false),
+    ] {
+        let (bmc, is_there) = (FakeBmc::new(), Arc::new(AtomicBool::new(true)));
+        let (system, switch) = (bmc.state().system_path, Arc::clone(&is_there));
+        let server = Server::plain(move |seen| match (seen.path.as_str(), is_there.load(Ordering::SeqCst)) {
+            ("/chassis", true) => json_response(&json!({"LeakDetectors": link("/LeakDetectors")})),
+            ("/chassis", false) => http_response(200, &[], chassis),
+            ("/LeakDetectors", true) => json_response(&members(&["/LeakDetectors/1"])),
+            ("/LeakDetectors/1", true) => json_response(&json!({"Name": "Tray", "DetectorState": "OK"})),
+            (path, _) if path == system => json_response(
+                &json!({"PowerState": "Off", "Status": {"Health": health}, "Links": {"Chassis": [link("/chassis")]}}),
+            ),
+            _ => bmc.respond(seen),
+        })
+        .await;
+        let (client, target) = (client(), target(&server.origin, json!({})));
+        assert!(client.call_once(&target, Call::ReadLeaks).await.is_ok());
+        switch.store(false, Ordering::SeqCst);
+        for call in [Call::ReadLeaks, Call::ReadFaults] {
+            let result = client.call_once(&target, call).await;
+            assert_eq!(result.is_err(), fails, "{health} {chassis}: {result:?}");
+        }
+    }
+}
