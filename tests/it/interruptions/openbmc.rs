@@ -166,3 +166,70 @@ fn one_refused_login_does_not_fail_an_inspection() {
         assert!(node.reaches("manageable")["inspection_finished_at"].is_string());
     });
 }
+
+#[test]
+#[ignore = "slow"]
+fn one_refused_login_does_not_fail_manage() {
+    with_each_protocol(|node| {
+        let mut old = node.record();
+        let protocol = old["driver"].as_str().unwrap().to_owned();
+        old["driver_info"][format!("{protocol}_password")] = "password".into();
+        let new = json!({"name": node.name, "driver": protocol, "driver_info": old["driver_info"]});
+        node.must("DELETE", "", &Value::Null);
+        exchange(node.dev.api(1), "POST", "/v1/nodes", &new.to_string()).unwrap();
+        node.switch("power off", "power off");
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the last reading is valid for a second"
+        )]
+        std::thread::sleep(std::time::Duration::from_millis(1100));
+        node.refuse_one_login(|| node.provision("manage"));
+        node.reaches("manageable");
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_repeated_reboot_ends_the_fence_of_one_whose_conductor_has_died() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = start(data.path(), "3");
+    let [_, node] = Node::both(&dev);
+    dev.pin(node.name, 3);
+    node.switch("power on", "power on");
+    let (admin, body) = (dev.admin(3), json!({"select": node.name}).to_string());
+    std::thread::scope(|scope| {
+        scope.spawn(|| exchange(admin, "POST", "/admin/v1/bulk/fence?reboot=true", &body));
+        eventually("the power-off", || {
+            (node.real_power() != "on").then_some(())
+        });
+        dev.kill(3);
+    });
+    node.await_unlocked_in("available");
+    assert_eq!(node.record()["maintenance"], true);
+    node.fence("reboot", 0);
+    eventually("the start", || node.is_on().then_some(()));
+    let details = get(dev.admin(1), &format!("/admin/v1/nodes/{}", node.name)).unwrap();
+    assert_eq!(details["protections"], json!([]));
+}
+
+#[test]
+#[ignore = "slow"]
+fn resume_does_not_wait_for_the_next_recovery_read() {
+    with_each_protocol(|node| {
+        node.simulate(
+            "PUT",
+            "faults",
+            &json!({"kind": "reboot", "for_ms": 600_000}),
+        );
+        node.simulate("PUT", "power", &json!({"state": "off"}));
+        let sync = format!("/admin/v1/nodes/{}/sync", node.name);
+        eventually("the power fault", || {
+            exchange(node.dev.admin(1), "POST", &sync, "");
+            node.record()["fault"].is_string().then_some(())
+        });
+        node.simulate("DELETE", "faults", &Value::Null);
+        let resumed = node.dev.baton(1, &["corrections", "resume", "--yes"]);
+        assert!(resumed.status.success(), "{resumed:?}");
+        eventually("the start", || node.is_on().then_some(()));
+    });
+}

@@ -1,7 +1,7 @@
 //! Typing mistakes in commands that erase, and the way back.
 
 use super::{ENDLESS, Node, start};
-use crate::support::{Dev, eventually, exchange, get};
+use crate::support::{Dev, Timers, eventually, exchange, get};
 use serde_json::json;
 
 #[track_caller]
@@ -52,10 +52,12 @@ fn neither_an_empty_variable_nor_a_short_uuid_pattern_releases_a_machine() {
 
 #[test]
 #[ignore = "slow"]
-fn a_release_is_taken_back_until_the_erasure_begins() {
+fn a_release_is_taken_back_until_the_erasure_begins_even_after_a_takeover() {
     let data = tempfile::tempdir().unwrap();
-    let dev = &start(data.path(), ENDLESS, false);
+    let arguments = ["--conductors=3", "--step-delay", ENDLESS];
+    let dev = &Dev::start_timed(Timers::Takeover, 2, data.path(), &arguments, &[]);
     let [early, late] = Node::both(dev);
+    dev.pin(early.name, 3);
     baton(dev, "adopt * --yes", 0);
     let faults = format!("/v1/machines/{}/faults", early.name);
     exchange(dev.control(), "PUT", &faults, r#"{"kind": "no-boot"}"#).unwrap();
@@ -63,6 +65,13 @@ fn a_release_is_taken_back_until_the_erasure_begins() {
         node.set("/automated_clean", json!(true));
         node.go("deleted", "clean wait");
     }
+    dev.kill(3);
+    eventually("the takeover", || {
+        early.record()["conductor"]
+            .as_str()
+            .filter(|host| *host != "conductor-3")
+            .map(drop)
+    });
     assert!(baton(dev, "abort sim-00000", 0).contains("the erasure had not begun"));
     let status = baton(dev, "status", 0);
     assert!(

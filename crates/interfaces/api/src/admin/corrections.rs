@@ -19,14 +19,26 @@ use baton_model::command::Command;
 use baton_model::corrections::{CorrectionsCommand, NODES_MAX};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::level::Feature;
+use baton_model::machine::Call;
 use baton_model::node::held::{Held, HoldReason};
+use baton_model::node::protection::Fault;
 use baton_model::node::record::NodeRecord;
+use baton_model::port::node::NodeRequest;
 use baton_model::state::Attribute;
+use futures_util::stream::{self, StreamExt as _};
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 /// Maximum number of held nodes in the report; `/admin/v1/fleet?select=held!=none` lists all held
 /// nodes.
 const LISTED_MAX: usize = 1000;
+
+/// How long `resume` waits for BMCs that have been unreachable: enough for a login and a read.
+const READ_WAIT: Duration = Duration::from_secs(5);
+const READ_POLL: Duration = Duration::from_millis(100);
+/// As many calls as a conductor makes at once at first. That reads about 600 BMCs in `READ_WAIT`.
+const IN_FLIGHT_MAX: usize = 128;
 
 pub(super) fn held(held: &Held) -> wire::Held {
     wire::Held {
@@ -111,6 +123,41 @@ async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), Admin
     Ok(())
 }
 
+/// Has the held nodes with a power fault read now. An operator resumes as soon as the power is back,
+/// and their next recovery read can be five minutes away.
+async fn read_unreachable(admin: &Admin, nodes: &[Arc<NodeRecord>]) {
+    let is_unreachable =
+        |node: &NodeRecord| node.held.is_some() && node.fault == Some(Fault::Power);
+    let mut left = Vec::from_iter(
+        nodes
+            .iter()
+            .filter(|node| is_unreachable(node))
+            .map(|node| node.id),
+    );
+    let reads = async {
+        let sync = |id| async move {
+            // Only the read of a user passes an open circuit breaker, and then closes it.
+            if admin
+                .request(id, NodeRequest::Ask(Call::ReadPower))
+                .await
+                .is_ok()
+            {
+                drop(admin.request(id, NodeRequest::SyncNow).await);
+            }
+        };
+        stream::iter(left.clone())
+            .for_each_concurrent(IN_FLIGHT_MAX, sync)
+            .await;
+        while !left.is_empty() {
+            sleep(READ_POLL).await;
+            let state = admin.ports.state.read();
+            left.retain(|id| state.node(*id).is_some_and(|node| is_unreachable(node)));
+        }
+    };
+    // The response names the nodes that are still unreachable.
+    timeout(READ_WAIT, reads).await.ok();
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Decision {
     Resume,
@@ -142,7 +189,11 @@ impl Decision {
         let request = body.parse(r#"{} or {"select": "<selector>"}"#)?;
         admin.ports.proposer.barrier().await?;
         let is_selected = request.select.is_some();
-        let (nodes, _) = selected(admin, request.select.as_deref().unwrap_or("*"))?;
+        let select = request.select.as_deref().unwrap_or("*");
+        if self == Self::Resume {
+            read_unreachable(admin, &selected(admin, select)?.0).await;
+        }
+        let (nodes, _) = selected(admin, select)?;
         let (mut taken, mut skipped) = (Vec::new(), Vec::new());
         scan::each(&nodes, |node| {
             let held = match self {
