@@ -68,9 +68,13 @@ pub fn mask(value: &mut Value, audience: Audience) {
             // secret. That covers BIOS settings, JSON patch operations and actions of inspection
             // rules.
             let is_value_secret = is_named(map.get("name")) || is_named(map.get("path"));
+            let is_of_bmc = map.contains_key("ipmi_address") || map.contains_key("redfish_address");
             for (key, value) in map {
                 match value {
-                    _ if is_secret(key) || is_value_secret && key == "value" => {
+                    _ if is_secret(key)
+                        || is_of_bmc && is_mistyped_secret(&key.to_ascii_lowercase(), true)
+                        || is_value_secret && key == "value" =>
+                    {
                         *value = MASK.into()
                     }
                     // An action of an inspection rule can also give its arguments as a list:
@@ -173,26 +177,26 @@ pub fn is_secret_key(key: &str) -> bool {
     let lower = key.to_ascii_lowercase();
     SECRET_PARTS.iter().any(|part| lower.contains(part))
         || SECRET_KEYS.contains(&last_segment(key))
-        || is_mistyped_secret(&lower)
+        || is_mistyped_secret(&lower, lower.contains("driver_info"))
 }
 
-/// Whether a key in lower case was probably meant for a password. Abbreviations count only in the
-/// keys of a BMC: Ignition's `passwd`, for example, is a list of users.
-fn is_mistyped_secret(key: &str) -> bool {
-    let mut words = key.split(|letter: char| !letter.is_ascii_alphabetic());
-    let is_of_bmc = words.clone().any(|word| {
-        matches!(
-            word,
-            "ipmi" | "redfish" | "bmc" | "drac" | "idrac" | "ilo" | "irmc"
-        )
-    });
-    let edits_max = if is_of_bmc { 2 } else { 1 };
-    words.any(|word| match word {
-        "pass" | "pw" | "pwd" | "pswd" | "kg" => is_of_bmc,
-        // `may_hold_secret` relies on these stems. One typing error leaves one of them intact.
-        _ => {
-            (word.contains("pas") || word.contains("word"))
-                && strsim::osa_distance(word, "password") <= edits_max
+/// Whether a key in lower case was probably meant for a password. An abbreviation counts only in
+/// `driver_info`, or right after the name of a BMC: Ignition's `passwd` is a list of users, and
+/// `bmc_test_pass` is a result.
+fn is_mistyped_secret(key: &str, is_in_driver_info: bool) -> bool {
+    const BMC_NAMES: [&str; 7] = ["ipmi", "redfish", "bmc", "drac", "idrac", "ilo", "irmc"];
+    let words = key.split(|letter: char| !letter.is_ascii_alphabetic());
+    let mut pairs = std::iter::once("").chain(words.clone()).zip(words);
+    pairs.any(|(previous, word)| {
+        let is_of_bmc = is_in_driver_info || BMC_NAMES.contains(&previous);
+        let edits_max = if is_of_bmc { 2 } else { 1 };
+        match word {
+            "pass" | "pw" | "pwd" | "pswd" | "kg" => is_of_bmc,
+            // `may_hold_secret` relies on these stems. One typing error leaves one of them intact.
+            _ => {
+                (word.contains("pas") || word.contains("word"))
+                    && strsim::osa_distance(word, "password") <= edits_max
+            }
         }
     })
 }
@@ -327,8 +331,19 @@ mod tests {
         for word in words {
             let key = format!("ipmi_{word}");
             assert!(is_secret_key(&key) && may_hold_secret(&key), "{key}");
+            assert!(is_secret_key(&format!("/driver_info/{word}")), "{word}");
+            let mut info = serde_json::json!({"ipmi_address": "192.0.2.1", &word: "hunter2"});
+            mask(&mut info, Audience::Author);
+            assert_eq!(info[&word], MASK);
         }
-        for key in ["passwd", "passport", "keyword", "weight_kg", "ipmi_port"] {
+        for key in [
+            "passwd",
+            "bmc_test_pass",
+            "passport",
+            "keyword",
+            "weight_kg",
+            "ipmi_port",
+        ] {
             assert!(!is_secret_key(key), "{key}");
         }
     }
