@@ -5,7 +5,8 @@
 
 use crate::rack::{Endpoint, Rack};
 use crate::support::{BATON, Running, eventually};
-use std::net::TcpListener;
+use std::io::ErrorKind;
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -78,14 +79,22 @@ fn clients_of_the_load_balancer_survive_a_dead_conductor() {
         assert!(succeeds());
     }
     // Kill a second conductor. The third still runs, but has no Raft majority and cannot serve. The
-    // balancer must then close connections instead of forwarding them. curl's exit code
+    // balancer must then close new connections instead of forwarding them. curl's exit code
     // distinguishes a closed connection from a 503 response.
     let second = (1..=3).find(|number| *number != leader).unwrap();
+    let connections = [(); 4].map(|()| TcpStream::connect(("127.0.0.1", port)).unwrap());
     rack.at_mut(second).kill();
     let is_taken_out = || request(port, &certs).status.code() == Some(CURL_TLS_FAILED);
     eventually("no server", || {
         (0..10).all(|_| is_taken_out()).then_some(())
     });
+    // The requests that the third conductor is handling must get their responses.
+    assert!(connections.iter().any(|connection| {
+        connection.set_nonblocking(true).unwrap();
+        connection
+            .peek(&mut [0])
+            .is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    }));
     rack.at_mut(second).start();
     eventually("a response again", || succeeds().then_some(()));
     drop(balancer);

@@ -205,7 +205,12 @@ impl PublicApi {
             response.extensions_mut().insert(audited);
         }
         let ours = is_versioned(&path) || response.extensions().get::<NotRouted>().is_none();
+        let is_unavailable = response.status() == StatusCode::SERVICE_UNAVAILABLE;
         let headers = response.headers_mut();
+        if is_unavailable || self.0.is_stopping.load(Ordering::Relaxed) {
+            // A load balancer then gives the client's next request to another conductor.
+            headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
         if ours {
             put_version_headers(headers, version);
         }

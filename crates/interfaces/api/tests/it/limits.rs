@@ -159,6 +159,7 @@ async fn the_health_check_needs_no_login_in_any_mode_and_fails_during_the_shutdo
         world.api.set_stopping();
         let body = get("/healthcheck").await.expect(503).body;
         assert_eq!(body, "This conductor is shutting down.");
-        get("/v1/nodes").await.expect(list_status);
+        let list = get("/v1/nodes").await.expect(list_status);
+        assert_eq!(list.headers["connection"], "close");
     }
 }
