@@ -436,3 +436,20 @@ fn an_emergency_power_off_ends_a_deployment_and_a_cleaning_for_good() {
     assert!(!cleaned.is_on());
     dev.stop();
 }
+
+#[test]
+#[ignore = "slow"]
+fn a_password_rotation_waits_for_deployments() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = start(data.path(), "2000", false);
+    let nodes = Node::both(&dev);
+    nodes.iter().for_each(|node| node.provision("active"));
+    let file = data.path().join("passwords.csv").display().to_string();
+    let rotated = dev.baton(1, &["password", "rotate", "*", "--yes", "--save", &file]);
+    assert!(rotated.status.success(), "{rotated:?}");
+    for node in nodes {
+        assert_eq!(node.record()["provision_state"], "active");
+        node.switch("power off", "power off");
+        assert!(!node.is_on());
+    }
+}

@@ -262,7 +262,10 @@ impl NodeCore {
                     && (was_previous || stage == Stage::Untried);
                 self.rotation.switched_at = switches.then_some(context.now);
                 report.stage = Some(if switches && !was_previous {
-                    out.push(Effect::Log(LogEvent::UsesPreviousPassword));
+                    // A rotation expects that, and the check of a password reports it itself.
+                    if !self.record.has_password_lock() {
+                        out.push(Effect::Log(LogEvent::UsesPreviousPassword));
+                    }
                     Stage::InUse
                 } else {
                     Stage::Refused

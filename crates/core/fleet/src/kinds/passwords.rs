@@ -19,11 +19,16 @@ use baton_model::node::record::NodeRecord;
 use plan::{Credentials, Login, Member};
 use serde_json::json;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::OnceCell;
 
 /// How long a node's conductor may work on a password: the time limit of its lock, and as much
 /// again for a conductor that takes over.
 const WORK_MINUTES_MAX: u64 = 20;
+
+/// How long a node's deployment or cleaning is awaited. Most take less, and an erasure of several
+/// hours should not hold up the other machines.
+const ACTIVITY_WAIT: Duration = Duration::from_mins(30);
 
 /// The record after a step.
 type Stored = Result<Arc<NodeRecord>, String>;
@@ -65,12 +70,19 @@ struct Sent {
 impl Kind for Work {
     type Stage = Option<Sent>;
     const FIRST: Self::Stage = None;
-    const RETRIES: Retries = Retries::RESTART;
+    /// A tenant can begin a deployment just before the request arrives.
+    const RETRIES: Retries = Retries {
+        failed_s: 3,
+        ..Retries::RESTART
+    };
     const OUTLASTS_CLIENT: bool = true;
 
     fn next(&self, stage: &Self::Stage, view: &View<'_>) -> Next<Self::Stage> {
         let node = view.node;
         let Some(sent) = stage else {
+            if let Some(activity) = view.activity().filter(|_| view.elapsed < ACTIVITY_WAIT) {
+                return view.wait_for(activity);
+            }
             let error_before = node.last_error.clone();
             return Ok(Step::Send(
                 Request::Password(self.0),
