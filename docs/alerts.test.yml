@@ -203,3 +203,11 @@ tests:
       - eval_time: 25m
         alertname: BatonOpenFilesRunOut
         exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "This conductor uses more than 70 % of its file descriptors.", runbook: docs/reference/capacity.md}}]
+
+  - interval: 1m
+    input_series:
+      - {series: 'baton_cluster_elections_total', values: "3x19 7x20"}
+      - {series: 'baton_cluster_sessions_lost_total', values: "1x19 3x20"}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: BatonManyElections}
+      - {eval_time: 25m, alertname: BatonConductorFlaps}

@@ -160,13 +160,14 @@ groups:
           summary: Writes to the store of this conductor take more than 100 ms.
           runbook: docs/how-to/half-broken-conductors.md
       - alert: BatonManyElections
-        expr: max(increase(baton_cluster_elections_total[15m])) > 4
+        # `increase` extrapolates, so it makes 4.3 of four events.
+        expr: round(max(increase(baton_cluster_elections_total[15m]))) > 4
         labels: {severity: warning}
         annotations:
           summary: The leader has changed more than four times in 15 minutes. Check the network, the disks and the CPUs.
           runbook: docs/how-to/half-broken-conductors.md
       - alert: BatonConductorFlaps
-        expr: increase(baton_cluster_sessions_lost_total[15m]) > 2
+        expr: round(increase(baton_cluster_sessions_lost_total[15m])) > 2
         labels: {severity: warning}
         annotations:
           summary: This conductor has lost its session more than twice in 15 minutes.

@@ -122,7 +122,8 @@ impl Checker {
         let before = std::mem::replace(&mut health.state().impairment, impairment);
         match impairment {
             _ if impairment == before => {}
-            Some(cause) => tracing::error!(
+            // A short stall needs no operator. `BatonConductorImpaired` reports one that lasts.
+            Some(cause) => tracing::warn!(
                 event = "conductor_impaired",
                 %cause,
                 "this conductor cannot serve nodes, and gives them up"
