@@ -18,6 +18,7 @@ use crate::codec::{HEADER_LEN, Schema, decode, encode, payload_len};
 use crate::error::{BackupError, ClusterError};
 use crate::handle::Cluster;
 use crate::keys::Keys;
+use crate::kv::values;
 use crate::kv::writer::Opening;
 use crate::options::{FOUNDING_ID_MAX, Options};
 use crate::raft::records::{decode_received, offload};
@@ -155,7 +156,7 @@ impl Iterator for Backup {
         if self.ended {
             return None;
         }
-        self.next_frame().unwrap_or_else(|error| {
+        values::blocking(|| self.next_frame()).unwrap_or_else(|error| {
             tracing::error!(%error, "a backup ended before it was complete");
             self.ended = true;
             None

@@ -122,7 +122,7 @@ impl Default for Compaction {
     fn default() -> Self {
         Self {
             snapshot_every: 2000,
-            keep: 1000,
+            keep: 20_000,
         }
     }
 }

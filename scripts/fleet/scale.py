@@ -1,14 +1,16 @@
 """How costs grow with the fleet: the same figures for clusters of several sizes.
 
 Figures for each node or read should stay the same. The suite fails if a step fails, or if a conductor loses its session
-during a backup, a snapshot or a join. The other steps still run.
+during a backup, a snapshot, a compaction or a join. The other steps still run.
 """
 
 import argparse
 import concurrent.futures
 import contextlib
 import functools
+import hashlib
 import itertools
+import os
 import pathlib
 import shutil
 import subprocess
@@ -53,8 +55,22 @@ SAMPLED_BMCS = 100
 # The last machine that is read after a takeover still has to open its event stream: five requests.
 STREAM_S = 3
 DISK_POLL_S = 0.1
+# A reboot of 15 minutes, at 20 writes a second.
+MISSED_WRITES = 18_000
 
 Step = Callable[[], Iterable[Figure]]
+
+
+def copy_and_hash(file: pathlib.Path) -> float:
+    """The seconds for the least that a backup or a join has to do."""
+    begin, digest = time.monotonic(), hashlib.sha256()
+    with file.open("rb") as source, file.with_name("copy").open("wb") as copy:
+        while part := source.read(1 << 20):
+            digest.update(part)
+            copy.write(part)
+        copy.flush()
+        os.fsync(copy)
+    return time.monotonic() - begin
 
 
 class Scale:
@@ -78,10 +94,11 @@ class Scale:
             "power": self.power,
             "backup": lambda: self.keeping_sessions("backup", self.backup),
             "snapshot": lambda: self.keeping_sessions("snapshot", self.snapshot),
+            "compaction": lambda: self.keeping_sessions("compaction", self.compaction),
             "restart": self.restart,
         }
         if len(self.cluster.conductors) > 1:
-            steps |= {"join": self.join, "takeover": self.takeover}
+            steps |= {"absence": self.absence, "join": self.join, "takeover": self.takeover}
         return steps | ({"project": self.project} if isinstance(self.cluster, Realistic) else {})
 
     def follower(self) -> Conductor:
@@ -191,6 +208,7 @@ class Scale:
             yield Figure("backup", time.monotonic() - begin, "s")
             yield Figure("backup: further memory of the leader", memory_of(leader.pid, "VmHWM") - resident, "MiB")
             yield Figure("backup: peak memory of the command", peak, "MiB")
+            yield Figure("backup: copying and hashing its bytes", copy_and_hash(file), "s")
             size = file.stat().st_size
         yield Figure("backup: size for each node", size / 1024 / self.cluster.nodes, "KiB")
 
@@ -208,12 +226,32 @@ class Scale:
         until("a snapshot on each conductor", write, self.limit)
         yield Figure("snapshot: longest write", max(longest), "ms")
 
-    def rejoin(self, name: str, follower: Conductor, is_empty: bool) -> Iterator[Figure]:
+    def compaction(self) -> Iterator[Figure]:
+        """All conductors at once, because they have the same writes, and so reach the limit together."""
+        requests = [one.config.with_name("data") / "store.compact" for one in self.cluster.conductors]
+        for request in requests:
+            request.touch()
+        begin, longest = time.monotonic(), []
+
+        def write() -> bool:
+            # One more round after the end, in which the old store is deleted.
+            is_last = not any(request.exists() for request in requests)
+            longest.append(load(self.target, "patch", SNAPSHOT_LOGS // 4, connections=1)["max_ms"])
+            return is_last
+
+        until("a compaction on each conductor", write, self.limit)
+        yield Figure("compaction", time.monotonic() - begin, "s")
+        yield Figure("compaction: longest write", max(longest), "ms")
+
+    def rejoin(self, name: str, follower: Conductor, is_empty: bool, missed: int = 0) -> Iterator[Figure]:
         cluster, (by, _) = self.cluster, self.cluster.roles()
         resident = reset_peak(by.pid)
         follower.kill()
         if by is not follower:
             until(f"the end of {follower.host}'s session", lambda: follower.host not in cluster.alive(by), self.limit)
+        if missed:
+            # On one connection, so that each write is a log entry.
+            load(replace(self.target, ports=[by.api.port]), "patch", missed, connections=1)
         if is_empty:
             shutil.rmtree(follower.config.with_name("data"))
         sizes, begin = [follower.disk()], time.monotonic()
@@ -239,6 +277,10 @@ class Scale:
     def restart(self) -> Iterator[Figure]:
         name = "restart of a follower" if len(self.cluster.conductors) > 1 else "restart"
         return self.rejoin(name, self.follower(), is_empty=False)
+
+    def absence(self) -> Iterator[Figure]:
+        name = f"return after {MISSED_WRITES:,} writes"
+        return self.rejoin(name, self.follower(), is_empty=False, missed=MISSED_WRITES)
 
     def join(self) -> Iterator[Figure]:
         follower = self.follower()
@@ -300,7 +342,8 @@ def main() -> int:
     parser.set_defaults(edits=40)
     parser.add_argument("--conductors", type=int, choices=[1, 3], default=3, help="1 needs a third of the disk")
     parser.add_argument("--interval", type=int, default=60, help="seconds between reads of a machine")
-    steps = ["sync", "lists", "dashboard", "power", "backup", "snapshot", "restart", "join", "takeover", "project"]
+    steps = ["sync", "lists", "dashboard", "power", "backup", "snapshot", "compaction"]
+    steps += ["restart", "absence", "join", "takeover", "project"]
     parser.add_argument("--skip", nargs="+", default=[], choices=steps, metavar="STEP", help=", ".join(steps))
     options = parser.parse_args()
     programs, status = labelled(options.programs), 0

@@ -18,7 +18,6 @@ use crate::keys::{self, Keys};
 use baton_model::causes::with_causes;
 use baton_model::large::{Preloading, StoredText};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -35,6 +34,12 @@ const DISCARDS_MAX: usize = 64;
 
 /// The SHA-256 of a text.
 pub type Digest = [u8; 32];
+
+fn digest_of(text: &str) -> Digest {
+    let mut digest = Digest::default();
+    digest.copy_from_slice(ring::digest::digest(&ring::digest::SHA256, text.as_bytes()).as_ref());
+    digest
+}
 
 /// The stored reference to an extent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -126,7 +131,8 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Lets another thread take over the other tasks of this thread while `work` blocks.
+/// Lets another thread take over the other tasks of this thread while `work` blocks. That
+/// costs two thread switches, but nothing within another such call.
 pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
@@ -196,7 +202,7 @@ impl ValueFile {
 
     /// Returns the extent of `text`. A new one stays in memory until the next [`Self::flush`].
     pub(crate) fn add(self: &Arc<Self>, text: &str) -> Arc<Extent> {
-        let digest = Sha256::digest(text).into();
+        let digest = digest_of(text);
         let extent = self.find_or_allocate(digest, text.len(), || State::New(text.into()));
         extent.repair_with(text);
         extent
@@ -321,7 +327,7 @@ impl Extent {
     }
 
     fn has_text(&self, text: &str) -> bool {
-        text.len() == self.location.size && Sha256::digest(text)[..] == self.location.digest
+        text.len() == self.location.size && digest_of(text) == self.location.digest
     }
 
     fn write(&self) -> Result<(), KvError> {

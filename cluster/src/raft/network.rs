@@ -1,16 +1,16 @@
 //! Sends openraft's messages over the connections of [`crate::peer`]. Log entries, heartbeats and
 //! snapshots each use a separate connection.
 
-use crate::codec::blob::Blob;
 use crate::codec::peer::{Purpose, Request, Response, SnapshotHead, VoteResult};
-use crate::codec::state::encode_stored;
+use crate::kv::values::blocking;
 use crate::lease::LeaderLease;
 use crate::peer::link::{Dialer, Link, LinkError};
 use crate::peer::transport::Transport;
 use crate::raft::election::Election;
-use crate::raft::snapshot::{Image, Snapshot};
+use crate::raft::snapshot::{Image, Snapshot, next_part};
 use crate::raft::types::{AppendOutcome, Entry, Member, RaftId, TypeConfig, Vote};
 use baton_model::deadlines;
+use futures_util::future::join;
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
@@ -25,9 +25,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// Maximum bytes of state records in one part of a snapshot, unless a single record is larger.
-const PART_BYTES: usize = 1 << 20;
 
 /// Maximum bytes of entry payloads in one `AppendEntries` request, unless a single entry is larger.
 /// The follower must store the entries of a request within the election timeout; storing 4 MiB
@@ -262,27 +259,22 @@ impl Peer {
             transfer,
         };
         self.snapshot_part(Request::SnapshotBegin(head)).await?;
-        let mut number = 0;
-        let mut total = 0;
-        let mut bytes = 0;
-        let mut records = Vec::new();
-        let mut source = snapshot.snapshot.0.all_stored().peekable();
-        while let Some(record) = source.next() {
-            let record = encode_stored(&record)
-                .map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-            bytes += record.len();
-            total += 1;
-            records.push(Blob::from(record));
-            if bytes >= PART_BYTES || source.peek().is_none() {
-                self.snapshot_part(Request::SnapshotPart {
-                    transfer,
-                    number,
-                    records: std::mem::take(&mut records),
-                })
-                .await?;
-                number += 1;
-                bytes = 0;
-            }
+        let (mut number, mut total) = (0, 0);
+        let mut source = snapshot.snapshot.0.all_stored();
+        let mut encode =
+            || blocking(|| next_part(&mut source)).map_err(|error| NetworkError::new(&error));
+        let mut records = encode()?;
+        while !records.is_empty() {
+            total += records.len() as u64;
+            let sent = self.snapshot_part(Request::SnapshotPart {
+                transfer,
+                number,
+                records,
+            });
+            // The next part is read while the recipient stores this one.
+            let (sent, next) = join(sent, async { encode() }).await;
+            sent?;
+            (number, records) = (number + 1, next?);
         }
         let end = Request::SnapshotEnd {
             transfer,
@@ -414,6 +406,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec::blob::Blob;
     use crate::peer::tcp::Tcp;
     use crate::raft::types::{LeaderId, LogId};
     use baton_model::env::{Clock, Mono};

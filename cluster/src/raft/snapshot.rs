@@ -1,12 +1,14 @@
 //! Raft snapshots, which are copies of the state in memory, and their reassembly on the receiver.
 //! Large fields go from one value file to the other, a part at a time.
 
+use crate::codec::CodecError;
 use crate::codec::blob::Blob;
 use crate::codec::peer::SnapshotHead;
+use crate::codec::state::encode_stored;
 use crate::kv::values::ValueFile;
 use crate::raft::records::{decode_received, offload};
 use crate::raft::types::{SnapshotMeta, StoredMembership, TypeConfig};
-use baton_model::state::ClusterState;
+use baton_model::state::{ClusterState, Stored};
 use openraft::alias::SnapshotOf;
 use std::sync::Arc;
 
@@ -17,6 +19,24 @@ pub struct Image(pub ClusterState);
 
 /// An `Image` with its last log id and Raft membership.
 pub type Snapshot = SnapshotOf<TypeConfig, Image>;
+
+/// Maximum bytes of state records in one part of a snapshot, unless a single record is larger.
+const PART_BYTES: usize = 1 << 20;
+
+/// Encodes the next part of a snapshot, which is empty at the end. This reads the disk.
+pub(super) fn next_part(
+    records: &mut impl Iterator<Item = Stored>,
+) -> Result<Vec<Blob>, CodecError> {
+    let (mut part, mut bytes) = (Vec::new(), 0);
+    while bytes < PART_BYTES
+        && let Some(record) = records.next()
+    {
+        let record = encode_stored(&record)?;
+        bytes += record.len();
+        part.push(record.into());
+    }
+    Ok(part)
+}
 
 /// A snapshot that is being received. Its parts must arrive in order.
 pub struct IncomingSnapshot {
@@ -88,7 +108,7 @@ impl IncomingSnapshot {
             .membership
             .clone()
             .try_into()
-            .map_err(|error: crate::codec::CodecError| error.to_string())?;
+            .map_err(|error: CodecError| error.to_string())?;
         let snapshot = Snapshot {
             meta: SnapshotMeta {
                 last_log_id: self.head.last_applied.map(Into::into),

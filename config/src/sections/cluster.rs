@@ -57,9 +57,10 @@ section! {
     /// the log gets longer, and disk space is given back later.
     snapshot_logs: u64 = 2000, ours, range(100, 20_000);
     /// Number of Raft log entries that are kept after a snapshot, for members that are behind.
+    /// The default lasts for a reboot of 15 minutes, at 20 writes a second.
     /// More are kept while a member receives a snapshot, and fewer if the log would exceed an
     /// eighth of `quota_mib`, or 256 MiB.
-    snapshot_logs_kept: u64 = 1000, ours, range(0, 20_000);
+    snapshot_logs_kept: u64 = 20_000, ours, range(0, 200_000);
     /// Size of all records, in MiB, from which this conductor refuses requests that add data.
     /// Deletions, power changes and running work continue. 0 means a third of the memory that the
     /// process can use. With more than that, the conductor can run out of memory.

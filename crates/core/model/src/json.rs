@@ -205,6 +205,14 @@ pub fn members(mut rest: &str) -> impl Iterator<Item = (String, &str)> {
     std::iter::from_fn(move || Some((next(&mut rest)?.0, next::<IgnoredAny>(&mut rest)?.1)))
 }
 
+/// Parses only the wanted members of a valid JSON object.
+pub(crate) fn parse_members(text: &str, is_wanted: fn(&str) -> bool) -> Map<String, Value> {
+    let wanted = members(text).filter(|(key, _)| is_wanted(key));
+    wanted
+        .filter_map(|(key, value)| Some((key, serde_json::from_str(value).ok()?)))
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

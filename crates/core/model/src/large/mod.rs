@@ -9,7 +9,7 @@ pub use value::{Large, Preloading, StoredText};
 
 use crate::command::Command;
 use crate::host_interface::is_host_interface;
-use crate::json::Json;
+use crate::json::{Json, members, parse_members};
 use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
 use crate::node::system::{MARKER, is_marked};
@@ -221,11 +221,13 @@ pub fn summary(record: &Stored) -> Json {
             info.into()
         }
         Stored::Object(object) if object.kind == Kind::Inventory => {
-            let inventory = object
-                .body
-                .summary_map()
-                .remove("inventory")
-                .unwrap_or_default();
+            // Parsing all of it would take most of the time of a join.
+            let inventory =
+                members(object.body.summary().text()).find(|(key, _)| key == "inventory");
+            let inventory = inventory.map_or("", |(_, text)| text);
+            let inventory = Value::from(parse_members(inventory, |key| {
+                matches!(key, "interfaces" | "system_vendor")
+            }));
             let all = inventory["interfaces"].as_array().into_iter().flatten();
             let to_bmc = Vec::from_iter(all.filter(|one| is_host_interface(one)));
             let mut summary = json!({"interfaces": to_bmc});

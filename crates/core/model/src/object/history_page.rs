@@ -3,7 +3,7 @@
 
 use super::{Kind, Object};
 use crate::ids::WallMs;
-use crate::json::Json;
+use crate::json::{Json, parse_members};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -71,7 +71,5 @@ pub(crate) fn unpack(page: &Object) -> impl Iterator<Item = Arc<Object>> {
 }
 
 pub(crate) fn without_rows(page: &Object) -> Json {
-    let mut body = page.body.summary_map();
-    body.remove("rows");
-    body.into()
+    parse_members(page.body.summary().text(), |key| key != "rows").into()
 }
