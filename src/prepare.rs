@@ -201,3 +201,56 @@ fn services(config: &Config) -> anyhow::Result<Services> {
         cinder: cinder.map(|login| Arc::new(CinderClient::new(login)) as _),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::ids::WallMs;
+    use baton_model::json::Json;
+    use baton_model::machine::{AgentCall, Flow, ProvisionCall};
+    use baton_model::node::record::NodeRecord;
+    use baton_model::port::provision::Provisioner as _;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_deployment_service_without_a_lease_calls_no_agent() {
+        let agent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        agent.set_nonblocking(true).unwrap();
+        let (address, store) = (agent.local_addr().unwrap(), tempfile::tempdir().unwrap());
+        let mut config = Config::default();
+        config.deploy.listen = Some(address);
+        config.pxe.instance_master_path = Some(store.path().into());
+        let services = Services {
+            glance: None,
+            swift: None,
+            neutron: None,
+            cinder: None,
+        };
+        let (env, state) = (clocks::env(), StateView::default());
+        let service = Deployments::open(
+            &config,
+            &env,
+            state,
+            Arc::new(NoNodes),
+            &EngineRules,
+            services,
+            Handle::current(),
+        );
+        let service = service.unwrap().unwrap();
+        let mut node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "ipmi".into(), WallMs(0));
+        let info = format!(
+            r#"{{"agent_boot": {{}}, "agent_secret_token": "a", "agent_url": "http://{address}"}}"#
+        );
+        node.driver_internal_info = Json::parse(&info).unwrap();
+        for call in [
+            AgentCall::ListSteps(Flow::Clean),
+            AgentCall::FinishDisk,
+            AgentCall::LockDown,
+        ] {
+            let result = service
+                .call(Arc::new(node.clone()), ProvisionCall::Agent(call))
+                .await;
+            assert!(result.unwrap_err().text.contains("lease"));
+            assert!(agent.accept().is_err());
+        }
+    }
+}

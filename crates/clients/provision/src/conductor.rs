@@ -11,6 +11,7 @@ mod file_requests;
 mod first_boot;
 mod image_check;
 mod live;
+mod lock;
 mod networks;
 mod ramdisks;
 mod records;
@@ -295,7 +296,14 @@ impl Provisioner for Deployments {
         call: ProvisionCall,
     ) -> BoxFuture<'static, Result<CallResponse, ProvisionError>> {
         let inner = Arc::clone(&self.0);
-        let work = async move { inner.call(&node, call).await };
+        let work = async move {
+            match call {
+                ProvisionCall::Agent(_) | ProvisionCall::Connect(_) => {
+                    inner.call_with_lock(&node, call).await
+                }
+                _ => inner.call(&node, call).await,
+            }
+        };
         let work = self.0.runtime.spawn(work);
         Box::pin(async move {
             work.await.unwrap_or_else(|error| {

@@ -1,61 +1,15 @@
-//! Connects a machine to its networks and volumes, but only while the operation that asks for the
-//! connection holds the node's lock.
-//!
-//! Such an operation, for example a deployment, needs exclusive use of the node; the code calls it
-//! "work". The lock is the field `intent` of the node record.
+//! Connects a machine to its networks and volumes.
 
 use super::{Inner, volumes};
 use crate::switch::Machine;
 use baton_model::authority::cables::other_user;
 use baton_model::hardware::NetworkInterface::{Flat, IronicNetworking, Neutron};
-use baton_model::machine::{Call, Network, ProvisionCall, ProvisionError};
+use baton_model::machine::{Network, ProvisionError};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::intent::Rewiring::Detach;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::state::ClusterState;
-use std::future::poll_fn;
-use std::pin::pin;
-use std::task::Poll;
-use std::time::Duration;
-
-/// How often to check that the operation still holds the node's lock. The next operation needs
-/// longer than this interval to take the lock and send its first request. The old operation
-/// therefore stops sending requests before the new one starts.
-const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// How long requests wait for the renewal of an expired lease: several elections. The operation
-/// retries them afterwards, unless another conductor has taken over.
-const LEASE_WAIT: Duration = Duration::from_secs(10);
-
-/// Runs `requests`, but suspends them while this conductor has no lease. The lock alone does not
-/// suffice: after a pause or in a partition, the conductor's records do not show the takeover yet.
-async fn with_lease(
-    has_lease: impl Fn() -> bool,
-    requests: impl Future<Output = Result<(), ProvisionError>>,
-) -> Result<(), ProvisionError> {
-    let mut requests = pin!(requests);
-    loop {
-        let until_expiry = poll_fn(|context| {
-            if has_lease() {
-                requests.as_mut().poll(context).map(Some)
-            } else {
-                Poll::Ready(None)
-            }
-        });
-        if let Some(result) = until_expiry.await {
-            return result;
-        }
-        let renewal = async {
-            while !has_lease() {
-                tokio::time::sleep(LOCK_CHECK_INTERVAL).await;
-            }
-        };
-        let renewed = tokio::time::timeout(LEASE_WAIT, renewal).await;
-        renewed
-            .map_err(|_| ProvisionError::transient("the lease of this conductor has expired"))?;
-    }
-}
 
 /// Refuses to connect the machine to a network if another node is using one of the machine's switch
 /// ports.
@@ -81,36 +35,7 @@ fn check_cables(
 }
 
 impl Inner {
-    /// Connects the machine to the `wanted` network. Stops sending requests as soon as the current
-    /// operation has lost the node's lock, because further requests could undo the changes of the
-    /// next operation.
     pub(super) async fn connect(
-        &self,
-        node: &NodeRecord,
-        wanted: Network,
-    ) -> Result<(), ProvisionError> {
-        let lock = |node: &NodeRecord| node.intent.as_ref().map(|intent| (intent.id, intent.epoch));
-        let state = &self.records.state;
-        let is_held = || state.read().node(node.id).and_then(|now| lock(now)) == lock(node);
-        let lost = async {
-            while is_held() {
-                tokio::time::sleep(LOCK_CHECK_INTERVAL).await;
-            }
-        };
-        let (lease, call) = (
-            self.lease.get(),
-            Call::Provision(ProvisionCall::Connect(wanted)),
-        );
-        let has_lease = || lease.is_some_and(|lease| lease.may_send(node.id, node.epoch, &call));
-        let requests = Box::pin(self.call_services(node, wanted));
-        tokio::select! {
-            biased;
-            () = lost => Err(ProvisionError::transient("the work has lost its lock")),
-            done = with_lease(has_lease, requests) => done,
-        }
-    }
-
-    async fn call_services(
         &self,
         node: &NodeRecord,
         wanted: Network,
@@ -142,23 +67,6 @@ mod tests {
     use baton_model::state::Stored;
     use std::sync::Arc;
     use uuid::Uuid;
-
-    #[tokio::test(start_paused = true)]
-    async fn the_next_request_waits_for_the_renewal_of_the_lease() {
-        // The lease expires after 1 s, and the response to the first request arrives after 2 s.
-        for (renewed_at, expected) in [(1, Some(2)), (5, Some(5)), (60, None)] {
-            let start = tokio::time::Instant::now();
-            let now = || start.elapsed().as_secs();
-            let mut sent_at = None;
-            let requests = async {
-                tokio::time::sleep(Duration::from_secs(2)).await;
-                sent_at = Some(now());
-                Ok(())
-            };
-            let result = with_lease(|| !(1..renewed_at).contains(&now()), requests).await;
-            assert_eq!((sent_at, result.is_ok()), (expected, expected.is_some()));
-        }
-    }
 
     #[test]
     fn the_switch_port_of_a_running_machine_is_neither_connected_nor_reset_for_another() {
