@@ -11,7 +11,7 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import loader
@@ -65,6 +65,9 @@ join = {join}
 """
 LOADING = {
     "BATON__CONDUCTOR__SYNC_POWER_STATE_INTERVAL": "0",
+    "BATON__CONDUCTOR__AUTOMATED_CLEAN": "false",
+    "BATON__CONDUCTOR__MAX_CONCURRENT_CLEAN": "1000",
+    "BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY": "1000",
     # Requests at full speed must not cost the only conductor its session.
     "BATON__CLUSTER__SESSION_TTL_MS": "30000",
     # The log would have 34 KB for each node.
@@ -94,6 +97,9 @@ class Realistic(Cluster):
     awaits_reads = True
     # MiB of the first conductor before it has nodes.
     empty_memory: float
+    # The configuration of each conductor, and further options of the simulators.
+    template = CONFIG
+    simulator_options: Sequence[str] = ()
 
     def __enter__(self) -> "Realistic":
         begin = time.monotonic()
@@ -143,7 +149,7 @@ class Realistic(Cluster):
         conductor.config = pathlib.Path(self.data, conductor.host, "baton.toml")
         conductor.config.parent.mkdir(parents=True, exist_ok=True)
         advertise, listen = peer_ports(conductor)
-        text = CONFIG.format(
+        text = self.template.format(
             host=conductor.host,
             interval=self.interval,
             api=conductor.api.port,
@@ -158,6 +164,7 @@ class Realistic(Cluster):
 
     def start_simulators(self) -> None:
         options = ["--power=on", f"--personality={PERSONALITY if self.has_usual_bmcs else 'generic'}"]
+        options += self.simulator_options
         first, ipmi = 0, self.nodes - self.redfish
         while first < self.nodes:
             # Each Redfish machine has two connections.
