@@ -12,6 +12,7 @@ import signal
 import sys
 import threading
 import time
+import traceback
 
 from farm import redfish_max
 from month_calendar import Calendar
@@ -89,8 +90,13 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     site = Site(options.old or options.new, options.new, options.nodes, options.keep and str(options.keep.resolve()))
     site.history = options.history
-    with site:
-        missed = run(site, options)
+    try:
+        with site:
+            missed = run(site, options)
+    except (Exception, KeyboardInterrupt):
+        traceback.print_exc()
+        # The site has stopped. A normal exit would wait for minutes, until each client has given up.
+        os._exit(1)
     print(f"FAILED: {'; '.join(missed)}" if missed else "all goals are met")
     return bool(missed)
 

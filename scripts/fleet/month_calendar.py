@@ -6,6 +6,7 @@ import contextlib
 import csv
 import functools
 import math
+import pathlib
 import random
 import signal
 import ssl
@@ -192,13 +193,29 @@ class Calendar:
         with self.operator, self.report.activity("password rotation"):
             self.tenants.is_fleet_fixed = True
             until("the end of the enrollments", lambda: not self.tenants.changing, 2 * OPERATION_LIMIT_S)
-            self.site.baton(self.site.conductors[0], "password", "rotate", "sim-*", f"--save={file}")
-            passwords = {row["name"]: row["password"] for row in csv.DictReader(file.read_text().splitlines())}
             present = [one for one in self.machines if one.state not in ("removed", "failed")]
+            since = time.time()
+            try:
+                self.site.baton(self.site.conductors[0], "password", "rotate", "sim-*", f"--save={file}")
+            except Wrong as error:
+                self.report.find(Kind.OPERATOR, str(error), since)
+                self.finish_rotation(present, file)
+            passwords = {row["name"]: row["password"] for row in csv.DictReader(file.read_text().splitlines())}
             sample = self.rng("passwords").sample(present, min(LOGINS, len(present)))
             with concurrent.futures.ThreadPoolExecutor(LOGINS_AT_ONCE) as threads:
                 list(threads.map(lambda one: self.check_password(one, passwords[one.name]), sample))
         self.tenants.is_fleet_fixed = False
+
+    def finish_rotation(self, machines: list[Machine], file: pathlib.Path) -> None:
+        """Continues with a quarter of the fleet at a time, which tenants leave alone meanwhile."""
+        for part in (machines[first::4] for first in range(4)):
+            with self.report.activity("continuation of the rotation"), contextlib.ExitStack() as stack:
+                self.tenants.avoided.update(part)
+                stack.callback(self.tenants.avoided.clear)
+                for machine in part:
+                    stack.enter_context(machine.lock)
+                names = [one.name for one in part]
+                self.site.baton(self.site.conductors[0], "password", "rotate", *names, f"--from={file}")
 
     def check_password(self, machine: Machine, password: str) -> None:
         since = time.time()

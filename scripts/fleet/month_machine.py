@@ -12,7 +12,7 @@ from typing import Any
 
 import loader
 from endpoint import Endpoint
-from month_report import Kind, Report, clock, say
+from month_report import AFTERMATH_S, Kind, Report, clock, say
 from month_site import Site
 
 from cluster import until
@@ -104,7 +104,7 @@ class Machine:
         self.trace.append((time.time(), text))
 
     def find(self, kind: Kind, text: str, since: float, until: float | None = None) -> None:
-        trace = "".join(f"\n    {clock(at)} {what}" for at, what in sorted(self.trace))
+        trace = "".join(f"\n    {clock(at)} {what}" for at, what in sorted(self.trace) if at > since - AFTERMATH_S)
         self.report.find(kind, f"{self.name} ({self.uuid}): {text}{trace}", since, until or time.time())
 
     def news(self) -> list[dict[str, Any]]:
@@ -142,13 +142,13 @@ class Machine:
             # That is how a takeover continues if the machine was booting from the former conductor.
             self.report.count("operations that booted the ramdisk again", since)
             say(f"{self.name}: {name} from {clock(since)} booted the ramdisk again")
+        finished = [one["step"] for one in entries if one.get("event") == "step-finished"]
         if extra := found - wanted:
             kind = Kind.TWICE if extra.keys() <= wanted.keys() else Kind.UNASKED
-            self.find(kind, f"{name} also caused {dict(extra)}", since)
+            self.find(kind, f"{name} also caused {dict(extra)}; finished steps: {finished}", since)
         elif starts > boots:
             self.find(Kind.UNASKED, f"{name} started the machine {starts} times for {boots} boots", since)
-        finished = {one["step"] for one in entries if one.get("event") == "step-finished"}
-        if missing := {*(wanted - found)} | {one["step"] for one in entries if "step" in one} - finished:
+        if missing := {*(wanted - found)} | {one["step"] for one in entries if "step" in one} - {*finished}:
             raise RuntimeError(f"baton reports success, but the machine lacks {missing}")
         if (power := self.simulator()["power"]) != ("on" if outcome.state == "running" else "off"):
             raise RuntimeError(f"baton reports success, but the machine is {power}")

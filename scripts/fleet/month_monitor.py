@@ -34,10 +34,15 @@ class Sample:
     values: dict[str, float]
 
 
+def idle_seconds() -> float:
+    return float(pathlib.Path("/proc/uptime").read_text().split()[1])
+
+
 class Monitor:
     def __init__(self, site: Site, report: Report, machines: list[Machine]) -> None:
         self.site, self.report, self.machines = site, report, machines
         self.samples: list[Sample] = []
+        self.begin, self.idle = time.time(), idle_seconds()
         self.alerts: set[str] = set()
         self.warnings: collections.Counter[str] = collections.Counter()
         self.offsets = {one: one.config.with_name("again.log").stat().st_size for one in site.conductors}
@@ -69,6 +74,8 @@ class Monitor:
 
     def check_line(self, conductor: Conductor, line: str) -> None:
         """A line without a level, such as a panic, counts as an error."""
+        if line.startswith(f"conductor {conductor.host} serves "):
+            return  # Its standard output goes to the same file.
         found = LINE.match(line)
         at = datetime.datetime.fromisoformat(f"{found[1]}+00:00").timestamp() if found else time.time()
         is_new = conductor in self.site.upgraded and at >= self.site.upgraded[conductor]
@@ -122,11 +129,13 @@ class Monitor:
         for node in self.site.listed("provision_state,maintenance,maintenance_reason,last_error"):
             if node["maintenance"] or node["provision_state"] not in ("active", "available"):
                 machine = by_name[node["name"]]
-                text = ", ".join(f"{key}: {value}" for key, value in node.items() if key != "links")
+                text = ", ".join(f"{key}: {value}" for key, value in node.items() if value and key != "links")
                 at = machine.failed_at or time.time()
                 self.report.find(Kind.OPERATOR, text, at, at)
 
     def table(self) -> None:
+        idle = (idle_seconds() - self.idle) / (time.time() - self.begin)
+        print(f"\non average, {idle:.2f} cores of this computer were idle")
         print(f"\n{'all conductors':14}" + "".join(f"{name:>15}" for name in self.samples[0].values))
         for sample in self.samples[:: max(1, len(self.samples) // 20)]:
             print(f"{clock(sample.at):14}" + "".join(f"{value:15,.0f}" for value in sample.values.values()))

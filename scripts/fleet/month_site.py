@@ -20,8 +20,8 @@ REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 INTERVAL_S = 120
 # Below the ports of the conductors.
 BALANCER_PORT, NOVA_PORT, PROMETHEUS_PORT = 7380, 7381, 7382
-# The longest command, a rotation of 10,000 passwords, takes 200 turns of some seconds.
-COMMAND_LIMIT_S = 1800
+# The longest command, a rotation of 10,000 passwords, takes 200 turns of up to 15 s.
+COMMAND_LIMIT_S = 3600
 
 # No timer or limit differs from its default. The fake interfaces and discovery only serve to load the records.
 CONFIG = """[DEFAULT]
@@ -116,6 +116,11 @@ class Site(Realistic):
         self.upgraded: dict[Conductor, float] = {}
         # Held while a conductor is down on purpose.
         self.restarting = threading.Lock()
+        self.is_stopped = False
+
+    def stop_processes(self) -> None:
+        self.is_stopped = True
+        super().stop_processes()
 
     def start(self) -> None:
         self.files.mkdir(parents=True)
@@ -169,6 +174,8 @@ class Site(Realistic):
 
     def run_new(self, conductor: Conductor) -> None:
         """Starts the new program, with the library that can stall its disk."""
+        if self.is_stopped:
+            raise RuntimeError("the run was interrupted")
         self.upgraded.setdefault(conductor, time.time())
         faults = {"LD_PRELOAD": f"{self.files}/faults.so", "BATON_FAULTS": str(conductor.config.parent)}
         conductor.restart(self.new, faults)
@@ -183,7 +190,8 @@ class Site(Realistic):
         with pathlib.Path(self.data, "commands.log").open("a") as log:
             log.write(f"$ {' '.join(command)}\n{output}")
         if ended.returncode:
-            raise Wrong(f"`baton {' '.join(words[:2])}` exited with {ended.returncode}: {output[-1000:]}")
+            last = "".join(f"\n    {line}" for line in output.splitlines()[-12:])
+            raise Wrong(f"`baton {' '.join(words[:2])}` exited with {ended.returncode}:{last}")
 
     def members(self) -> dict[str, Any]:
         """By host, from the leader, which alone knows how far each is behind."""

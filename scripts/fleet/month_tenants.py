@@ -88,6 +88,8 @@ class Tenants:
         # The operator adds and removes no machines during a rotation of all passwords.
         self.is_fleet_fixed = False
         self.changing: set[Machine] = set()
+        # The operator waits until these are idle.
+        self.avoided: set[Machine] = set()
         url = f"http://127.0.0.1:{site.control.port}/images/disk.raw"
         with urllib.request.urlopen(url, timeout=30) as image:
             self.image = {"image_source": url, "image_checksum": hashlib.sha256(image.read()).hexdigest()}
@@ -126,7 +128,7 @@ class Tenants:
     def choose(self) -> tuple[Machine, str] | None:
         """A machine, which is then locked, and its next operation."""
         states = NEXT.keys() - ({"removed"} if self.is_fleet_fixed else set())
-        idle = [one for one in self.machines if one.state in states and not one.lock.locked()]
+        idle = [one for one in self.machines if one.state in states and not (one.lock.locked() or one in self.avoided)]
         if not idle:
             return None
         resting = [one for one in idle if one.state != "running"]
