@@ -41,6 +41,8 @@ STOP_LIMIT_S = 90
 BEHIND_MAX = 50
 # A login takes up to 2 s, so only a sample of the BMCs is tried.
 LOGINS, LOGINS_AT_ONCE = 200, 8
+# What each machine adds to the limit of a command: 5 updates at once take up to 50 s, and 50 rotations up to 20 s.
+UPDATE_S, ROTATION_S = 10, 0.4
 RUNBOOK, VERSION = "CUSTOM_MONTH", "9.9"
 
 Track = list[tuple[float, Callable[[], None]]]
@@ -183,9 +185,13 @@ class Calendar:
                 raise RuntimeError("no machine is idle; raise --nodes")
             with self.report.activity("`baton baseline --apply`"):
                 call(chosen[0], "POST", "/v1/runbooks", runbook)
-                self.site.baton(self.site.conductors[0], "baseline", "--apply", RUNBOOK, *(one.name for one in chosen))
+                command = ["baseline", "--apply", RUNBOOK, *(one.name for one in chosen)]
+                self.site.baton(self.site.conductors[0], *command, more_s=UPDATE_S * len(chosen))
                 if old := [one.name for one in chosen if one.simulator()["firmware"]["bios"] != VERSION]:
                     raise Wrong(f"baton reports success, but {old} have the old BIOS")
+
+    def rotate(self, *words: str) -> None:
+        self.site.baton(self.site.conductors[0], "password", "rotate", *words, more_s=ROTATION_S * len(self.machines))
 
     def rotate_passwords(self) -> None:
         """Of all machines, while their tenants go on."""
@@ -196,7 +202,7 @@ class Calendar:
             present = [one for one in self.machines if one.state not in ("removed", "failed")]
             since = time.time()
             try:
-                self.site.baton(self.site.conductors[0], "password", "rotate", "sim-*", f"--save={file}")
+                self.rotate("sim-*", f"--save={file}")
             except Wrong as error:
                 self.report.find(Kind.OPERATOR, str(error), since)
                 self.finish_rotation(present, file)
@@ -215,7 +221,7 @@ class Calendar:
                 for machine in part:
                     stack.enter_context(machine.lock)
                 names = [one.name for one in part]
-                self.site.baton(self.site.conductors[0], "password", "rotate", *names, f"--from={file}")
+                self.rotate(*names, f"--from={file}")
 
     def check_password(self, machine: Machine, password: str) -> None:
         since = time.time()

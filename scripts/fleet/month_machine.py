@@ -149,9 +149,9 @@ class Machine:
         elif starts > boots:
             self.find(Kind.UNASKED, f"{name} started the machine {starts} times for {boots} boots", since)
         if missing := {*(wanted - found)} | {one["step"] for one in entries if "step" in one} - {*finished}:
-            raise RuntimeError(f"baton reports success, but the machine lacks {missing}")
+            raise RuntimeError(f"at its end, the machine lacks {missing}")
         if (power := self.simulator()["power"]) != ("on" if outcome.state == "running" else "off"):
-            raise RuntimeError(f"baton reports success, but the machine is {power}")
+            raise RuntimeError(f"at its end, the machine is {power}")
 
     @contextlib.contextmanager
     def operation(self, name: str) -> Iterator[None]:

@@ -6,6 +6,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
+from subprocess import DEVNULL, PIPE, STDOUT
 from typing import Any
 
 import loader
@@ -20,8 +21,8 @@ REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 INTERVAL_S = 120
 # Below the ports of the conductors.
 BALANCER_PORT, NOVA_PORT, PROMETHEUS_PORT = 7380, 7381, 7382
-# The longest command, a rotation of 10,000 passwords, takes 200 turns of up to 15 s.
-COMMAND_LIMIT_S = 3600
+# Enough for two takeovers that each wait 125 s for a command to a BMC.
+COMMAND_LIMIT_S = 300
 
 # No timer or limit differs from its default. The fake interfaces and discovery only serve to load the records.
 CONFIG = """[DEFAULT]
@@ -180,18 +181,21 @@ class Site(Realistic):
         faults = {"LD_PRELOAD": f"{self.files}/faults.so", "BATON_FAULTS": str(conductor.config.parent)}
         conductor.restart(self.new, faults)
 
-    def baton(self, conductor: Conductor, *words: str) -> None:
-        """Runs a command as on the host of this conductor."""
+    def baton(self, conductor: Conductor, *words: str, more_s: float = 0) -> None:
+        """Runs a command as on the host of this conductor. `more_s` extends its time limit."""
         command = [self.new if conductor in self.upgraded else self.binary, *words, f"--config={conductor.config}"]
-        ended = subprocess.run(
-            command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=COMMAND_LIMIT_S, check=False
-        )
-        output = ended.stdout + ended.stderr
+        process = subprocess.Popen(command, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT, text=True)
+        self.helpers.callback(process.kill)
+        try:
+            output, _ = process.communicate(timeout=COMMAND_LIMIT_S + more_s)
+        except subprocess.TimeoutExpired as error:
+            process.kill()
+            output = f"{process.communicate()[0]}killed, because it had not ended after {error.timeout:.0f} s\n"
         with pathlib.Path(self.data, "commands.log").open("a") as log:
             log.write(f"$ {' '.join(command)}\n{output}")
-        if ended.returncode:
+        if process.returncode:
             last = "".join(f"\n    {line}" for line in output.splitlines()[-12:])
-            raise Wrong(f"`baton {' '.join(words[:2])}` exited with {ended.returncode}:{last}")
+            raise Wrong(f"`baton {' '.join(words[:2])}` exited with {process.returncode}:{last}")
 
     def members(self) -> dict[str, Any]:
         """By host, from the leader, which alone knows how far each is behind."""
