@@ -65,20 +65,14 @@ username = "baton"
 password = "password"
 project_name = "service"
 """
-# As in docs/how-to/create-a-cluster.md, without TLS.
-HAPROXY = f"""defaults
-    mode tcp
-    timeout connect 2s
-    timeout client 2m
-    timeout server 2m
-listen baremetal
-    bind 127.0.0.1:{BALANCER_PORT}
-    balance roundrobin
-    option httpchk GET /healthcheck
-    timeout check 2s
-    option redispatch
-    default-server check inter 1s fall 2 rise 1 on-marked-down shutdown-sessions
-"""
+
+
+def haproxy_config(conductors: list[Conductor]) -> str:
+    """That of the manual, on loopback and without TLS."""
+    manual = (REPOSITORY / "docs/how-to/create-a-cluster.md").read_text()
+    text = manual.split("```haproxy\n")[1].split("    server c1")[0].replace(" check-ssl verify none", "")
+    servers = "".join(f"    server {one.host} 127.0.0.1:{one.api.port}\n" for one in conductors)
+    return text.replace("bind :6385", f"bind 127.0.0.1:{BALANCER_PORT}") + servers
 
 
 def real_driver(is_redfish: bool) -> dict[str, str]:
@@ -132,8 +126,7 @@ class Site(Realistic):
         self.spawn("nova", self.new, "compute-sim", f"--listen=127.0.0.1:{NOVA_PORT}")
         self.nova = Endpoint(NOVA_PORT)
         super().start()
-        servers = "".join(f"    server {one.host} 127.0.0.1:{one.api.port}\n" for one in self.conductors)
-        (self.files / "haproxy.cfg").write_text(HAPROXY + servers)
+        (self.files / "haproxy.cfg").write_text(haproxy_config(self.conductors))
         self.spawn("haproxy", "haproxy", "-f", f"{self.files}/haproxy.cfg")
         until("HAProxy", lambda: self.api.must("GET", "/v1"))
         self.start_prometheus()

@@ -13,6 +13,7 @@ import itertools
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -94,7 +95,7 @@ class Scale:
             "power": self.power,
             "backup": lambda: self.keeping_sessions("backup", self.backup),
             "snapshot": lambda: self.keeping_sessions("snapshot", self.snapshot),
-            "compaction": lambda: self.keeping_sessions("compaction", self.compaction),
+            "compaction": self.compaction,
             "restart": self.restart,
         }
         if len(self.cluster.conductors) > 1:
@@ -227,6 +228,15 @@ class Scale:
         yield Figure("snapshot: longest write", max(longest), "ms")
 
     def compaction(self) -> Iterator[Figure]:
+        # A process that has compacted its store follows no request until the store has doubled.
+        for conductor in self.cluster.conductors:
+            conductor.kill(signal.SIGTERM)
+            conductor.restart(self.cluster.binary)
+            until("the restart", functools.partial(conductor.api.must, "GET", "/v1/nodes/sim-00000"), self.limit)
+        self.cluster.settle(self.limit)
+        yield from self.keeping_sessions("compaction", self.compact_all)
+
+    def compact_all(self) -> Iterator[Figure]:
         """All conductors at once, because they have the same writes, and so reach the limit together."""
         requests = [one.config.with_name("data") / "store.compact" for one in self.cluster.conductors]
         for request in requests:
