@@ -123,7 +123,7 @@ async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), Admin
     Ok(())
 }
 
-/// Has the held nodes with a power fault read now. An operator resumes as soon as the power is back,
+/// Has the held nodes with a power fault read now. An operator resumes when the power is back,
 /// and their next recovery read can be five minutes away.
 async fn read_unreachable(admin: &Admin, nodes: &[Arc<NodeRecord>]) {
     let is_unreachable =
