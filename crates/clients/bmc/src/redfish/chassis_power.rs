@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// How long the chassis can contradict the system. x86-power-control holds the button for at most
 /// this time.
-const LAG_MAX: Duration = Duration::from_secs(15);
+pub(super) const LAG_MAX: Duration = Duration::from_secs(15);
 
 /// The result of one read of the chassis.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

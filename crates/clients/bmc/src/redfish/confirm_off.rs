@@ -4,18 +4,22 @@
 //! button. Only `PowerState` of the chassis shows that the machine runs for four more seconds.
 
 use super::chassis::Owners;
-use super::chassis_power::ChassisRead;
+use super::chassis_power::{ChassisRead, LAG_MAX};
 use super::conversation::Conversation;
 use super::{CallScope, RedfishClient};
 use baton_model::driver::redfish::RedfishTarget;
+use baton_model::machine::BmcError;
 use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// The values of `ChassisType` (DSP2046) that have power without this machine. An NVIDIA GB200
 /// names the board of its BMC, a `Component`.
 const SHARED_TYPES: [&str; 6] = ["Enclosure", "Rack", "RackGroup", "Row", "Pod", "Component"];
+
+/// A power-off takes about four of these.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// `chassis` is `None` if its read has failed.
 fn classify(chassis: Option<&Value>, system: &str) -> ChassisRead {
@@ -53,6 +57,25 @@ impl RedfishClient {
 }
 
 impl Conversation<'_> {
+    /// Reads the system once no power-off is in progress. One that aborted work or somebody else
+    /// has begun would cut the power while a job writes.
+    pub(super) async fn read_steady_system(&mut self) -> Result<Value, BmcError> {
+        let deadline = Instant::now() + LAG_MAX * 2;
+        while Instant::now() < deadline {
+            let system = self.read_system().await?;
+            let state = &system["PowerState"];
+            if state != "PoweringOff" && !(state == "Off" && self.may_have_power().await) {
+                return Ok(system);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(BmcError::Busy {
+            bmc: self.name(),
+            reason: "the machine is still powering off".into(),
+            retry_after: None,
+        })
+    }
+
     async fn may_have_power(&mut self) -> bool {
         let (Some(path), Some(system)) = (self.link.chassis.path(), self.link.system.clone())
         else {

@@ -162,7 +162,11 @@ impl Conversation<'_> {
     /// Reads the resources that are needed to build the job's request. A job can be restricted to
     /// one BMC session. If that session has been closed, the first read here fails.
     async fn prepare(&mut self, job: &Job) -> Result<Start, BmcError> {
-        let system = self.read_system().await?;
+        let system = if job.writes() {
+            Box::pin(self.read_steady_system()).await?
+        } else {
+            self.read_system().await?
+        };
         let (resource, action, body) = match job {
             Job::CreateVolume(new) => {
                 return self.create_volume_request(new).await.map(Start::Request);

@@ -384,3 +384,52 @@ async fn the_inventory_has_running_versions_and_the_target_for_a_bios() {
     assert_eq!(json!(found.parts), json!({"Image": "1.0, 2.15"}));
     assert_eq!(found.bios_target.as_deref(), Some("/parts/b2"));
 }
+
+#[tokio::test]
+async fn no_firmware_is_sent_while_the_system_or_its_chassis_is_powering_off() {
+    use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+    for at_first in [
+        ["PoweringOff", "Off"],
+        ["Off", "On"],
+        ["Off", "PoweringOff"],
+    ] {
+        let (bmc, reads) = (FakeBmc::new(), AtomicUsize::new(0));
+        let (system, (flashes, flashed)) = (bmc.state().system_path, std::sync::mpsc::channel());
+        let server = Server::plain(move |seen| {
+            reads.fetch_add(usize::from(seen.path == system), SeqCst);
+            let states = if reads.load(SeqCst) <= 2 {
+                at_first
+            } else {
+                ["Off"; 2]
+            };
+            json_response(&match &*seen.path {
+                "/redfish/v1/" | "/redfish/v1" => {
+                    json!({"Systems": link("/systems"), "UpdateService": link("/update")})
+                }
+                "/systems" => members(&[system]),
+                "/update" => {
+                    json!({"Actions": {"#UpdateService.SimpleUpdate": {"target": "/flash"}}})
+                }
+                "/flash" => json!({"sent": flashes.send(states).is_ok()}),
+                "/chassis" => json!({"PowerState": states[1]}),
+                path if path == system => {
+                    json!({"PowerState": states[0], "Links": {"Chassis": [link("/chassis")]}})
+                }
+                _ => return bmc.respond(seen),
+            })
+        })
+        .await;
+        let flash = Job::Flash {
+            address: "http://192.0.2.1/bmc.bin".into(),
+            targets: None,
+        };
+        let result = client()
+            .call_once(&target(&server.origin, json!({})), start(flash))
+            .await;
+        assert_eq!(
+            Vec::from_iter(flashed.try_iter()),
+            [["Off"; 2]],
+            "{result:?}"
+        );
+    }
+}
