@@ -61,6 +61,8 @@ fn a_release_is_taken_back_until_the_erasure_begins_even_after_a_takeover() {
     baton(dev, "adopt * --yes", 0);
     let faults = format!("/v1/machines/{}/faults", early.name);
     exchange(dev.control(), "PUT", &faults, r#"{"kind": "no-boot"}"#).unwrap();
+    // Otherwise only an abort within moments leaves the ramdisk as the boot device.
+    early.set("/driver_info/force_persistent_boot_device", json!("Always"));
     for node in [&early, &late] {
         node.set("/automated_clean", json!(true));
         node.go("deleted", "clean wait");

@@ -11,7 +11,7 @@ use baton_model::node::edit::Refused;
 use baton_model::node::live::{self, Source};
 use baton_model::node::power::PowerCause;
 use baton_model::node::provision::Verb;
-use baton_model::node::ramdisk;
+use baton_model::node::ramdisk::{self, BootMethod};
 use baton_model::node::record::NodeRecord;
 
 #[derive(Debug)]
@@ -50,6 +50,11 @@ impl WorkKind for Adopt {
             // medium, and move the machine from the ramdisk's network to that of the instance.
             actions.extend(agent::eject(node));
             actions.extend(agent::connect(view, Network::Instance));
+        }
+        if node.has_intact_system && !ramdisk::is_live(node) && BootMethod::of(node).is_some() {
+            // The aborted cleaning has made its ramdisk the boot device. Even a one-time device
+            // stays set if the machine was switched off early enough.
+            actions.extend(agent::select_disk(node));
         }
         if actions.is_empty() {
             return self.end(view, None);

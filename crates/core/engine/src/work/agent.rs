@@ -444,20 +444,25 @@ pub(super) fn return_to_instance(view: NodeView<'_>) -> Vec<Action> {
     [end(view, Some(Network::Instance)), start_instance(view)].concat()
 }
 
-/// Returns the actions that make the disk the persistent boot device. Most machines boot from the
+/// Returns the actions that prepare the firmware to boot the instance from the disk.
+pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
+    let mut all = firmware_settings(node, true);
+    all.extend(select_disk(node));
+    all
+}
+
+/// Returns the action that makes the disk the persistent boot device. Most machines boot from the
 /// disk anyway if no other device is set, so a failure is tolerated. The exception is a node that
 /// forces persistent boot devices: there the ramdisk's boot device is still set, so the machine
 /// would boot the ramdisk again.
-pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
-    let mut all = firmware_settings(node, true);
+pub(super) fn select_disk(node: &NodeRecord) -> Option<Action> {
     let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
     let action = if ramdisk_lasts {
         Action::Send
     } else {
         Action::TrySend
     };
-    all.extend(boot_from(node, BootDevice::Disk, true).map(action));
-    all
+    boot_from(node, BootDevice::Disk, true).map(action)
 }
 
 /// Returns how long the agent is allowed to be unresponsive in the node's current provision state.

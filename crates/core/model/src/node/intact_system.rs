@@ -2,7 +2,7 @@
 //! rules needs a new feature level.
 
 use super::provision::ProvisionState::{
-    CleanFailed, CleanWait, Cleaning, Deleting, Error, Manageable,
+    AdoptFailed, Adopting, CleanFailed, CleanWait, Cleaning, Deleting, Error, Manageable,
 };
 use super::ramdisk::Ramdisk;
 use super::record::NodeRecord;
@@ -15,7 +15,9 @@ impl NodeRecord {
         self.has_intact_system = match self.provision_state {
             Deleting if old.provision_state.is_deployed() => true,
             Cleaning | CleanWait => self.has_intact_system && !self.may_run_clean_step(),
-            Deleting | Error | CleanFailed | Manageable => self.has_intact_system,
+            Deleting | Error | CleanFailed | Manageable | Adopting | AdoptFailed => {
+                self.has_intact_system
+            }
             _ => false,
         };
     }
