@@ -125,8 +125,8 @@ struct Flight {
     /// Whether a timeout of this call counts as a failure of the BMC. It does not if the call's
     /// time limit (`budget`) was too short.
     timeout_counts: bool,
-    /// Whether the credentials have changed after the call started. If so, a refused login is
-    /// ignored.
+    /// Whether the credentials have changed, or the node has left, after the call started. If so, a
+    /// refused login is ignored: nobody would close the auth breaker again.
     outdated: bool,
 }
 
@@ -324,6 +324,11 @@ impl<T> SyncPool<T> {
         let Some(state) = self.bmcs.get(&bmc) else {
             return;
         };
+        if let Some(entry) = state.in_flight.and_then(|id| self.jobs.get_mut(&id))
+            && let Some(flight) = &mut entry.flight
+        {
+            flight.outdated |= entry.job.node == node;
+        }
         let waiting: Vec<JobId> = state.queue.iter().map(|(_, id)| *id).collect();
         for id in waiting {
             let of_node = |entry: &Entry<T>| entry.job.node == node;

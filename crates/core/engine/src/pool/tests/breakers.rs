@@ -266,6 +266,26 @@ fn one_attempt_is_made_after_the_long_pause() {
 }
 
 #[test]
+fn a_refusal_after_its_node_has_left_does_not_bar_its_return() {
+    for (is_own, barred) in [(true, 0), (false, 1)] {
+        let mut fixture = PoolFixture::new(PoolSettings::default());
+        let read = job(fixture.now, 1, Priority::Sync);
+        let leaving = if is_own {
+            read.node
+        } else {
+            NodeId(Uuid::from_u128(99))
+        };
+        let late = fixture.submit(read);
+        fixture.started();
+        fixture
+            .pool
+            .forget(fixture.now, BmcKey(1), leaving, &mut fixture.out);
+        fixture.end(late, Outcome::Failed(&refused()));
+        assert_eq!(fixture.pool.stats(fixture.now).auth_broken_total, barred);
+    }
+}
+
+#[test]
 fn a_refusal_of_the_old_credentials_does_not_bar_the_new_ones() {
     let mut fixture = PoolFixture::new(PoolSettings::default());
     let late = fixture.submit(job(fixture.now, 1, Priority::Sync));
