@@ -181,17 +181,19 @@ pub fn is_secret_key(key: &str) -> bool {
 }
 
 /// Whether a key in lower case was probably meant for a password. An abbreviation counts only in
-/// `driver_info`, or right after the name of a BMC: Ignition's `passwd` is a list of users, and
-/// `bmc_test_pass` is a result.
+/// `driver_info`, or with the name of a BMC: Ignition's `passwd` is a list of users. One with
+/// another meaning must follow that name directly: `bmc_test_pass` is a result.
 fn is_mistyped_secret(key: &str, is_in_driver_info: bool) -> bool {
     const BMC_NAMES: [&str; 7] = ["ipmi", "redfish", "bmc", "drac", "idrac", "ilo", "irmc"];
     let words = key.split(|letter: char| !letter.is_ascii_alphabetic());
-    let mut pairs = std::iter::once("").chain(words.clone()).zip(words);
+    let names_bmc = || words.clone().any(|word| BMC_NAMES.contains(&word));
+    let mut pairs = std::iter::once("").chain(words.clone()).zip(words.clone());
     pairs.any(|(previous, word)| {
         let is_of_bmc = is_in_driver_info || BMC_NAMES.contains(&previous);
         let edits_max = if is_of_bmc { 2 } else { 1 };
         match word {
-            "pass" | "pw" | "pwd" | "pswd" | "kg" => is_of_bmc,
+            "pass" | "kg" => is_of_bmc,
+            "pw" | "pwd" | "pswd" | "passwd" => is_of_bmc || names_bmc(),
             // `may_hold_secret` relies on these stems. One typing error leaves one of them intact.
             _ => {
                 (word.contains("pas") || word.contains("word"))
@@ -314,7 +316,7 @@ mod tests {
 
     #[test]
     fn a_mistyped_password_is_masked() {
-        let mut words = ["passwd", "pass", "pwd", "PASWORD", "kg_key"]
+        let mut words = ["passwd", "pass", "pwd", "admin_pw", "PASWORD", "kg_key"]
             .map(String::from)
             .to_vec();
         for at in 0..8 {

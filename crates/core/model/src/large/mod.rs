@@ -221,7 +221,7 @@ pub fn summary(record: &Stored) -> Json {
             info.into()
         }
         Stored::Object(object) if object.kind == Kind::Inventory => {
-            // Parsing all of it would take most of the time of a join.
+            // A join does this for each node, so only the needed members are parsed.
             let inventory =
                 members(object.body.summary().text()).find(|(key, _)| key == "inventory");
             let inventory = inventory.map_or("", |(_, text)| text);
