@@ -102,6 +102,8 @@ impl Observation {
 /// a clock, so that a pause of the process is no symptom.
 #[derive(Default)]
 pub(super) struct Diagnosis {
+    /// The own sync time, without the part that a pause may have added.
+    sync_time: Duration,
     unreachable_for: Duration,
     slow_for: Duration,
     losing_large_packets_for: Duration,
@@ -128,6 +130,8 @@ impl Diagnosis {
                 Duration::ZERO
             };
         };
+        // Twice the interval, because checks can be late.
+        self.sync_time = own.sync_time.min(self.sync_time + 2 * interval);
         extend(&mut self.slow_for, seen.is_slow());
         extend(&mut self.unreachable_for, seen.is_unreachable());
         extend(
@@ -148,7 +152,7 @@ impl Diagnosis {
         // An entry can wait for the sync in progress, for a vote and for a purge of the log, and
         // then for its own.
         let disk_timeout = timeout + 4 * seen.sync_time_elsewhere()?;
-        if own.sync_time >= disk_timeout {
+        if self.sync_time >= disk_timeout {
             Some(Impairment::DiskHangs)
         } else if self.unreachable_for >= timeout {
             Some(Impairment::Unreachable)
@@ -221,6 +225,14 @@ mod tests {
         assert_eq!(first(|_, _| {}), None);
         assert_eq!(first(|_, seen| seen.own.applied -= 10), None);
         assert_eq!(first(|_, seen| lead(seen)), None);
+    }
+
+    #[test]
+    fn a_pause_during_a_sync_is_no_hung_disk() {
+        let paused = |number, seen: &mut Observation| {
+            seen.own.sync_time = u32::from(number == 4) * 5 * SECOND;
+        };
+        assert_eq!(first(paused), None);
     }
 
     #[test]
