@@ -228,6 +228,14 @@ fn resume_does_not_wait_for_the_next_recovery_read() {
             node.record()["fault"].is_string().then_some(())
         });
         node.simulate("DELETE", "faults", &Value::Null);
+        eventually("a preview with the machine", || {
+            let preview = node.dev.baton(1, &["corrections", "resume", "--dry-run"]);
+            preview
+                .stdout
+                .starts_with(node.name.as_bytes())
+                .then_some(())
+        });
+        assert_eq!(node.record()["fault"], "power failure");
         let resumed = node.dev.baton(1, &["corrections", "resume", "--yes"]);
         assert!(resumed.status.success(), "{resumed:?}");
         eventually("the start", || node.is_on().then_some(()));

@@ -26,6 +26,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
 use baton_model::state::Attribute;
 use futures_util::stream::{self, StreamExt as _};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -37,6 +38,8 @@ const LISTED_MAX: usize = 1000;
 /// How long `resume` waits for BMCs that have been unreachable: enough for a login and a read.
 const READ_WAIT: Duration = Duration::from_secs(5);
 const READ_POLL: Duration = Duration::from_millis(100);
+/// A circuit breaker also refuses users for a few seconds after each failure.
+const READ_RETRY: Duration = Duration::from_secs(1);
 /// As many calls as a conductor makes at once at first. That reads about 600 BMCs in `READ_WAIT`.
 const IN_FLIGHT_MAX: usize = 128;
 
@@ -123,31 +126,45 @@ async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), Admin
     Ok(())
 }
 
-/// Has the held nodes with a power fault read now. An operator resumes when the power is back,
-/// and their next recovery read can be five minutes away.
-async fn read_unreachable(admin: &Admin, nodes: &[Arc<NodeRecord>]) {
-    let is_unreachable =
-        |node: &NodeRecord| node.held.is_some() && node.fault == Some(Fault::Power);
-    let mut left = Vec::from_iter(
-        nodes
-            .iter()
-            .filter(|node| is_unreachable(node))
-            .map(|node| node.id),
-    );
-    let reads = async {
-        let sync = |id| async move {
-            // Only the read of a user passes an open circuit breaker, and then closes it.
-            if admin
-                .request(id, NodeRequest::Ask(Call::ReadPower))
-                .await
-                .is_ok()
-            {
-                drop(admin.request(id, NodeRequest::SyncNow).await);
+fn is_unreachable(node: &NodeRecord) -> bool {
+    node.held.is_some() && node.fault == Some(Fault::Power)
+}
+
+/// Returns the held nodes with a power fault whose BMCs respond again. An operator resumes when the
+/// power is back, and their next recovery read can be five minutes away.
+async fn reachable_again(admin: &Admin, nodes: &[Arc<NodeRecord>]) -> BTreeSet<NodeId> {
+    let unreachable = nodes.iter().filter(|node| is_unreachable(node));
+    let all = BTreeSet::from_iter(unreachable.map(|node| node.id));
+    // Only the read of a user passes an open circuit breaker, and then closes it.
+    let read = |id| async move {
+        let response = admin.request(id, NodeRequest::Ask(Call::ReadPower)).await;
+        response.is_ok().then_some(id)
+    };
+    let mut found = BTreeSet::new();
+    let rounds = async {
+        loop {
+            let mut reads = stream::iter(&all - &found)
+                .map(read)
+                .buffer_unordered(IN_FLIGHT_MAX);
+            while let Some(id) = reads.next().await {
+                found.extend(id);
             }
-        };
-        stream::iter(left.clone())
-            .for_each_concurrent(IN_FLIGHT_MAX, sync)
-            .await;
+            if found == all {
+                break;
+            }
+            sleep(READ_RETRY).await;
+        }
+    };
+    timeout(READ_WAIT, rounds).await.ok();
+    found
+}
+
+/// Has power sync end the power faults of these nodes, and waits for that.
+async fn recover(admin: &Admin, mut left: BTreeSet<NodeId>) {
+    let recovery = async {
+        let sync = |id| async move { drop(admin.request(id, NodeRequest::SyncNow).await) };
+        let nodes = stream::iter(left.clone());
+        nodes.for_each_concurrent(IN_FLIGHT_MAX, sync).await;
         while !left.is_empty() {
             sleep(READ_POLL).await;
             let state = admin.ports.state.read();
@@ -155,7 +172,7 @@ async fn read_unreachable(admin: &Admin, nodes: &[Arc<NodeRecord>]) {
         }
     };
     // The response names the nodes that are still unreachable.
-    timeout(READ_WAIT, reads).await.ok();
+    timeout(READ_WAIT, recovery).await.ok();
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -167,7 +184,13 @@ enum Decision {
 impl Decision {
     /// Returns the reason why this decision cannot be applied to the held node, or `None` if it
     /// can. `is_selected` means that the request has a selector.
-    fn refusal(self, node: &NodeRecord, held: &Held, is_selected: bool) -> Option<String> {
+    fn refusal(
+        self,
+        node: &NodeRecord,
+        held: &Held,
+        is_selected: bool,
+        reachable: &BTreeSet<NodeId>,
+    ) -> Option<String> {
         let is_restored = held.reason == HoldReason::Restore;
         Some(match (self, &held.fault) {
             (Self::Accept, _) if is_selected || !is_restored => return None,
@@ -176,6 +199,7 @@ impl Decision {
                 "it may be in use since the backup; check it, then accept it with a selector".into()
             }
             (_, Some(fault)) => format!("hardware fault: {fault}"),
+            _ if reachable.contains(&node.id) => return None,
             _ if node.power_state.is_none() => "its BMC does not respond yet".into(),
             _ => "it is in maintenance".into(),
         })
@@ -190,8 +214,13 @@ impl Decision {
         admin.ports.proposer.barrier().await?;
         let is_selected = request.select.is_some();
         let select = request.select.as_deref().unwrap_or("*");
-        if self == Self::Resume {
-            read_unreachable(admin, &selected(admin, select)?.0).await;
+        let mut reachable = match self {
+            Self::Resume => reachable_again(admin, &selected(admin, select)?.0).await,
+            Self::Accept => BTreeSet::new(),
+        };
+        // The end of a power fault can start a machine, so a dry run only counts these nodes.
+        if !request.dry_run {
+            recover(admin, std::mem::take(&mut reachable)).await;
         }
         let (nodes, _) = selected(admin, select)?;
         let (mut taken, mut skipped) = (Vec::new(), Vec::new());
@@ -204,7 +233,7 @@ impl Decision {
                 Self::Resume if node.target_power_state.is_some() => None,
                 _ => node.held.as_deref(),
             };
-            match held.map(|held| self.refusal(node, held, is_selected)) {
+            match held.map(|held| self.refusal(node, held, is_selected, &reachable)) {
                 Some(None) => taken.push(node),
                 Some(Some(why)) => skipped.push(wire::SkippedNode {
                     name: node.label(),
