@@ -8,6 +8,7 @@
 pub mod conductor;
 mod console;
 mod direct_calls;
+mod downloads;
 mod emergency;
 mod feed;
 #[cfg(feature = "testkit")]

@@ -2,6 +2,7 @@
 //! reach other components), options, session and lease.
 
 use crate::console::Consoles;
+use crate::downloads::Downloads;
 use crate::pending_offs::{PendingOffs, Suspension};
 use crate::sensor_table::SensorTable;
 use crate::sync_pool::SyncPoolActor;
@@ -47,6 +48,7 @@ pub struct Lease {
     until: AtomicU64,
     pub(crate) pending_offs: PendingOffs,
     pub(crate) suspension: Suspension,
+    pub(crate) downloads: Downloads,
 }
 
 impl Lease {
@@ -61,6 +63,7 @@ impl Lease {
             until: AtomicU64::new(0),
             pending_offs: PendingOffs::default(),
             suspension: Suspension::default(),
+            downloads: Downloads::default(),
         }
     }
 

@@ -64,7 +64,6 @@ fn a_report_is_bounded_and_sigterm_ends_a_drain_without_a_limit() {
 #[ignore = "slow"]
 fn a_drain_finishes_deployments_and_hands_them_over_at_its_timeout() {
     let data = tempfile::tempdir().expect("a directory");
-    // The image takes longer than the 5 s after which SIGTERM would hand the deployment over.
     let mut dev = Dev::start_timed(
         Timers::Takeover,
         2,
@@ -79,12 +78,7 @@ fn a_drain_finishes_deployments_and_hands_them_over_at_its_timeout() {
         let option = format!("[DEFAULT]\ndrain_shutdown_timeout = {timeout}\n");
         rewrite(&dev.config(conductor), "[DEFAULT]\n", &option);
         dev.signal(conductor, Signal::HUP);
-        dev.pin(name, conductor);
-        let (api, path) = (dev.api(conductor), format!("/v1/nodes/{name}"));
-        let patch = json!([{"op": "add", "path": "/instance_info/image_source", "value": image}]);
-        exchange(api, "PATCH", &path, &patch.to_string()).expect("accepted");
-        let provision = format!("{path}/states/provision");
-        exchange(api, "PUT", &provision, r#"{"target": "active"}"#).expect("accepted");
+        deploy(&dev, conductor, name, image);
     }
     for (conductor, name, _) in cases {
         eventually("the image to be written", || {
@@ -103,6 +97,52 @@ fn a_drain_finishes_deployments_and_hands_them_over_at_its_timeout() {
         assert_eq!(dev.machine(name)["power"], "on");
     }
     dev.stop();
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_stop_finishes_the_images_that_it_has_begun_and_begins_no_other() {
+    let data = tempfile::tempdir().expect("a directory");
+    // An image takes longer than the 5 s after which other work is handed over.
+    let arguments = [
+        "--redfish",
+        "2",
+        "--step-delay",
+        "9000",
+        "--power-delay",
+        "2000",
+    ];
+    let dev = Dev::start_timed(Timers::Takeover, 2, data.path(), &arguments, &[]);
+    let line = dev.line("image ");
+    let image = line.split_whitespace().last().expect("an address");
+    let events = |name: &str| {
+        let activity = get(dev.control(), &format!("/v1/machines/{name}/activity")).unwrap();
+        let entries = activity["entries"].as_array().unwrap().iter();
+        let of_image = entries.filter(|entry| entry["step"] == "write_image");
+        Vec::from_iter(of_image.map(|entry| entry["event"].clone()))
+    };
+    let [early, late] = ["sim-00000", "sim-00001"];
+    deploy(&dev, 1, early, image);
+    eventually("the first image", || events(early).pop());
+    deploy(&dev, 1, late, image);
+    dev.terminate(1);
+    let once = ["step-started", "step-finished"];
+    assert_eq!(events(early), once);
+    assert!(events(late).len() < once.len());
+    for name in [early, late] {
+        reaches(&dev, 3, name, "active");
+        assert_eq!(events(name), once);
+    }
+    dev.stop();
+}
+
+fn deploy(dev: &Dev, conductor: u8, name: &str, image: &str) {
+    dev.pin(name, conductor);
+    let (api, path) = (dev.api(conductor), format!("/v1/nodes/{name}"));
+    let patch = json!([{"op": "add", "path": "/instance_info/image_source", "value": image}]);
+    exchange(api, "PATCH", &path, &patch.to_string()).expect("accepted");
+    let provision = format!("{path}/states/provision");
+    exchange(api, "PUT", &provision, r#"{"target": "active"}"#).expect("accepted");
 }
 
 fn node(dev: &Dev, name: &str) -> Value {

@@ -7,7 +7,8 @@
 //! An operation that does not finish soon is handed over when this conductor proposes
 //! `ConductorDown`. The new owner then logs this conductor out of the node's BMC and continues the
 //! operation. Some operations cannot be handed over: the new owner would have to fail them or leave
-//! them in an unknown state. Only for those operations does the drain wait longer.
+//! them in an unknown state. Only for those operations, and for running downloads of images, does
+//! the drain wait longer.
 
 use super::ConductorActor;
 use crate::shared::Shared;
@@ -17,7 +18,7 @@ use baton_model::command::{Command, Session};
 use baton_model::deadlines;
 use baton_model::duration::millis;
 use baton_model::port::lease::OwnLease as _;
-use baton_model::state::{Attribute, StateView};
+use baton_model::state::Attribute;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -70,7 +71,7 @@ impl Handler<DrainUntilIdle> for ConductorActor {
                 return;
             };
             let is_live = || shared.state.read().is_live(session);
-            while is_live() && HeldLocks::of(&shared.state, session).count > 0 {
+            while is_live() && HeldLocks::of(&shared, session).count > 0 {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
@@ -110,9 +111,10 @@ async fn drain(shared: Arc<Shared>, grace_period: Duration) {
     let Some(session) = begin(&shared).await else {
         return;
     };
+    shared.lease.downloads.postpone_new(&shared.state);
     let began = Instant::now();
     loop {
-        let held = HeldLocks::of(&shared.state, session);
+        let held = HeldLocks::of(&shared, session);
         let waited = began.elapsed();
         let done = held.count == 0
             || (held.can_be_handed_over && waited >= HANDOVER_GRACE.min(grace_period))
@@ -137,8 +139,8 @@ struct HeldLocks {
 }
 
 impl HeldLocks {
-    fn of(state: &StateView, session: Session) -> Self {
-        let state = state.read();
+    fn of(shared: &Shared, session: Session) -> Self {
+        let state = shared.state.read();
         let mut held = Self {
             count: 0,
             can_be_handed_over: true,
@@ -150,7 +152,8 @@ impl HeldLocks {
                 .is_some_and(|intent| intent.holder_session() == session);
             if ours {
                 held.count += 1;
-                held.can_be_handed_over &= can_be_handed_over(node);
+                held.can_be_handed_over &=
+                    can_be_handed_over(node) && !shared.lease.downloads.is_running(node);
             }
         }
         held

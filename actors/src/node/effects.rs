@@ -178,6 +178,11 @@ impl NodeActor {
             self.fail_later(ticket, CallError::QueueFull(message), ctx);
             return;
         }
+        if lease.downloads.is_postponed(record) {
+            let message = "this conductor stops; the next one writes the image".into();
+            self.fail_later(ticket, CallError::QueueFull(message), ctx);
+            return;
+        }
         let Some(provisioner) = self.shared.provisioner() else {
             let text =
                 "this conductor cannot deploy, clean or service machines; set `listen` in [deploy]";

@@ -26,8 +26,8 @@ use serde_json::Value;
 /// Maximum number of times that a step is started. A step is started again if it fails to download
 /// its image, or if the agent reports that its hardware managers have changed. Within each run of
 /// the step, the agent itself also tries a download ten times, provided that it can reach the
-/// conductor.
-const TRIES_MAX: usize = 3;
+/// conductor. A rolling restart of three conductors can break three long downloads.
+const TRIES_MAX: usize = 4;
 
 /// The step that writes an image.
 const WRITE_IMAGE: &str = "deploy.write_image";
@@ -573,10 +573,20 @@ mod tests {
             // because they could already have changed something.
             let other = StepDecision::of(&broken, 1, "deploy.inject_files");
             assert_eq!(other, StepDecision::Report(&broken[1]));
-            let often = [done(), failed(kind), failed(kind), failed(kind)];
+            let often = [
+                done(),
+                failed(kind),
+                failed(kind),
+                failed(kind),
+                failed(kind),
+            ];
+            assert_eq!(
+                StepDecision::of(&often[..4], 1, WRITE_IMAGE),
+                StepDecision::Begin
+            );
             assert_eq!(
                 StepDecision::of(&often, 1, WRITE_IMAGE),
-                StepDecision::Report(&often[3])
+                StepDecision::Report(&often[4])
             );
         }
         let checksum = [failed("ImageChecksumError")];
@@ -656,10 +666,10 @@ mod tests {
         assert_eq!(StepDecision::of(&commands, 0, "a"), StepDecision::List);
         commands.push(list());
         assert_eq!(StepDecision::of(&commands, 0, "a"), StepDecision::Begin);
-        commands.extend([mismatch(), list(), mismatch()]);
+        commands.extend([mismatch(), list(), mismatch(), list(), mismatch()]);
         assert_eq!(
             StepDecision::of(&commands, 0, "a"),
-            StepDecision::Report(&commands[5])
+            StepDecision::Report(&commands[7])
         );
     }
 }
