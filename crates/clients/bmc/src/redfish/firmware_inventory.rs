@@ -3,6 +3,7 @@
 
 use super::conversation::Conversation;
 use super::decode;
+use super::read_ahead::ReadAhead;
 use super::resource::links;
 use super::task_lists::{Entries, can_expand};
 use crate::vendor::Extensions;
@@ -39,7 +40,7 @@ impl Conversation<'_> {
             .unwrap_or_default();
         let entries = match decode::link_at(&service, "/FirmwareInventory") {
             Some(list) => self
-                .entries(can_expand(&root), &list)
+                .entries(can_expand(&root), &list, &mut ReadAhead::default())
                 .await?
                 .unwrap_or_default(),
             None => Entries::default(),

@@ -59,6 +59,13 @@ pub(super) fn can_expand(root: &Value) -> bool {
     root["ProtocolFeaturesSupported"]["ExpandQuery"]["NoLinks"] == true
 }
 
+fn first_page(can_expand: bool, list: &Uri) -> Uri {
+    let expanded = decode::link(&format!("{}?$expand=.", list.path()));
+    expanded
+        .filter(|_| can_expand)
+        .unwrap_or_else(|| list.clone())
+}
+
 fn firmware_version(manager: &Value) -> Option<Box<str>> {
     decode::text(manager, "FirmwareVersion")
 }
@@ -170,13 +177,25 @@ impl Conversation<'_> {
         Ok((sources, is_whole))
     }
 
-    /// Returns the former conductor's sources, if the BMC still has the same firmware.
-    async fn inherited_sources(&mut self) -> Result<Option<TaskSources>, BmcError> {
+    /// Returns the former conductor's sources, if the BMC still has the same firmware. A power
+    /// command has waited for the takeover, so their first pages are read into `pages` meanwhile.
+    async fn inherited_sources(
+        &mut self,
+        pages: &mut ReadAhead,
+    ) -> Result<Option<TaskSources>, BmcError> {
         let sources = self.link.take_inherited_tasks();
-        let Some((path, version)) = sources.as_ref().and_then(|one| one.firmware.as_ref()) else {
+        let Some(TaskSources {
+            firmware: Some((path, version)),
+            lists,
+            can_expand,
+            ..
+        }) = &sources
+        else {
             return Ok(None);
         };
-        let manager = match self.resource(path).await {
+        let first_page = |list: &TaskList| first_page(*can_expand, &list.path);
+        *pages = ReadAhead::of(lists.iter().rev().map(first_page).collect());
+        let manager = match Box::pin(self.read_beside(pages, path)).await {
             Err(error) if error.class() == ErrorClass::NeedsOperator => return Err(error),
             result => result.ok().flatten().unwrap_or_default(),
         };
@@ -185,13 +204,13 @@ impl Conversation<'_> {
     }
 
     async fn collect_tasks(&mut self, found: &mut Option<Vec<ListedTask>>) -> Result<(), BmcError> {
-        let is_own = self.link.tasks.is_some();
+        let (is_own, mut pages) = (self.link.tasks.is_some(), ReadAhead::default());
         let known = match self.link.tasks.take() {
             Some(own) => Some(*own),
-            None => self.inherited_sources().await?,
+            None => self.inherited_sources(&mut pages).await?,
         };
         if let Some(known) = known {
-            let result = self.collect_sources(known, true, found).await;
+            let result = self.collect_sources(known, true, pages, found).await;
             let has_running = found.iter().flatten().any(ListedTask::is_running);
             // Some BMCs report an unknown path with another status than 404.
             let is_final = |error: &BmcError| is_own || error.class() == ErrorClass::NeedsOperator;
@@ -202,7 +221,8 @@ impl Conversation<'_> {
             *found = None;
         }
         let (sources, is_whole) = self.find_task_sources().await?;
-        self.collect_sources(sources, is_whole, found).await
+        self.collect_sources(sources, is_whole, ReadAhead::default(), found)
+            .await
     }
 
     /// Reads the sources, and caches them unless they may be incomplete.
@@ -210,6 +230,7 @@ impl Conversation<'_> {
         &mut self,
         mut sources: TaskSources,
         mut is_whole: bool,
+        mut pages: ReadAhead,
         found: &mut Option<Vec<ListedTask>>,
     ) -> Result<(), BmcError> {
         let session = self.open_session();
@@ -219,7 +240,18 @@ impl Conversation<'_> {
             gap: None,
         };
         for list in &mut sources.lists {
-            match self.entries(sources.can_expand, &list.path).await? {
+            // That job may be newer than the page that was read ahead.
+            if found
+                .iter()
+                .flatten()
+                .any(|one| one.task.handed_to.is_some())
+            {
+                pages = ReadAhead::default();
+            }
+            match self
+                .entries(sources.can_expand, &list.path, &mut pages)
+                .await?
+            {
                 Some(entries) => {
                     list.was_served = true;
                     let found = found.get_or_insert_default();
@@ -359,15 +391,13 @@ impl Conversation<'_> {
         &mut self,
         can_expand: bool,
         list: &Uri,
+        ahead: &mut ReadAhead,
     ) -> Result<Option<Entries>, BmcError> {
         self.body_max = PAGE_BYTES_MAX;
-        let mut page = None;
-        if can_expand && let Some(path) = decode::link(&format!("{}?$expand=.", list.path())) {
-            page = self.resource(&path).await.ok().flatten();
-        }
-        if page.is_none() {
-            page = self.resource(list).await?;
-        }
+        let page = match self.read_with(ahead, &first_page(can_expand, list)).await {
+            Err(_) | Ok(None) if can_expand => self.resource(list).await?,
+            read => read?.map(|(page, _)| page),
+        };
         let Some(mut page) = page else {
             return Ok(None);
         };

@@ -1,7 +1,7 @@
 //! A second client uses the paths that a first one has found, as after a takeover.
 
 use super::fake::{FakeBmc, json_response};
-use super::server::Server;
+use super::server::{Reply, Server};
 use super::tasks::{link, members};
 use super::{Calls as _, client, target};
 use baton_bmc::redfish::RedfishClient;
@@ -33,7 +33,12 @@ impl Takeover {
         })));
         let (served, fake) = (resources.clone(), bmc.clone());
         let server = Server::plain(move |seen| {
-            let own = served.lock().unwrap().get(&seen.path).map(json_response);
+            let mut served = served.lock().unwrap();
+            if served["hangs once"] == seen.path {
+                served["hangs once"].take();
+                return Reply::Hang;
+            }
+            let own = served.get(&seen.path).map(json_response);
             own.unwrap_or_else(|| fake.respond(seen))
         })
         .await;
@@ -72,10 +77,20 @@ async fn the_first_power_state_takes_three_requests_and_the_tasks_take_two() {
     assert_eq!(it.read_power().await.0, it.target.layout.0);
     assert_eq!(it.server.take_lines().len(), 3);
     assert_eq!(it.running_tasks().await, 0);
-    assert_eq!(
-        it.server.take_lines(),
-        ["GET /redfish/v1/Managers/BMC", "GET /Tasks"]
-    );
+    let mut lines = it.server.take_lines();
+    lines.sort();
+    assert_eq!(lines, ["GET /Tasks", "GET /redfish/v1/Managers/BMC"]);
+}
+
+#[tokio::test]
+async fn a_list_whose_further_connection_hangs_is_read_again() {
+    let it = Takeover::start().await;
+    it.read_power().await;
+    it.resources.lock().unwrap()["/Tasks"] = members(&["/Other/1"]);
+    it.resources.lock().unwrap()["hangs once"] = "/Tasks".into();
+    assert_eq!(it.running_tasks().await, 1);
+    let lines = it.server.take_lines();
+    assert_eq!(lines.iter().filter(|line| *line == "GET /Tasks").count(), 2);
 }
 
 #[tokio::test]
