@@ -48,11 +48,14 @@ impl NodeCore {
         if old.login_reason != self.record.login_reason {
             self.login = LoginStatus::default();
         }
+        let used_previous = self.uses_previous_password();
         self.update_rotation(context.now, reconfigured);
+        // Another conductor has finished the change of the password.
+        let has_switched = used_previous && self.password_stage().is_none();
         if reconfigured || old.detour != self.record.detour {
             self.reset_probes();
         }
-        if reconfigured {
+        if reconfigured || has_switched {
             // A rotated password or a corrected address is tried at once, not after an interval.
             out.push(Effect::ForgetBmc);
             self.contact.forget();

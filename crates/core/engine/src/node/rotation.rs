@@ -255,8 +255,8 @@ impl NodeCore {
         self.note_restart();
         let was_previous = self.rotation.uses_previous;
         let is_repeated = match report.stage {
+            _ if !is_current => true,
             None => false,
-            Some(_) if !is_current => true,
             Some(stage) => {
                 let switches = self.rotation.switched_at.is_none()
                     && (was_previous || stage == Stage::Untried);

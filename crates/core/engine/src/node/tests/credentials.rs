@@ -296,3 +296,31 @@ fn a_refused_console_counts_until_a_new_session_and_blocks_no_power_request() {
     world.interval();
     assert!(world.record().logins.is_none() && is_admitted(&world));
 }
+
+#[test]
+fn a_password_change_that_another_conductor_has_finished_closes_the_breaker() {
+    use baton_model::node::logins::{LoginReport, Stage};
+
+    let mut world = World::new(|_| {});
+    world.commit(Command::RaiseLevel(3));
+    for password in ["old", "new"] {
+        world.interval();
+        let mut info = world.record().driver_info.to_map();
+        info.insert("ipmi_password".into(), password.into());
+        if password == "new" {
+            world.bmc = dead();
+        }
+        world.edit(NodeEdit::DriverInfo(info.into()));
+    }
+    let resets = world.breaker_resets;
+    for stage in [Some(Stage::InUse), None] {
+        let report = LoginReport {
+            stage,
+            ..LoginReport::of(world.record().logins.as_deref())
+        };
+        world.act(vec![NodeChange::Logins(Box::new(report))]);
+        world.deliver_record();
+        assert_eq!(world.core.uses_previous_password(), stage.is_some());
+    }
+    assert_eq!(world.breaker_resets, resets + 1);
+}
