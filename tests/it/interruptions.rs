@@ -447,6 +447,11 @@ fn a_password_rotation_waits_for_deployments() {
     let file = data.path().join("passwords.csv").display().to_string();
     let rotated = dev.baton(1, &["password", "rotate", "*", "--yes", "--save", &file]);
     assert!(rotated.status.success(), "{rotated:?}");
+    // Storing a password waits too.
+    nodes[0].set("/driver_info/ipmi_password", json!("mistyped"));
+    nodes[0].provision("rebuild");
+    let stored = dev.baton(1, &["password", "set", &file]);
+    assert!(stored.status.success(), "{stored:?}");
     for node in nodes {
         assert_eq!(node.record()["provision_state"], "active");
         node.switch("power off", "power off");

@@ -151,6 +151,16 @@ impl Runner {
             if next.is_some() && self.record(node)?.requests.contains(&id) {
                 return Ok(next);
             }
+            // Other work has begun just before the request, and is awaited like earlier work.
+            let awaits_other = || {
+                matches!(
+                    self.decide(node, kind, &stage, since, None),
+                    Ok(Step::Wait(Some(_)))
+                )
+            };
+            if refused.status == 409 && awaits_other() {
+                continue;
+            }
             paused?;
             if !std::mem::replace(&mut is_retry, true) {
                 self.report(&format!("waiting: {refused}"));

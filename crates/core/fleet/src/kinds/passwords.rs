@@ -14,6 +14,7 @@ use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_model::driver::passwords::{LOGIN_KEYS, is_same_target};
 use baton_model::ids::NodeId;
+use baton_model::node::edit::check_editable;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::record::NodeRecord;
 use plan::{Credentials, Login, Member};
@@ -30,6 +31,16 @@ const WORK_MINUTES_MAX: u64 = 20;
 /// hours should not hold up the other machines.
 const ACTIVITY_WAIT: Duration = Duration::from_mins(30);
 
+/// The work that has caused a conflict can have ended before the next attempt.
+const RETRIES: Retries = Retries {
+    failed_s: 3,
+    ..Retries::RESTART
+};
+
+fn awaited(view: &View<'_>) -> Option<&'static str> {
+    view.activity().filter(|_| view.elapsed < ACTIVITY_WAIT)
+}
+
 /// The record after a step.
 type Stored = Result<Arc<NodeRecord>, String>;
 
@@ -42,7 +53,7 @@ struct Store<'a> {
 impl Kind for Store<'_> {
     type Stage = bool;
     const FIRST: bool = false;
-    const RETRIES: Retries = Retries::RESTART;
+    const RETRIES: Retries = RETRIES;
     const OUTLASTS_CLIENT: bool = true;
 
     fn next(&self, is_sent: &bool, view: &View<'_>) -> Next<bool> {
@@ -51,6 +62,9 @@ impl Kind for Store<'_> {
             return Ok(Step::Done);
         }
         check_target(self.planned, view.node)?;
+        if let Some(activity) = awaited(view).filter(|_| check_editable(view.node).is_err()) {
+            return view.wait_for(activity);
+        }
         let add = |(key, value)| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": value});
         Ok(Step::Send(
             Request::Patch(changes.into_iter().map(add).collect()),
@@ -70,17 +84,13 @@ struct Sent {
 impl Kind for Work {
     type Stage = Option<Sent>;
     const FIRST: Self::Stage = None;
-    /// A tenant can begin a deployment just before the request arrives.
-    const RETRIES: Retries = Retries {
-        failed_s: 3,
-        ..Retries::RESTART
-    };
+    const RETRIES: Retries = RETRIES;
     const OUTLASTS_CLIENT: bool = true;
 
     fn next(&self, stage: &Self::Stage, view: &View<'_>) -> Next<Self::Stage> {
         let node = view.node;
         let Some(sent) = stage else {
-            if let Some(activity) = view.activity().filter(|_| view.elapsed < ACTIVITY_WAIT) {
+            if let Some(activity) = awaited(view) {
                 return view.wait_for(activity);
             }
             let error_before = node.last_error.clone();
