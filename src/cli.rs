@@ -248,8 +248,8 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
 fn dispatch(command: Command) -> anyhow::Result<()> {
     match command {
         Command::Run { config } => {
-            return crate::runtimes::fit_address_space()
-                .and_then(|()| run::run(Config::file(config.as_deref())));
+            crate::runtimes::limit_arenas();
+            return run::run(Config::file(config.as_deref()));
         }
         Command::Setup(args) => {
             let check = |config: &Config| prepare::check(config).context(Misconfigured);

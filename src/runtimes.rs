@@ -59,18 +59,17 @@ impl Runtimes {
     }
 }
 
-/// Under `ulimit -v`, executes this program again with fewer arenas for its threads. The allocator
-/// reads that setting only when a program starts.
-pub(crate) fn fit_address_space() -> anyhow::Result<()> {
-    let Some((name, value)) = baton_config::resources::missing_allocator_setting() else {
-        return Ok(());
-    };
-    let mut again = std::process::Command::new(std::env::current_exe()?);
-    let error = again
-        .args(std::env::args_os().skip(1))
-        .env(name, value)
-        .exec();
-    Err(error).with_context(|| format!("could not restart with {name}; set that variable"))
+/// Executes this program again with fewer arenas for its threads. The allocator reads that setting
+/// only when a program starts. If that fails, as without `/proc`, the program only needs more
+/// memory.
+pub(crate) fn limit_arenas() {
+    let mut arguments = std::env::args_os();
+    if let Some((name, value)) = baton_config::resources::missing_allocator_setting(cores())
+        && let (Ok(program), Some(first)) = (std::env::current_exe(), arguments.next())
+    {
+        let mut again = std::process::Command::new(program);
+        drop(again.arg0(first).args(arguments).env(name, value).exec());
+    }
 }
 
 /// Returns the number of threads for the node actors and the sync pool: a quarter of the cores. One

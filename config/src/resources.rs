@@ -50,14 +50,15 @@ fn field_bytes(text: &str, name: &str) -> Option<u64> {
     })
 }
 
-/// Returns the environment variable that this process lacks if its address space is limited. glibc
-/// reserves 64 MiB for each arena of its allocator, and by default creates eight for each core.
+/// Returns the environment variable that limits the arenas of glibc's allocator, unless it is set.
+/// By default there are eight for each core. Each keeps what it has needed at most, so memory grows
+/// for hours. Each also reserves 64 MiB of the address space, which `ulimit -v` can limit.
 #[must_use]
-pub fn missing_allocator_setting() -> Option<(&'static str, String)> {
+pub fn missing_allocator_setting(cores: usize) -> Option<(&'static str, String)> {
     const NAME: &str = "MALLOC_ARENA_MAX";
-    let gib = getrlimit(Resource::As).current? >> 30;
+    let gib = getrlimit(Resource::As).current.unwrap_or(u64::MAX) >> 30;
     let is_missing = std::env::var_os(NAME).is_none();
-    is_missing.then(|| (NAME, gib.max(1).to_string()))
+    is_missing.then(|| (NAME, gib.min(cores as u64).max(1).to_string()))
 }
 
 /// Returns the memory of the host, or the lowest limit of this process's cgroups and their parents.

@@ -155,3 +155,15 @@ fn control_sequences_of_users_do_not_reach_the_terminal() {
         "{error:?}"
     );
 }
+
+#[test]
+fn a_conductor_has_one_malloc_arena_for_each_core() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut rack = Rack::configure(dir.path(), &[Endpoint::loopback()], None);
+    let conductor = rack.at_mut(1);
+    conductor.start_command(Command::new(BATON).env_remove("MALLOC_ARENA_MAX"));
+    eventually("the start", || conductor.leader());
+    let variables = std::fs::read(format!("/proc/{}/environ", conductor.pid())).unwrap();
+    let cores = std::thread::available_parallelism().unwrap();
+    assert!(String::from_utf8_lossy(&variables).contains(&format!("MALLOC_ARENA_MAX={cores}\0")));
+}
