@@ -61,7 +61,13 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
     };
     let bmc = {
         let state = shared.state.read();
-        DirectCalls::new(shared, &state, state.node(node)?, priority).ok()?
+        let node = state.node(node)?;
+        // Running work switches between the two passwords before the record shows that. A refused
+        // probe would block its logins, if it runs here.
+        if node.is_locked() && node.previous_password().is_some() {
+            return None;
+        }
+        DirectCalls::new(shared, &state, node, priority).ok()?
     };
     let reach = match bmc.call(Call::LogIn).await {
         Ok(_) => ProbeResult::Read,

@@ -319,6 +319,10 @@ async fn a_rotation_waits_for_a_password_that_takes_effect_late() {
         sleep(secs(15)).await;
         assert!(chassis.all(NodeRecord::has_password_lock));
         chassis.change_on_bmc("new");
+        // A former conductor can still ask for a probe, which would use the previous password.
+        let before = refused(&chassis.world);
+        crate::probe::run(&chassis.owner().shared, node, true).await;
+        assert_eq!(refused(&chassis.world), before);
         sleep(secs(6)).await;
         assert!(
             chassis.is_done() && chassis.all(|node| node.last_error.is_none() && !node.is_locked())
