@@ -88,6 +88,14 @@ fn machines_are_compared_with_a_baseline_and_brought_to_it() {
         true,
         &["protected and not named"],
     );
+    let restart = r#"{"kind": "reboot", "for_ms": 4000}"#;
+    exchange(
+        dev.control(),
+        "PUT",
+        "/v1/machines/sim-00003/faults",
+        restart,
+    )
+    .expect("the BMC restarts");
     baton("--apply CUSTOM_WEB sim-00003", true, &["1 of 1 machines"]);
     baton("*", true, &["WEB: 2 matching, 1 differing, 0 unknown"]);
 

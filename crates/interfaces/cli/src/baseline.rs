@@ -15,12 +15,20 @@ use baton_model::level::Feature;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// Number of BMCs that are read concurrently, the same as the default of `baton power --at-once`.
 const READS_AT_ONCE: usize = 50;
 
 /// Timeout for reading one BMC, for which its conductor allows two minutes.
-const READ_LIMIT: std::time::Duration = std::time::Duration::from_secs(150);
+const READ_LIMIT: Duration = Duration::from_secs(150);
+
+/// A rollout skips a machine that was not read, and some BMC of a large fleet always restarts. So
+/// failed reads are retried for as long as a power change waits for its BMC by default.
+const RETRY_FOR: Duration = Duration::from_secs(60);
+/// How often a conductor lets a user's request through to a BMC that has not responded.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Arguments of `baton baseline`.
 #[derive(Debug, clap::Args)]
@@ -136,13 +144,54 @@ impl AdminClient {
         only(parse(&self.compare(Some(runbook), select).await?)?)
     }
 
-    pub(super) async fn read_firmware(&self, node: &Node) -> Result<(), ClientError> {
+    /// Retries a failure of the BMC or of the cluster until `deadline`.
+    pub(super) async fn read_firmware(
+        &self,
+        node: &Node,
+        deadline: Option<Instant>,
+    ) -> Result<(), ClientError> {
         let path = format!("/admin/v1/nodes/{}/firmware/read", node.name);
-        let (status, body) = self
-            .client
-            .send_within(READ_LIMIT, hyper::Method::POST, &path, &json!({}))
-            .await?;
-        self.checked(status, body).map(drop)
+        loop {
+            let (status, body) = self
+                .client
+                .send_within(READ_LIMIT, hyper::Method::POST, &path, &json!({}))
+                .await?;
+            if status < 500 || deadline.is_none_or(|at| at <= Instant::now()) {
+                return self.checked(status, body).map(drop);
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Reads the BMCs, and returns the names of the nodes that could not be read.
+    async fn read_all(
+        &self,
+        nodes: &[Node],
+        is_for_rollout: bool,
+        warn: &dyn Fn(&str),
+    ) -> BTreeSet<String> {
+        let read = |node, deadline| async move {
+            Some((node, self.read_firmware(node, deadline).await.err()?))
+        };
+        let first = stream::iter(nodes).map(|node| read(node, None));
+        let mut failures: Vec<_> = first.buffer_unordered(READS_AT_ONCE).collect().await;
+        if is_for_rollout {
+            let deadline = Instant::now() + RETRY_FOR;
+            let retries =
+                stream::iter(failures.into_iter().flatten()).map(|(node, error)| async move {
+                    if node.is_in_maintenance || deadline <= Instant::now() {
+                        return Some((node, error));
+                    }
+                    read(node, Some(deadline)).await
+                });
+            failures = retries.buffer_unordered(READS_AT_ONCE).collect().await;
+        }
+        let mut unread = BTreeSet::new();
+        for (node, error) in failures.into_iter().flatten() {
+            warn(&format!("{} was not read: {error}", node.name));
+            unread.insert(node.name.clone());
+        }
+        unread
     }
 
     /// Prints the differences and, with `--apply`, applies the baseline.
@@ -185,15 +234,7 @@ impl AdminClient {
                 }
             }
             nodes.retain(|node| all.contains(&*node.name));
-            let mut reads = stream::iter(&nodes)
-                .map(|node| async move { (node, self.read_firmware(node).await) })
-                .buffer_unordered(READS_AT_ONCE);
-            while let Some((node, result)) = reads.next().await {
-                if let Err(error) = result {
-                    warn(&format!("{} was not read: {error}", node.name));
-                    unread.insert(node.name.clone());
-                }
-            }
+            unread = self.read_all(&nodes, args.apply.is_some(), warn).await;
             raw = self.compare(runbook, &select).await?;
             report = parse(&raw)?;
         } else if !json && report.total != 0 {

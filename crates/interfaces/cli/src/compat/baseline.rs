@@ -82,7 +82,7 @@ impl AdminClient {
         };
         self.provision_until(node, json!({"target": verb, "runbook": runbook}), end)
             .await?;
-        self.read_firmware(node).await?;
+        self.read_firmware(node, None).await?;
         if !matches().await? {
             return Err(ClientError::new(format!(
                 "the runbook has run, but the machine still differs; the node is {end}"
