@@ -58,6 +58,8 @@ STREAM_S = 3
 DISK_POLL_S = 0.1
 # A reboot of 15 minutes, at 20 writes a second.
 MISSED_WRITES = 18_000
+# Twice what the takeover of a third of the fleet takes on two cores.
+TAKEOVER_S_PER_NODE = 0.002
 
 Step = Callable[[], Iterable[Figure]]
 
@@ -264,6 +266,8 @@ class Scale:
             load(replace(self.target, ports=[by.api.port]), "patch", missed, connections=1)
         if is_empty:
             shutil.rmtree(follower.config.with_name("data"))
+            # A new host does not arrive during a takeover, which would take a quarter of the CPU.
+            time.sleep(TAKEOVER_S_PER_NODE * cluster.nodes)
         sizes, begin = [follower.disk()], time.monotonic()
         follower.restart(cluster.binary)
 
