@@ -55,6 +55,9 @@ fn a_compaction_keeps_the_writes_between_its_steps() {
         }
     }
     let (before, mut steps) = (engine.disk_use().bytes, 0);
+    let beyond_slack = std::fs::metadata(store.join("db")).unwrap().len() - (32 << 20);
+    assert!(!engine.maintain(beyond_slack / 2).unwrap());
+    assert!(engine.maintain(beyond_slack / 4).unwrap());
     while engine.maintain(100_000).unwrap() {
         steps += 1;
         let changes = (steps..3100).step_by(7).map(|key| (key, key % 3 * steps));

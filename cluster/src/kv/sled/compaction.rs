@@ -13,7 +13,8 @@ use std::ops::Bound;
 /// A new store takes up to this many times the bytes of its keys and values.
 const AMPLIFICATION: u64 = 3;
 
-/// A store is compacted at twice the size of a new one, plus these four segments.
+/// A store is compacted if it is these four segments larger than a new one can be. Under steady
+/// work, sled's file grows until then, and so does the space that is reserved for its copy.
 const SLACK_BYTES: u64 = 32 << 20;
 
 /// The most that one step copies. It delays new log entries by about 5 ms.
@@ -71,7 +72,7 @@ impl SledEngine {
         // However the last attempt ended, the next one needs a new reason.
         let has_changed = bytes > 2 * self.compaction.last_store_bytes
             || live_bytes < self.compaction.last_live_bytes / 2;
-        let is_wanted = bytes > 2 * expected + SLACK_BYTES || files.is_compaction_requested();
+        let is_wanted = bytes > expected + SLACK_BYTES || files.is_compaction_requested();
         has_changed
             && is_wanted
             && available_bytes(&self.dir) + files.reserved_bytes() > expected + 2 * FREE_BYTES_MIN
