@@ -1,12 +1,12 @@
 //! Adoption, which takes a node from `adopting` to `active`. It changes neither the power state nor
 //! the disks of the machine.
 
-use super::{LockEntry, Next, NodeView, Rules, WorkKind, agent, by, files};
+use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by, files};
 use baton_model::command::NodeChange;
 use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
 use baton_model::json::Json;
 use baton_model::level::Feature;
-use baton_model::machine::{CallResponse, Network};
+use baton_model::machine::{BootDevice, CallResponse, Network};
 use baton_model::node::edit::Refused;
 use baton_model::node::live::{self, Source};
 use baton_model::node::power::PowerCause;
@@ -54,7 +54,7 @@ impl WorkKind for Adopt {
         if node.has_intact_system && !ramdisk::is_live(node) && BootMethod::of(node).is_some() {
             // The aborted cleaning has made its ramdisk the boot device. Even a one-time device
             // stays set if the machine was switched off early enough.
-            actions.extend(agent::select_disk(node));
+            actions.extend(agent::boot_from(node, BootDevice::Disk, true).map(Action::TrySend));
         }
         if actions.is_empty() {
             return self.end(view, None);
@@ -70,6 +70,10 @@ impl WorkKind for Adopt {
             NodeChange::InternalInfo(Json::from_map(&info))
         });
         Next::Done(live.into_iter().chain([known, by(Verb::Done)]).collect())
+    }
+
+    fn needs_bmc(&self) -> bool {
+        false
     }
 
     fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {

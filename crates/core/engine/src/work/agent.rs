@@ -344,7 +344,11 @@ pub(super) fn switch(view: NodeView<'_>, action: PowerAction, state: PowerState)
 /// Returns the command that sets the boot device; `None` with the management interface `noop`,
 /// where the operator has fixed the boot order: first the network, then the disk (Ironic
 /// `noop_mgmt.py`).
-fn boot_from(node: &NodeRecord, device: BootDevice, persistent: bool) -> Option<BmcCommand> {
+pub(super) fn boot_from(
+    node: &NodeRecord,
+    device: BootDevice,
+    persistent: bool,
+) -> Option<BmcCommand> {
     let is_set =
         node.interfaces.management == ManagementInterface::Noop && device != BootDevice::Cdrom;
     (!is_set).then(|| BmcCommand::SetBootDevice(order(node, device, persistent)))
@@ -444,25 +448,20 @@ pub(super) fn return_to_instance(view: NodeView<'_>) -> Vec<Action> {
     [end(view, Some(Network::Instance)), start_instance(view)].concat()
 }
 
-/// Returns the actions that prepare the firmware to boot the instance from the disk.
-pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
-    let mut all = firmware_settings(node, true);
-    all.extend(select_disk(node));
-    all
-}
-
-/// Returns the action that makes the disk the persistent boot device. Most machines boot from the
+/// Returns the actions that make the disk the persistent boot device. Most machines boot from the
 /// disk anyway if no other device is set, so a failure is tolerated. The exception is a node that
 /// forces persistent boot devices: there the ramdisk's boot device is still set, so the machine
 /// would boot the ramdisk again.
-pub(super) fn select_disk(node: &NodeRecord) -> Option<Action> {
+pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
+    let mut all = firmware_settings(node, true);
     let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
     let action = if ramdisk_lasts {
         Action::Send
     } else {
         Action::TrySend
     };
-    boot_from(node, BootDevice::Disk, true).map(action)
+    all.extend(boot_from(node, BootDevice::Disk, true).map(action));
+    all
 }
 
 /// Returns how long the agent is allowed to be unresponsive in the node's current provision state.

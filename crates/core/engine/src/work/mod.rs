@@ -102,6 +102,11 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
         Some(command.clone())
     }
 
+    /// Whether the work fails if it cannot log in to the BMC for an [`Action::TrySend`].
+    fn needs_bmc(&self) -> bool {
+        true
+    }
+
     /// Returns how long a busy or unreachable BMC is retried before the work fails. By default,
     /// this time is shorter as long as the work has sent no command. A failure at that point loses
     /// little, and a user who has mistyped the BMC's address gets the error soon.

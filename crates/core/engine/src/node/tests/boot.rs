@@ -281,3 +281,22 @@ fn a_boot_device_is_retried_while_the_bmc_is_busy() {
     assert_eq!(world.commands.len(), 6, "post_boot_retry_attempts");
     assert!(matches!(world.responses.last(), Some((1, Err(_)))));
 }
+
+#[test]
+fn a_release_is_taken_back_even_if_the_boot_device_cannot_be_set() {
+    for bmc in [dead(), Err(CallError::Bmc(super::credentials::refused()))] {
+        let mut world = World::new(|node| {
+            (node.provision_state, node.has_intact_system) = (ProvisionState::Manageable, true);
+            node.interfaces.boot = "ipxe".into();
+            node.interfaces.management = "ipmitool".into();
+        });
+        world.commit(Command::RaiseLevel(6));
+        world.bmc = bmc;
+        let (verb, arguments) = (Verb::Adopt, baton_model::json::Json::EMPTY);
+        world.request(1, NodeRequest::Provision { verb, arguments });
+        world.advance(Duration::from_secs(90));
+        assert_eq!(world.record().provision_state, ProvisionState::Active);
+        let history = format!("{:?}", world.history());
+        assert!(history.contains("Skipped `set boot device`"), "{history}");
+    }
+}

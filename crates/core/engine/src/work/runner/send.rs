@@ -319,9 +319,19 @@ impl Work {
         if matches!(error, CallError::QueueFull(_)) {
             return self.send_later(RETRY_AFTER, ctx);
         }
-        match self.delay_if_transient(&error, ctx) {
-            Some(pause) => self.send_later(pause, ctx),
-            None => self.fail(&error.to_string(), true, ctx),
+        let needs_bmc = self.kind.as_ref().is_none_or(|kind| kind.needs_bmc());
+        match (self.delay_if_transient(&error, ctx), &self.state) {
+            (Some(pause), _) => self.send_later(pause, ctx),
+            (None, WorkState::OpeningSession { pending, .. })
+                if pending.is_optional && !needs_bmc =>
+            {
+                self.warn(format!(
+                    "Skipped `{}`: {error}",
+                    pending.command.operation()
+                ));
+                self.advance(ctx)
+            }
+            (None, _) => self.fail(&error.to_string(), true, ctx),
         }
     }
 
