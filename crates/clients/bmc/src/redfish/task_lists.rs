@@ -193,8 +193,11 @@ impl Conversation<'_> {
         else {
             return Ok(None);
         };
-        let first_page = |list: &TaskList| first_page(*can_expand, &list.path);
-        *pages = ReadAhead::of(lists.iter().rev().map(first_page).collect());
+        // Without a session, each request is a login, and several refused ones lock the account.
+        if self.link.session.is_some() && !self.uses_basic() {
+            let first_page = |list: &TaskList| first_page(*can_expand, &list.path);
+            *pages = ReadAhead::of(lists.iter().rev().map(first_page).collect());
+        }
         let manager = match Box::pin(self.read_beside(pages, path)).await {
             Err(error) if error.class() == ErrorClass::NeedsOperator => return Err(error),
             result => result.ok().flatten().unwrap_or_default(),

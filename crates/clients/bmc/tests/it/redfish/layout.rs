@@ -6,7 +6,7 @@ use super::tasks::{link, members};
 use super::{Calls as _, client, target};
 use baton_bmc::redfish::RedfishClient;
 use baton_model::driver::layout::LayoutHint;
-use baton_model::driver::redfish::RedfishTarget;
+use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
 use baton_model::machine::{Call, CallResponse};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
@@ -80,6 +80,18 @@ async fn the_first_power_state_takes_three_requests_and_the_tasks_take_two() {
     let mut lines = it.server.take_lines();
     lines.sort();
     assert_eq!(lines, ["GET /Tasks", "GET /redfish/v1/Managers/BMC"]);
+}
+
+#[tokio::test]
+async fn a_password_that_has_just_changed_is_refused_once_with_basic_authentication() {
+    let mut it = Takeover::start().await;
+    Arc::make_mut(&mut it.target).auth = Some(RedfishAuth::Basic);
+    it.read_power().await;
+    it.server.take_lines();
+    it.bmc.state().password = "another".into();
+    let result = it.client.call_once(&it.target, Call::ReadTasks).await;
+    assert!(result.is_err(), "{result:?}");
+    assert_eq!(it.server.take_lines(), ["GET /redfish/v1/Managers/BMC"]);
 }
 
 #[tokio::test]
