@@ -247,10 +247,7 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
 )]
 fn dispatch(command: Command) -> anyhow::Result<()> {
     match command {
-        Command::Run { config } => {
-            crate::runtimes::limit_arenas();
-            return run::run(Config::file(config.as_deref()));
-        }
+        Command::Run { config } => return run::run(Config::file(config.as_deref())),
         Command::Setup(args) => {
             let check = |config: &Config| prepare::check(config).context(Misconfigured);
             return block_on(baton_setup::run(*args, &*clocks::env().clock, check));

@@ -62,14 +62,15 @@ impl Runtimes {
 /// Executes this program again with fewer arenas for its threads. The allocator reads that setting
 /// only when a program starts. If that fails, as without `/proc`, the program only needs more
 /// memory.
-pub(crate) fn limit_arenas() {
+pub(crate) fn limit_arenas() -> anyhow::Result<()> {
+    let Some((name, value)) = baton_config::resources::missing_allocator_setting(cores()) else {
+        return Ok(());
+    };
+    let advice = || format!("could not limit the allocator's memory; set {name}={value}");
+    let mut again = std::process::Command::new(std::env::current_exe().with_context(advice)?);
     let mut arguments = std::env::args_os();
-    if let Some((name, value)) = baton_config::resources::missing_allocator_setting(cores())
-        && let (Ok(program), Some(first)) = (std::env::current_exe(), arguments.next())
-    {
-        let mut again = std::process::Command::new(program);
-        drop(again.arg0(first).args(arguments).env(name, value).exec());
-    }
+    again.arg0(arguments.next().unwrap_or_default());
+    Err(again.args(arguments).env(name, &value).exec()).with_context(advice)
 }
 
 /// Returns the number of threads for the node actors and the sync pool: a quarter of the cores. One

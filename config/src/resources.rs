@@ -51,8 +51,8 @@ fn field_bytes(text: &str, name: &str) -> Option<u64> {
 }
 
 /// Returns the environment variable that limits the arenas of glibc's allocator, unless it is set.
-/// By default there are eight for each core. Each keeps what it has needed at most, so memory grows
-/// for hours. Each also reserves 64 MiB of the address space, which `ulimit -v` can limit.
+/// By default there are eight for each core. Each keeps what it has needed at most, so much memory
+/// is unused. Each also reserves 64 MiB of the address space, which `ulimit -v` can limit.
 #[must_use]
 pub fn missing_allocator_setting(cores: usize) -> Option<(&'static str, String)> {
     const NAME: &str = "MALLOC_ARENA_MAX";
