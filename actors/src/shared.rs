@@ -48,7 +48,6 @@ pub struct Lease {
     until: AtomicU64,
     pub(crate) pending_offs: PendingOffs,
     pub(crate) suspension: Suspension,
-    pub(crate) downloads: Downloads,
 }
 
 impl Lease {
@@ -63,7 +62,6 @@ impl Lease {
             until: AtomicU64::new(0),
             pending_offs: PendingOffs::default(),
             suspension: Suspension::default(),
-            downloads: Downloads::default(),
         }
     }
 
@@ -204,6 +202,7 @@ pub struct Shared {
     /// How many times power sync has powered a machine on or off to restore its recorded power
     /// state.
     pub(crate) corrected: AtomicU64,
+    pub(crate) downloads: Downloads,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     provisioner: OnceLock<Arc<dyn Provisioner>>,
     pub(crate) consoles: OnceLock<Arc<Consoles>>,
@@ -247,6 +246,7 @@ impl Shared {
             sensor_counts: Mutex::default(),
             sensor_sink: OnceLock::new(),
             corrected: AtomicU64::new(0),
+            downloads: Downloads::default(),
             gateway: OnceLock::new(),
             provisioner: OnceLock::new(),
             consoles: OnceLock::new(),

@@ -77,6 +77,9 @@ fn a_drain_finishes_deployments_and_hands_them_over_at_its_timeout() {
     for (conductor, name, timeout) in cases {
         let option = format!("[DEFAULT]\ndrain_shutdown_timeout = {timeout}\n");
         rewrite(&dev.config(conductor), "[DEFAULT]\n", &option);
+        // So a mere stop would not wait for the image.
+        let option = "[conductor]\ngraceful_shutdown_timeout = 1\n";
+        rewrite(&dev.config(conductor), "[conductor]\n", option);
         dev.signal(conductor, Signal::HUP);
         deploy(&dev, conductor, name, image);
     }

@@ -111,7 +111,7 @@ async fn drain(shared: Arc<Shared>, grace_period: Duration) {
     let Some(session) = begin(&shared).await else {
         return;
     };
-    shared.lease.downloads.postpone_new(&shared.state);
+    shared.downloads.postpone_new(&shared.state);
     let began = Instant::now();
     loop {
         let held = HeldLocks::of(&shared, session);
@@ -153,7 +153,7 @@ impl HeldLocks {
             if ours {
                 held.count += 1;
                 held.can_be_handed_over &=
-                    can_be_handed_over(node) && !shared.lease.downloads.is_running(node);
+                    can_be_handed_over(node) && !shared.downloads.is_running(node);
             }
         }
         held

@@ -178,7 +178,7 @@ impl NodeActor {
             self.fail_later(ticket, CallError::QueueFull(message), ctx);
             return;
         }
-        if lease.downloads.is_postponed(record) {
+        if self.shared.downloads.is_postponed(record) {
             let message = "this conductor stops; the next one writes the image".into();
             self.fail_later(ticket, CallError::QueueFull(message), ctx);
             return;
