@@ -280,6 +280,15 @@ impl Attempts for Records {
         has_key(&node, level, key).then(|| self.attempt(&node).ok())?
     }
 
+    fn is_current(&self, node: NodeId, key: &str) -> bool {
+        let Some(record) = self.record(node) else {
+            return node.0.is_nil();
+        };
+        let level = self.state.read().level();
+        Served::of(&record).is_some_and(|served| is_same(key, &served.token))
+            || has_key(&record, level, key)
+    }
+
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>> {
         self.state.read().node(node).cloned()
     }

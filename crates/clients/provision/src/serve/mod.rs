@@ -17,6 +17,7 @@
 mod body;
 mod firmware;
 mod loader;
+mod media;
 mod range;
 
 pub use body::Served;
@@ -39,20 +40,12 @@ use bytes::Bytes;
 use flate2::read::GzDecoder;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
+use media::Media;
 use range::RequestedRange;
-use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
-use tokio::time::Instant;
 
-/// Maximum number of cached boot media (virtual CDs). Each needs 60 KB of memory. They are cached
-/// because a BMC makes hundreds of requests to read one medium.
-const MEDIA_MAX: usize = 1000;
-/// How long a boot medium stays cached after its last request. If no request comes for this long,
-/// the machine is no longer booting from the medium.
-const MEDIUM_AGE_MAX: Duration = Duration::from_secs(3600);
 /// Bytes between two progress reports of one transfer: about a second on a fast network.
 const REPORT_BYTES: u64 = 64 << 20;
 /// Maximum number of MAC addresses in one request.
@@ -84,6 +77,8 @@ pub trait Attempts: Send + Sync {
     /// Returns the node's live instance if `key` belongs to it, and otherwise the running attempt
     /// to boot the deploy agent. The caller has to check `key`.
     fn find(&self, node: NodeId, key: &str) -> Option<Attempt>;
+    /// Whether `key` still belongs to an attempt of the node. Unlike `find`, this reads no file.
+    fn is_current(&self, node: NodeId, key: &str) -> bool;
     /// The record of a node, which names its image.
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>>;
     /// Returns the attempt of the node that has a port with one of these MAC addresses
@@ -124,9 +119,6 @@ pub struct Fetch {
 /// A callback for the progress of downloads. It is called while a response is sent, so it must not
 /// block.
 pub type FetchObserver = Arc<dyn Fn(Fetch) + Send + Sync>;
-
-/// The cached boot media, indexed by node and access key, each with the time of its last request.
-type Media = BTreeMap<(NodeId, Box<str>), (Extents, Instant)>;
 
 /// The handler for the requests of machines and BMCs.
 pub struct Files {
@@ -422,27 +414,16 @@ impl Files {
     /// its source.
     async fn medium(&self, attempt: &Attempt) -> Result<Extents, BootError> {
         let name = (attempt.node, attempt.key.clone());
-        if let Some((medium, used)) = self.media().get_mut(&name) {
-            *used = Instant::now();
-            return Ok(medium.clone());
+        if let Some(medium) = self.media().get(&name) {
+            return Ok(medium);
         }
         let medium = self
             .boots
             .medium(&attempt.image, &attempt.parameters)
             .await?;
         let mut media = self.media();
-        let now = Instant::now();
-        media.retain(|_, (_, used)| now.duration_since(*used) < MEDIUM_AGE_MAX);
-        if media.len() >= MEDIA_MAX {
-            let oldest = media
-                .iter()
-                .min_by_key(|(_, (_, used))| *used)
-                .map(|(name, _)| name.clone());
-            oldest.and_then(|oldest| media.remove(&oldest));
-        }
-        // Concurrent first requests build the same medium; the first one is kept.
-        let (medium, _) = media.entry(name).or_insert((medium, now));
-        Ok(medium.clone())
+        media.sweep(|(node, key)| self.attempts.is_current(*node, key));
+        Ok(media.insert(name, medium))
     }
 
     fn media(&self) -> MutexGuard<'_, Media> {

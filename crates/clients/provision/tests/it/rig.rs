@@ -202,6 +202,10 @@ impl Attempts for SingleNode {
         found.then(|| self.0.clone())
     }
 
+    fn is_current(&self, node: NodeId, _: &str) -> bool {
+        node == self.0.node
+    }
+
     fn record(&self, _: NodeId) -> Option<Arc<NodeRecord>> {
         Some(Arc::clone(&self.1.lock().unwrap()))
     }
