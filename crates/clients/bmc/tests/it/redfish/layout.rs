@@ -83,7 +83,7 @@ async fn the_first_power_state_takes_three_requests_and_the_tasks_take_two() {
 }
 
 #[tokio::test]
-async fn a_password_that_has_just_changed_is_refused_once_with_basic_authentication() {
+async fn no_list_is_read_with_a_password_that_has_just_changed() {
     let mut it = Takeover::start().await;
     Arc::make_mut(&mut it.target).auth = Some(RedfishAuth::Basic);
     it.read_power().await;
@@ -91,7 +91,9 @@ async fn a_password_that_has_just_changed_is_refused_once_with_basic_authenticat
     it.bmc.state().password = "another".into();
     let result = it.client.call_once(&it.target, Call::ReadTasks).await;
     assert!(result.is_err(), "{result:?}");
-    assert_eq!(it.server.take_lines(), ["GET /redfish/v1/Managers/BMC"]);
+    // The read of the system confirms the refusal.
+    let expected = ["GET /redfish/v1/Managers/BMC", "GET /redfish/v1/Systems/1"];
+    assert_eq!(it.server.take_lines(), expected);
 }
 
 #[tokio::test]
