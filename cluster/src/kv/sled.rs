@@ -35,7 +35,7 @@ mod compaction;
 use super::device::STAT_BLOCK;
 use super::journal::{Journal, Position};
 use super::safety_copy::{SafetyCopy, sync_dir};
-use super::{DiskUse, Durability, Engine, KvError, Op, Tree, Visit, failed};
+use super::{BATCH_BYTES_MAX, DiskUse, Durability, Engine, KvError, Op, Tree, Visit, failed};
 use rustix::fs::Dir;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -51,10 +51,10 @@ use std::time::Duration;
 /// MiB are synced.
 const SEGMENT_SIZE: usize = 8 << 20;
 
-/// The size of sled's cache. With this size, tests that ran only the storage engine used 56 to 70
-/// MiB of resident memory. A larger cache is not needed, because baton keeps all current data in
-/// memory anyway.
-const CACHE_BYTES: u64 = 64 << 20;
+/// The size of sled's cache. With less, a large batch evicts its own pages, and waits for the disk
+/// to read them again. More is not needed, because baton keeps all current data in memory. It would
+/// also count twice: a compaction fills a second cache, and the allocator keeps that memory.
+const CACHE_BYTES: u64 = 2 * BATCH_BYTES_MAX as u64;
 
 /// The number of syncs between two checks that the `blobs` directory is empty. Under light load,
 /// 1024 syncs take about a minute.

@@ -3,8 +3,10 @@
 use crate::support::copy;
 use baton_cluster::kv::sled::SledEngine;
 use baton_cluster::kv::{Durability, Engine, Op, Tree};
+use baton_config::resources::resident_bytes;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::Command;
 
 type Content = BTreeMap<(Tree, Vec<u8>), Vec<u8>>;
 
@@ -69,4 +71,36 @@ fn a_compaction_keeps_the_writes_between_its_steps() {
         steps > 4 && after < before / 4,
         "{steps} steps, from {before} to {after} bytes"
     );
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_compaction_does_not_load_the_store_into_memory() {
+    const IS_ALONE: &str = "BATON_TEST_IS_ALONE";
+    // Under `cargo test`, the memory of other tests would count.
+    if std::env::var_os(IS_ALONE).is_none() {
+        let child = Command::new(std::env::current_exe().unwrap())
+            .arg("compaction::a_compaction_does_not_load_the_store_into_memory")
+            .args(["--exact", "--include-ignored"])
+            .env(IS_ALONE, "1")
+            .output();
+        let report = String::from_utf8(child.unwrap().stdout).unwrap();
+        assert!(report.contains("1 passed"), "{report}");
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store");
+    let mut engine = SledEngine::open(&store).unwrap();
+    for first in (0..40_000).step_by(200) {
+        let sizes = (first..first + 200).map(|key| (key, 4000));
+        write(&mut engine, &mut Content::new(), sizes);
+    }
+    std::fs::write(store.with_extension("compact"), "").unwrap();
+    let (before, mut samples) = (resident_bytes().unwrap(), Vec::new());
+    while engine.maintain(160_000_000).unwrap() {
+        samples.push(resident_bytes().unwrap().saturating_sub(before) >> 20);
+    }
+    assert!(samples.len() > 100, "the store was not copied");
+    let growth = samples.into_iter().max().unwrap();
+    assert!(growth < 64, "the memory grew by {growth} MiB");
 }

@@ -97,15 +97,17 @@ impl SledEngine {
             });
         }
         let (tree, after) = copy.cursor.clone();
-        let mut pairs = self
-            .tree(tree)
-            .range::<Vec<u8>, _>((Bound::Excluded(after), Bound::Unbounded));
+        let source = self.tree(tree);
+        let mut pairs = source.range::<Vec<u8>, _>((Bound::Excluded(after), Bound::Unbounded));
         let (mut ops, mut bytes, mut is_complete) = (Vec::new(), 0, false);
         while ops.len() < STEP_PAIRS && bytes < STEP_BYTES {
             let Some((key, value)) = pairs.next().transpose().map_err(from_sled("read"))? else {
                 (copy.cursor, is_complete) = ((Tree::State, Vec::new()), tree == Tree::State);
                 break;
             };
+            // Each of the 256 shards of sled's cache evicts only at every 64th access, and a range
+            // counts as one access per page. Without this lookup, up to 16,384 pages would stay.
+            source.contains_key(&key).map_err(from_sled("read"))?;
             let (key, value) = (key.to_vec(), value.to_vec());
             bytes += value.len();
             copy.cursor.1.clone_from(&key);
