@@ -102,5 +102,6 @@ fn a_compaction_does_not_load_the_store_into_memory() {
     }
     assert!(samples.len() > 100, "the store was not copied");
     let growth = samples.into_iter().max().unwrap();
-    assert!(growth < 64, "the memory grew by {growth} MiB");
+    // Half of the store. The buffers and the queues of a second sled take about 50 MiB.
+    assert!(growth < 80, "the memory grew by {growth} MiB");
 }
