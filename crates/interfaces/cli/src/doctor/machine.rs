@@ -16,9 +16,13 @@ use baton_model::url::Url;
 use hyper::{Method, Uri};
 use serde_json::Value;
 use std::path::Path;
+use std::time::Duration;
 
 /// The Ironic hardware interfaces that every node needs.
 const ALWAYS: [&str; 2] = ["power", "management"];
+/// Together 10 s, which is enough for a commit on a slow disk.
+const COMMIT_POLLS: usize = 50;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs all checks of a node in sequence. The checks contact the node's BMC and the servers of its
 /// boot files. `config` is the configuration of a conductor, if available.
@@ -37,7 +41,12 @@ pub(super) async fn examine(
     if device.is_ok() {
         device = check_identity(operator, &uuid).await.and(device);
     }
-    let details = operator.fetch(&format!("/admin/v1/nodes/{uuid}")).await;
+    let admin_path = format!("/admin/v1/nodes/{uuid}");
+    let details = if device.is_ok() {
+        details_after_login(|| operator.fetch(&admin_path)).await
+    } else {
+        operator.fetch(&admin_path).await
+    };
     let details = details.ok();
     let mut found = vec![bmc(&node, details.as_ref(), device)];
     found.extend(details.as_ref().and_then(operation));
@@ -115,6 +124,22 @@ async fn check_identity(operator: &AdminClient, uuid: &str) -> Result<(), Client
     }
 }
 
+/// Fetches the node once its record says which password has worked. After a change of the password,
+/// the conductor can respond to a request before it has committed that.
+async fn details_after_login<F: Future<Output = Result<wire::Node, ClientError>>>(
+    mut fetch: impl FnMut() -> F,
+) -> Result<wire::Node, ClientError> {
+    for _ in 0..COMMIT_POLLS {
+        let details = fetch().await?;
+        let previous = details.previous_password.as_ref();
+        if previous.is_none_or(|previous| previous.in_use) {
+            return Ok(details);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    fetch().await
+}
+
 /// Reports an operation that runs or has failed. `details` is the node in the admin API.
 fn operation(details: &wire::Node) -> Option<CheckResult> {
     let (state, live) = (&details.provision_state, details.live.as_ref());
@@ -153,6 +178,9 @@ fn bmc(
         )),
         Ok(_) if uses_previous => Err(format!(
             "BMC {address} refuses the password in driver_info; baton logs in with the previous one"
+        )),
+        Ok(_) if previous.is_some() => Ok(format!(
+            "BMC {address} accepts a login, but baton has not yet confirmed the new password in driver_info"
         )),
         Ok(device) => Ok(format!(
             "BMC {address} accepts the login; the machine boots from {}",
@@ -204,6 +232,23 @@ pub(crate) async fn fetch_with(verify_ca: &VerifyCa, what: &str, url: &str) -> C
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_mistyped_password_is_reported_although_the_commit_is_slow() {
+        let node = |in_use| wire::Node {
+            previous_password: Some(wire::PreviousPassword {
+                since: None,
+                in_use,
+            }),
+            ..wire::Node::default()
+        };
+        let judge = |details| bmc(&Value::Null, Some(&details), Ok(Value::Null));
+        let mut responses = [false, false, true].map(node).into_iter();
+        let details = details_after_login(|| std::future::ready(Ok(responses.next().unwrap())));
+        let problem = judge(details.await.unwrap()).unwrap_err();
+        assert!(problem.contains("refuses the password"), "{problem}");
+        assert!(judge(node(false)).unwrap().contains("not yet confirmed"));
+    }
 
     #[tokio::test]
     async fn an_image_of_glance_is_no_wrong_address() {
