@@ -5,7 +5,7 @@ use super::CheckResult;
 use crate::BMC_LIMIT;
 use crate::client::Client;
 use crate::status::display_text;
-use crate::{AdminClient, ClientError, list};
+use crate::{AdminClient, ClientError, POLL_INTERVAL, list};
 use baton_admin_types as wire;
 use baton_config::{Config, VerifyCa};
 use baton_model::causes::with_causes;
@@ -16,13 +16,11 @@ use baton_model::url::Url;
 use hyper::{Method, Uri};
 use serde_json::Value;
 use std::path::Path;
-use std::time::Duration;
 
 /// The Ironic hardware interfaces that every node needs.
 const ALWAYS: [&str; 2] = ["power", "management"];
-/// Together 10 s, which is enough for a commit on a slow disk.
+/// These take 10 s, which is enough for a commit on a slow disk.
 const COMMIT_POLLS: usize = 50;
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs all checks of a node in sequence. The checks contact the node's BMC and the servers of its
 /// boot files. `config` is the configuration of a conductor, if available.
