@@ -89,7 +89,8 @@ impl Serialize for Json {
             return self.to_map().serialize(serializer);
         }
         let text = self.text();
-        if text.contains(r#"{"$serde_json::private::RawValue":"#) {
+        // The standard library searches much faster for a pattern of at most 32 bytes.
+        if text.contains(r#"{"$"#) && text.contains(r#"{"$serde_json::private::RawValue":"#) {
             // Versions of baton that support only feature level 1 (the first data format) cannot
             // parse JSON with this special key of serde_json. So mark the value as requiring
             // level 2.
