@@ -102,6 +102,6 @@ fn a_compaction_does_not_load_the_store_into_memory() {
     }
     assert!(samples.len() > 100, "the store was not copied");
     let growth = samples.into_iter().max().unwrap();
-    // Half of the store. The buffers and the queues of a second sled take about 50 MiB.
-    assert!(growth < 80, "the memory grew by {growth} MiB");
+    // A fifth of the store. The buffer and the cache of a second sled take about 15 MiB.
+    assert!(growth < 32, "the memory grew by {growth} MiB");
 }

@@ -8,6 +8,7 @@ use crate::kv::device::available_bytes;
 use crate::kv::safety_copy::{FREE_BYTES_MIN, SafetyCopy};
 use crate::kv::{BATCH_BYTES_MAX, Durability, Engine as _, KvError, Op, Tree};
 use baton_model::causes::with_causes;
+use std::iter::repeat_n;
 use std::ops::Bound;
 
 /// A new store takes up to this many times the bytes of its keys and values.
@@ -17,9 +18,14 @@ const AMPLIFICATION: u64 = 3;
 /// work, sled's file grows until then, and so does the space that is reserved for its copy.
 const SLACK_BYTES: u64 = 32 << 20;
 
-/// The most that one step copies. It delays new log entries by about 5 ms.
+/// The most that one step copies. It delays new log entries by several milliseconds.
 const STEP_PAIRS: usize = 512;
 const STEP_BYTES: usize = 512 << 10;
+
+/// Each of the 256 shards of sled's cache evicts only at every 64th access, however large the pages
+/// are. So both stores get a lookup for each 512 copied bytes, and at most 8 MiB of each store wait
+/// for their eviction. The allocator would keep that memory after the compaction.
+const BYTES_PER_LOOKUP: usize = 512;
 
 #[derive(Default)]
 pub(super) struct Compaction {
@@ -100,14 +106,13 @@ impl SledEngine {
         let source = self.tree(tree);
         let mut pairs = source.range::<Vec<u8>, _>((Bound::Excluded(after), Bound::Unbounded));
         let (mut ops, mut bytes, mut is_complete) = (Vec::new(), 0, false);
+        let mut lookups = Vec::new();
         while ops.len() < STEP_PAIRS && bytes < STEP_BYTES {
             let Some((key, value)) = pairs.next().transpose().map_err(from_sled("read"))? else {
                 (copy.cursor, is_complete) = ((Tree::State, Vec::new()), tree == Tree::State);
                 break;
             };
-            // Each of the 256 shards of sled's cache evicts only at every 64th access, and a range
-            // counts as one access per page. Without this lookup, up to 16,384 pages would stay.
-            source.contains_key(&key).map_err(from_sled("read"))?;
+            lookups.extend(repeat_n(key.clone(), 1 + value.len() / BYTES_PER_LOOKUP));
             let (key, value) = (key.to_vec(), value.to_vec());
             bytes += value.len();
             copy.cursor.1.clone_from(&key);
@@ -118,6 +123,11 @@ impl SledEngine {
             return Ok(Some(copy.engine));
         }
         copy.write(ops)?;
+        for cached in [source, copy.engine.tree(tree)] {
+            for key in &lookups {
+                cached.contains_key(key).map_err(from_sled("read"))?;
+            }
+        }
         self.compaction.copy = Some(copy);
         Ok(None)
     }
