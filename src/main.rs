@@ -4,6 +4,7 @@
 //! every layer and connects the crates through the traits of `model::port`. It makes no decisions
 //! about machines.
 
+mod allocator;
 mod cli;
 mod clocks;
 mod cluster;

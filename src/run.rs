@@ -30,7 +30,7 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
     expect(clippy::disallowed_methods, reason = "runs during the start")
 )]
 pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
-    let arenas = crate::runtimes::limit_arenas();
+    let allocator = crate::allocator::configure();
     // The system is never dropped. Dropping it polls the remaining actors once more outside of any
     // runtime, and an actor that then sets a timer panics.
     let system = ManuallyDrop::new(actix_rt::System::new());
@@ -38,7 +38,7 @@ pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
     let config = Config::load(file, &Environment::of_process())?;
     let log = logging::start(&config).context(Misconfigured)?;
     warn(&config);
-    if let Err(error) = arenas {
+    if let Err(error) = allocator {
         tracing::warn!("{error:#}");
     }
     let runtimes = Runtimes::start()?;

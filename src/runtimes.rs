@@ -13,7 +13,6 @@
 //! reading a BMC.
 
 use anyhow::Context as _;
-use std::os::unix::process::CommandExt as _;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// Raft has few tasks that can be busy at once: its core, `apply`, a connection and a snapshot.
@@ -59,20 +58,6 @@ impl Runtimes {
     }
 }
 
-/// Executes this program again with fewer arenas for its threads. The allocator reads that setting
-/// only when a program starts. If that fails, as without `/proc`, the program only needs more
-/// memory.
-pub(crate) fn limit_arenas() -> anyhow::Result<()> {
-    let Some((name, value)) = baton_config::resources::missing_allocator_setting(cores()) else {
-        return Ok(());
-    };
-    let advice = || format!("could not limit the allocator's memory; set {name}={value}");
-    let mut again = std::process::Command::new(std::env::current_exe().with_context(advice)?);
-    let mut arguments = std::env::args_os();
-    again.arg0(arguments.next().unwrap_or_default());
-    Err(again.args(arguments).env(name, &value).exec()).with_context(advice)
-}
-
 /// Returns the number of threads for the node actors and the sync pool: a quarter of the cores. One
 /// thread is enough for polling, because a poll of 100,000 machines once a minute takes only a few
 /// percent of one core. The other threads are for bursts of user requests.
@@ -81,7 +66,7 @@ pub(crate) fn node_threads() -> usize {
 }
 
 /// How many cores this process may use.
-fn cores() -> usize {
+pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 

@@ -50,17 +50,6 @@ fn field_bytes(text: &str, name: &str) -> Option<u64> {
     })
 }
 
-/// Returns the environment variable that limits the arenas of glibc's allocator, unless it is set.
-/// By default there are eight for each core. Each keeps what it has needed at most, so much memory
-/// is unused. Each also reserves 64 MiB of the address space, which `ulimit -v` can limit.
-#[must_use]
-pub fn missing_allocator_setting(cores: usize) -> Option<(&'static str, String)> {
-    const NAME: &str = "MALLOC_ARENA_MAX";
-    let gib = getrlimit(Resource::As).current.unwrap_or(u64::MAX) >> 30;
-    let is_missing = std::env::var_os(NAME).is_none();
-    is_missing.then(|| (NAME, gib.min(cores as u64).max(1).to_string()))
-}
-
 /// Returns the memory of the host, or the lowest limit of this process's cgroups and their parents.
 fn physical_memory(root: &Path) -> Option<u64> {
     let read = |path: &Path| read_to_string(root.join(path)).unwrap_or_default();

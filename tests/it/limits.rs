@@ -8,6 +8,7 @@ use crate::support::{BATON, eventually, exchange, get};
 use serde_json::json;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::fd::AsRawFd as _;
 use std::process::Command;
 use std::sync::Barrier;
 use std::time::Duration;
@@ -166,4 +167,46 @@ fn a_conductor_has_one_malloc_arena_for_each_core() {
     let variables = std::fs::read(format!("/proc/{}/environ", conductor.pid())).unwrap();
     let cores = std::thread::available_parallelism().unwrap();
     assert!(String::from_utf8_lossy(&variables).contains(&format!("MALLOC_ARENA_MAX={cores}\0")));
+}
+
+#[test]
+fn a_conductor_returns_large_blocks_of_memory() {
+    const BODY_KIB: usize = 20 << 10;
+    let dir = tempfile::tempdir().unwrap();
+    let place = Endpoint::loopback();
+    let port = place.port;
+    let mut rack = Rack::configure(dir.path(), &[place], None);
+    rack.start_all();
+    eventually("a node", || rack.at(1).enroll("one").then_some(()));
+    let heap_kib = || {
+        let text = std::fs::read_to_string(format!("/proc/{}/status", rack.at(1).pid())).unwrap();
+        let mut words = text.split_whitespace().skip_while(|one| *one != "RssAnon:");
+        words.nth(1).unwrap().parse::<usize>().unwrap()
+    };
+    let before = heap_kib();
+    // The buffers of the store are large blocks too, but it takes minutes to fill several.
+    let body = format!(r#"{{"configdrive":"{}"}}"#, "a".repeat(BODY_KIB << 10));
+    for _ in 0..3 {
+        let request = "PUT /v1/nodes/one/states/provision";
+        assert_eq!(status(port, request, &body), 400);
+    }
+    eventually("the return of the memory", || {
+        (heap_kib() < before + BODY_KIB * 3 / 4).then_some(())
+    });
+}
+
+#[test]
+fn a_conductor_that_cannot_configure_its_allocator_warns_and_serves() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let mut rack = Rack::configure(dir.path(), &[Endpoint::loopback()], None);
+    // A deleted program cannot be executed again by its name.
+    let link = dir.path().join("baton");
+    std::fs::hard_link(BATON, &link).unwrap();
+    let program = std::fs::File::open(&link).unwrap();
+    std::fs::remove_file(link).unwrap();
+    let path = format!("/proc/{}/fd/{}", std::process::id(), program.as_raw_fd());
+    let conductor = rack.at_mut(1);
+    conductor.start_command(Command::new(path).env_remove("MALLOC_ARENA_MAX"));
+    conductor.logged("could not limit the allocator's memory; set MALLOC_ARENA_MAX=");
+    eventually("a node", || conductor.enroll("one").then_some(()));
 }
