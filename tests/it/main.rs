@@ -4,6 +4,7 @@ mod asked_for;
 mod bad_bmcs;
 mod balancer;
 mod baselines;
+mod boot_script;
 mod browser;
 mod causes;
 mod commands;

@@ -42,6 +42,7 @@ use baton_model::node::live::Source;
 use baton_model::node::ramdisk::{BootMethod, HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
+use baton_model::port::cluster::Proposer;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
@@ -199,6 +200,7 @@ impl Deployments {
         let boots = BootPreparer::new(web.clone(), images.clone(), store, loaders, allowed);
         let has_bootc = |names: &[String]| names.iter().any(|name| name == "bootc");
         let records = Arc::new(Records {
+            cluster: OnceLock::new(),
             state,
             cinder: services.cinder,
             reporter: BootReporter::new(Arc::clone(&nodes), env.clock.clone()),
@@ -259,7 +261,13 @@ impl Deployments {
     }
 
     /// Begins to exchange images with the other conductors, and to tell dnsmasq about machines.
-    pub fn start(&self, me: ConductorId, port: Arc<dyn FilePeers>, lease: Arc<dyn LeaseCheck>) {
+    pub fn start(
+        &self,
+        me: ConductorId,
+        port: Arc<impl FilePeers + Proposer + 'static>,
+        lease: Arc<dyn LeaseCheck>,
+    ) {
+        self.0.records.cluster.get_or_init(|| port.clone());
         self.0.lease.get_or_init(|| lease);
         let (inner, state) = (Arc::downgrade(&self.0), self.0.records.state.clone());
         port.set_file_handler(inner.clone());

@@ -28,6 +28,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::system::is_marked;
 use baton_model::object::Kind;
 use baton_model::port::BoxFuture;
+use baton_model::port::cluster::Proposer;
 use baton_model::port::volume::Volumes;
 use baton_model::secret::{Secret, is_same};
 use baton_model::state::StateView;
@@ -35,7 +36,8 @@ use baton_model::text::one_line;
 use baton_model::timeline::EntryKind;
 use data_encoding::HEXLOWER;
 use serde_json::Value;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use uuid::Uuid;
 
 /// The key in the URLs of the boot files for unknown machines, which have no key of their own. They
@@ -46,6 +48,13 @@ const ARM_DISCOVERY: &str = "discovery-aarch64";
 
 /// Maximum length of the error in a report; enough for a URL and its cause.
 const ERROR_CHARS_MAX: usize = 300;
+
+/// How long a machine waits for records that lag: a conductor that returns from a reboot catches up
+/// within this time. Afterwards the machine gets what the records say, so that an instance also
+/// boots while the cluster has no majority.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(10);
+/// The pause after a failed barrier: a fraction of an election.
+const BARRIER_PAUSE: Duration = Duration::from_millis(200);
 
 /// The configuration options for deployments.
 pub(super) struct Options {
@@ -84,6 +93,7 @@ impl Options {
 
 /// A view of the records that provides the boot and deployment data of machines.
 pub(super) struct Records {
+    pub(super) cluster: OnceLock<Arc<dyn Proposer>>,
     pub(super) state: StateView,
     pub(super) options: Options,
     pub(super) cinder: Option<Arc<dyn Volumes>>,
@@ -244,6 +254,17 @@ fn network_data(node: &NodeRecord) -> Json {
 }
 
 impl Attempts for Records {
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        let barrier = async {
+            while let Some(cluster) = self.cluster.get()
+                && cluster.barrier().await.is_err()
+            {
+                tokio::time::sleep(BARRIER_PAUSE).await;
+            }
+        };
+        Box::pin(async { drop(tokio::time::timeout(CATCH_UP_WAIT, barrier).await) })
+    }
+
     fn firmware(&self, node: NodeId, key: &str) -> Option<(FirmwareSource, FirmwareFile)> {
         let node = self.record(node)?;
         jobs::offered(&node, key)

@@ -2,7 +2,9 @@
 //!
 //! Responses do not depend on state that only this conductor has. [`Attempts`] derives them from
 //! the node's record, so any conductor can respond, including one that has just taken over the
-//! node.
+//! node. A conductor's records can lag, as after a restart or a pause, and a machine does not
+//! repeat a request that has found nothing. So the records catch up before a machine gets its
+//! script or a 404. A file that is found needs no majority.
 //!
 //! An attempt is one try to boot and deploy a machine, or the life of a live instance. The URLs of
 //! its boot files contain a random access key. Anybody who knows the machine's MAC address can get
@@ -74,6 +76,8 @@ pub struct Attempt {
 
 /// Looks up in the node records which files a machine is allowed to fetch.
 pub trait Attempts: Send + Sync {
+    /// Waits for a limited time until the records have all committed changes.
+    fn catch_up(&self) -> BoxFuture<'_, ()>;
     /// Returns the node's live instance if `key` belongs to it, and otherwise the running attempt
     /// to boot the deploy agent. The caller has to check `key`.
     fn find(&self, node: NodeId, key: &str) -> Option<Attempt>;
@@ -137,6 +141,11 @@ pub struct Files {
 
 /// An error response: the status, and a message that may appear on the machine's console.
 struct Refusal(StatusCode, String);
+
+fn gone() -> Refusal {
+    let message = "no such file, or its machine needs it no more";
+    Refusal(StatusCode::NOT_FOUND, message.to_owned())
+}
 
 /// A file as it will be sent.
 struct Sendable {
@@ -222,32 +231,45 @@ impl Files {
             return Ok(text(FIRST_SCRIPT));
         }
         if path == ["machine.ipxe"] {
+            self.attempts.catch_up().await;
             return self
                 .script(peer, request.uri().query().unwrap_or_default())
                 .await;
         }
-        let gone = || {
-            Refusal(
-                StatusCode::NOT_FOUND,
-                "no such file, or its machine needs it no more".to_owned(),
-            )
-        };
         let [node, key, name @ ..] = &path[..] else {
             return Err(gone());
         };
         let node = NodeId(node.parse().map_err(|_| gone())?);
+        let accepts_gzip = accepts_gzip(request.headers());
+        let file = match self.file(node, key, name, accepts_gzip).await {
+            Err(Refusal(StatusCode::NOT_FOUND, _)) => {
+                self.attempts.catch_up().await;
+                self.file(node, key, name, accepts_gzip).await
+            }
+            found => found,
+        };
+        Ok(self.send(node, peer, request, file?))
+    }
+
+    /// Returns the file `name` of a node, if `key` gives access to it.
+    async fn file(
+        &self,
+        node: NodeId,
+        key: &str,
+        name: &[&str],
+        accepts_gzip: bool,
+    ) -> Result<Sendable, Refusal> {
         if let ["firmware", ..] = name {
             let (source, file) = self.attempts.firmware(node, key).ok_or_else(gone)?;
-            let file = stored(Item::Firmware, self.firmware(&source, &file).await?, false);
-            return Ok(self.send(node, peer, request, file));
+            let file = self.firmware(&source, &file).await?;
+            return Ok(stored(Item::Firmware, file, false));
         }
         let attempt = self.attempts.find(node, key).ok_or_else(gone)?;
         let is_boot = is_same(key, &attempt.key);
         let mut agent_keys = attempt.agent_keys.iter();
         let is_agent = agent_keys.any(|known| is_same(key, known.expose()));
-        let accepts_gzip = accepts_gzip(request.headers());
         let report = |error: &BootError| self.attempts.report_failure(node, &error.to_string());
-        let file = match (name, &attempt.image) {
+        Ok(match (name, &attempt.image) {
             (["boot.iso" | "live.iso"], _) if is_boot => {
                 medium(self.medium(&attempt).await.inspect_err(report)?)
             }
@@ -287,8 +309,7 @@ impl Files {
                 stored(Item::Image, image.stored(), accepts_gzip)
             }
             _ => return Err(gone()),
-        };
-        Ok(self.send(node, peer, request, file))
+        })
     }
 
     fn send<B>(

@@ -23,6 +23,7 @@ use sha2::{Digest as _, Sha256};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -138,11 +139,16 @@ impl Fixture {
         );
         let fetches: Arc<Mutex<Vec<Fetch>>> = Arc::default();
         let recorded = Arc::clone(&fetches);
+        let lags: Arc<AtomicBool> = Arc::default();
         let files = Arc::new(Files::new(
             self.web.clone(),
             boots,
             self.images.clone(),
-            Arc::new(SingleNode(attempt, Arc::clone(&self.record))),
+            Arc::new(SingleNode {
+                attempt,
+                record: Arc::clone(&self.record),
+                lags: Arc::clone(&lags),
+            }),
             Arc::new(move |fetch: Fetch| recorded.lock().unwrap().push(fetch)),
         ));
         let listener = TcpListener::bind(address).await.unwrap();
@@ -163,6 +169,7 @@ impl Fixture {
         Serving {
             address,
             fetches,
+            lags,
             _task: AbortOnDropHandle::new(task),
         }
     }
@@ -171,6 +178,8 @@ impl Fixture {
 pub(crate) struct Serving {
     pub(crate) address: SocketAddr,
     pub(crate) fetches: Arc<Mutex<Vec<Fetch>>>,
+    /// Whether the records lack the attempt until they catch up.
+    pub(crate) lags: Arc<AtomicBool>,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -190,29 +199,41 @@ impl Serving {
 
 /// Replaces the records of a cluster. There is one bare-metal node, whose port has the MAC address
 /// `52:54:00:00:00:01`.
-struct SingleNode(Attempt, Arc<Mutex<Arc<NodeRecord>>>);
+struct SingleNode {
+    attempt: Attempt,
+    record: Arc<Mutex<Arc<NodeRecord>>>,
+    lags: Arc<AtomicBool>,
+}
+
+impl SingleNode {
+    fn attempt_if(&self, is_found: bool) -> Option<Attempt> {
+        (is_found && !self.lags.load(SeqCst)).then(|| self.attempt.clone())
+    }
+}
 
 impl Attempts for SingleNode {
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.lags.store(false, SeqCst) })
+    }
+
     fn instance_script(&self, _: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>> {
         Box::pin(async { None })
     }
 
     fn find(&self, node: NodeId, _: &str) -> Option<Attempt> {
-        let found = node == self.0.node;
-        found.then(|| self.0.clone())
+        self.attempt_if(node == self.attempt.node)
     }
 
     fn is_current(&self, node: NodeId, _: &str) -> bool {
-        node == self.0.node
+        node == self.attempt.node
     }
 
     fn record(&self, _: NodeId) -> Option<Arc<NodeRecord>> {
-        Some(Arc::clone(&self.1.lock().unwrap()))
+        Some(Arc::clone(&self.record.lock().unwrap()))
     }
 
     fn find_by_macs(&self, macs: &[Box<str>], _: bool) -> Option<Attempt> {
-        let found = macs.iter().any(|mac| **mac == *"52:54:00:00:00:01");
-        found.then(|| self.0.clone())
+        self.attempt_if(macs.iter().any(|mac| **mac == *"52:54:00:00:00:01"))
     }
 }
 

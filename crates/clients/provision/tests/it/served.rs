@@ -12,6 +12,7 @@ use baton_provision::web::WebOptions;
 use serde_json::json;
 use std::process::{Command, Output};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 const KEY: &str = "c2l4dGVlbiByYW5kb20gYnl0ZXM";
@@ -249,6 +250,24 @@ async fn a_machine_that_boots_over_the_network_is_known_by_any_of_its_cards() {
 
     let nothing = text(download(&serving, "/machine.ipxe?mac=52-54-00-00-00-99", &[]).await);
     assert!(nothing.ends_with("exit 1\n"), "{nothing}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs programs"]
+async fn records_that_lag_catch_up_before_a_file_is_refused() {
+    let server = files().await;
+    let rig = Fixture::new(short_timeouts());
+    let attempt = attempt(&server);
+    let paths = [Item::Kernel, Item::Ramdisk, Item::ConfigDrive]
+        .map(|item| Files::path(&attempt, item, None));
+    let serving = rig.serve("127.0.0.1:0", attempt).await;
+    for path in paths {
+        serving.lags.store(true, SeqCst);
+        assert!(!download(&serving, &path, &["--fail"]).await.is_empty());
+    }
+    serving.lags.store(true, SeqCst);
+    let script = download(&serving, "/machine.ipxe?mac=52-54-00-00-00-01", &[]).await;
+    assert!(String::from_utf8(script).unwrap().contains("\nkernel "));
 }
 
 #[tokio::test(flavor = "multi_thread")]
