@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt as _;
 /// A block of at least this size is mapped on its own, and is returned when it is freed. That
 /// includes sled's write buffers (8 MiB) and its page table (4 MiB), but not the parts of a
 /// snapshot (about 1 MiB), which are allocated too often. By default, glibc raises the threshold to
-/// the size of the first such buffer. Each compaction of the store can then enlarge the heap.
+/// the size of the first such block that is freed, and keeps later blocks in the heap.
 const MMAP_THRESHOLD: u64 = 4 << 20;
 
 /// Returns the environment variables that a conductor sets, unless the operator has set them.
