@@ -258,7 +258,7 @@ async fn records_that_lag_catch_up_before_a_file_is_refused() {
     let server = files().await;
     let rig = Fixture::new(short_timeouts());
     let attempt = attempt(&server);
-    let paths = [Item::Kernel, Item::Ramdisk, Item::ConfigDrive]
+    let paths = [Item::Kernel, Item::Ramdisk, Item::Medium, Item::ConfigDrive]
         .map(|item| Files::path(&attempt, item, None));
     let serving = rig.serve("127.0.0.1:0", attempt).await;
     for path in paths {
