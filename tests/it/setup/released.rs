@@ -2,7 +2,7 @@
 //! configuration, invitations, backups, tokens and logins.
 
 use super::{Lab, RAMDISK, fails, succeeds};
-use crate::rolling::{FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
+use crate::rolling::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
 use crate::support::{BATON, eventually};
 use std::fs;
 use std::process::Command;
@@ -187,11 +187,25 @@ mod nightly {
         keep_logins(FOURTH_RELEASE);
     }
 
+    /// Quicker: `tokens_and_login_files_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn tokens_and_login_files_of_the_fifth_release_keep_their_rights() {
+        keep_logins(FIFTH_RELEASE);
+    }
+
     /// Quicker: `a_site_backup_of_the_last_release`.
     #[test]
     #[ignore = "needs history"]
     fn a_site_backup_of_the_fourth_release_restores_the_site() {
         restore_site(FOURTH_RELEASE);
+    }
+
+    /// Quicker: `a_site_backup_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_site_backup_of_the_fifth_release_restores_the_site() {
+        restore_site(FIFTH_RELEASE);
     }
 
     /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
@@ -206,5 +220,12 @@ mod nightly {
     #[ignore = "needs history"]
     fn a_site_and_the_invitations_of_the_fourth_release_keep_working() {
         upgrade_site(FOURTH_RELEASE);
+    }
+
+    /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_site_and_the_invitations_of_the_fifth_release_keep_working() {
+        upgrade_site(FIFTH_RELEASE);
     }
 }

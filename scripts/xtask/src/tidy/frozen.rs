@@ -7,7 +7,13 @@ use super::tree::Tree;
 const TABLE: &str = "crates/core/model/src/level.rs";
 
 /// Each released level after the first, with the numbers of its `Since` marks and its features.
-const RELEASED: &[(u32, [usize; 2])] = &[(2, [43, 17]), (3, [44, 23]), (4, [49, 20]), (5, [27, 6])];
+const RELEASED: &[(u32, [usize; 2])] = &[
+    (2, [43, 17]),
+    (3, [44, 23]),
+    (4, [49, 20]),
+    (5, [27, 6]),
+    (6, [14, 5]),
+];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
     let finding = |&(level, released): &(u32, [usize; 2])| {

@@ -15,6 +15,7 @@ const BY_COMMIT: &[(&str, &str)] = &[
     ("fcc05a3", "0.3.0"),
     ("ba382df", "0.4.0"),
     ("619059d", "0.5.0"),
+    ("7ddc0e4", "0.6.0"),
 ];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
