@@ -9,6 +9,8 @@
 //! operation. Some operations cannot be handed over: the new owner would have to fail them or leave
 //! them in an unknown state. Only for those operations, and for running downloads of images, does
 //! the drain wait longer.
+//!
+//! A conductor without a substitute waits in the same way, but keeps its nodes and serves them.
 
 use super::ConductorActor;
 use crate::shared::Shared;
@@ -17,6 +19,7 @@ use baton_engine::work::can_be_handed_over;
 use baton_model::command::{Command, Session};
 use baton_model::deadlines;
 use baton_model::duration::millis;
+use baton_model::node::intent::IntentKind;
 use baton_model::port::lease::OwnLease as _;
 use baton_model::state::Attribute;
 use std::sync::Arc;
@@ -78,9 +81,20 @@ impl Handler<DrainUntilIdle> for ConductorActor {
     }
 }
 
-/// Gives each node a new owner. Returns the draining session, if the cluster has confirmed that.
+/// Whether no other conductor can manage all nodes of this one.
+fn is_alone(shared: &Shared) -> bool {
+    let (state, me) = (shared.state.read(), shared.lease.me());
+    let own = state.conductor(me);
+    own.is_some_and(|own| !state.has_substitute(me, &own.group, &own.drivers))
+}
+
+/// Gives each node a new owner, if there is one. Returns the session, unless the cluster cannot
+/// confirm anything.
 async fn begin(shared: &Shared) -> Option<Session> {
     let session = shared.lease.session();
+    if is_alone(shared) && !shared.lease.remaining().is_zero() {
+        return Some(session);
+    }
     let command = Command::ConductorDraining(session);
     let result = commit_at_shutdown(shared, command).await;
     if let Err(error) = &result {
@@ -120,12 +134,20 @@ async fn drain(shared: Arc<Shared>, grace_period: Duration) {
             || (held.can_be_handed_over && waited >= HANDOVER_GRACE.min(grace_period))
             || waited >= grace_period;
         if done {
-            let elapsed_ms = millis(waited);
-            tracing::info!(
-                elapsed_ms,
-                handed_over = held.count,
-                "all nodes have moved to other conductors"
-            );
+            let (elapsed_ms, handed_over) = (millis(waited), held.count);
+            if is_alone(&shared) {
+                tracing::info!(
+                    elapsed_ms,
+                    handed_over,
+                    "no other conductor can take the nodes"
+                );
+            } else {
+                tracing::info!(
+                    elapsed_ms,
+                    handed_over,
+                    "all nodes have moved to other conductors"
+                );
+            }
             return;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -140,20 +162,20 @@ struct HeldLocks {
 
 impl HeldLocks {
     fn of(shared: &Shared, session: Session) -> Self {
-        let state = shared.state.read();
+        let (now, state) = (shared.env.clock.wall(), shared.state.read());
         let mut held = Self {
             count: 0,
             can_be_handed_over: true,
         };
         for node in state.nodes_with(Attribute::Locked) {
-            let ours = node
-                .intent
-                .as_ref()
-                .is_some_and(|intent| intent.holder_session() == session);
-            if ours {
+            let lock = node.intent.as_ref();
+            if let Some(lock) = lock.filter(|lock| lock.holder_session() == session) {
+                // A conductor that keeps its nodes also begins power actions during the drain.
+                let is_new = matches!(lock.kind, IntentKind::Power { .. })
+                    && now.0.abs_diff(lock.since.0) < millis(HANDOVER_GRACE);
                 held.count += 1;
                 held.can_be_handed_over &=
-                    can_be_handed_over(node) && !shared.downloads.is_running(node);
+                    can_be_handed_over(node) && !shared.downloads.is_running(node) && !is_new;
             }
         }
         held

@@ -480,6 +480,29 @@ async fn a_drain_hands_all_nodes_over_while_running_work_ends_where_it_began() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_conductor_without_a_substitute_serves_its_nodes_during_its_drain() {
+    local(async {
+        let (world, busy, only) = World::with_one_of_each().await;
+        let other = world.node(2);
+        eventually(|| only.registry.len() == 2).await;
+        world.machines.with("10.0.0.1", |one| one.silent = true);
+        only.power(busy, PowerRequest::Off).await.expect("taken");
+        let grace_period = Duration::from_secs(60);
+        let drained = tokio::task::spawn_local(only.addr.send(Drain { grace_period }));
+        tokio::time::sleep(Duration::from_secs(4)).await;
+
+        only.bmc.hold_writes(true);
+        only.power(other, PowerRequest::Off).await.expect("taken");
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        assert!(!drained.is_finished(), "the new action gets its time too");
+        only.bmc.hold_writes(false);
+        drained.await.expect("no panic").expect("alive");
+        assert!(world.is_settled(other, PowerState::Off));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn work_that_does_not_end_is_handed_over_and_finished_by_the_next() {
     local(async {
         let (world, node, first) = World::with_one_of_each().await;
