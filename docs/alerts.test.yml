@@ -102,6 +102,7 @@ tests:
       - {series: 'baton_nodes_held{reason="brake",instance="c2"}', values: "0 0 35x20"}
       - {series: 'baton_nodes_held{reason="outage",instance="c1"}', values: "0 0 12x20"}
       - {series: 'baton_nodes_held{reason="fault",instance="c1"}', values: "0 0 2x20"}
+      - {series: 'baton_nodes_held{reason="repeated",instance="c1"}', values: "0 0 3x20"}
       - {series: 'baton_nodes_held{reason="restore",instance="c1"}', values: "0 0 6x20"}
       - {series: 'baton_nodes_held{reason="hold",instance="c1"}', values: "0 40x800"}
       - {series: 'baton_power_corrections_held{instance="c1"}', values: "1x750 0x50"}
@@ -118,6 +119,10 @@ tests:
       - eval_time: 4m
         alertname: BatonMachinesOffWithFault
         exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "2 machines are not started because of a hardware fault. `baton corrections` shows it.", runbook: docs/how-to/power-outage.md}}]
+      - {eval_time: 1m, alertname: BatonMachinesKeepGoingOff}
+      - eval_time: 4m
+        alertname: BatonMachinesKeepGoingOff
+        exp_alerts: [{exp_labels: {severity: warning}, exp_annotations: {summary: "3 machines have gone off three times within an hour, and stay off. They may overheat.", runbook: docs/how-to/power-outage.md}}]
       - {eval_time: 4m, alertname: BatonRestoredMachinesWait}
       - eval_time: 8m
         alertname: BatonRestoredMachinesWait

@@ -70,6 +70,13 @@ groups:
         annotations:
           summary: "{{ $value }} machines are not started because of a hardware fault. `baton corrections` shows it."
           runbook: docs/how-to/power-outage.md
+      - alert: BatonMachinesKeepGoingOff
+        expr: max(baton_nodes_held{reason="repeated"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} machines have gone off three times within an hour, and stay off. They may overheat."
+          runbook: docs/how-to/power-outage.md
       - alert: BatonRestoredMachinesWait
         expr: max(baton_nodes_held{reason="restore"}) > 0
         for: 5m

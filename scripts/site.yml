@@ -114,6 +114,7 @@ nav:
           - docs/reference/errors/CFG-201.md
   - Explanation:
       - docs/explanation/power-sync.md
+      - docs/explanation/checks.md
       - docs/explanation/guarantees.md
       - docs/explanation/takeover.md
       - docs/explanation/interruptions.md
@@ -194,3 +195,4 @@ nav:
           - docs/adr/0068-count-late-responses.md
           - docs/adr/0069-confirm-off-at-the-chassis.md
           - docs/adr/0070-compare-the-uuid-in-every-read.md
+          - docs/adr/0071-one-table-of-checks.md

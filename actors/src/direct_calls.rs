@@ -83,6 +83,7 @@ impl<'a> DirectCalls<'a> {
             deadline: self.shared.env.clock.now() + CALL_TIMEOUT,
             ticket: Ticket(0),
             epoch: self.epoch,
+            limit: None,
             login_reason: self.login_reason,
         };
         let (target, (reply_to, reply)) = (self.target.clone(), oneshot::channel());

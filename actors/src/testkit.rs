@@ -489,7 +489,7 @@ impl Machines for TestBmc {
             let address = Self::address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
-                Call::ReadFaults | Call::ReadLeaks => Ok(CallResponse::Faults(Vec::new().into())),
+                _ if call.reads_faults() => Ok(CallResponse::Faults(Vec::new().into())),
                 Call::Identify => Ok(CallResponse::Model(BmcModel::default())),
                 Call::Send { command, session } => {
                     self.send(address, command, session, budget).await

@@ -62,7 +62,8 @@ impl NodeActor {
                 ticket,
                 call,
                 priority,
-            } => self.submit(ticket, call, priority, ctx),
+                limit,
+            } => self.submit(ticket, call, priority, limit, ctx),
             Effect::Probe {
                 ticket,
                 prober,
@@ -205,7 +206,14 @@ impl NodeActor {
         ctx.spawn(handled);
     }
 
-    fn submit(&mut self, ticket: Ticket, call: Call, priority: Priority, ctx: &mut Context<Self>) {
+    fn submit(
+        &mut self,
+        ticket: Ticket,
+        call: Call,
+        priority: Priority,
+        limit: Option<Duration>,
+        ctx: &mut Context<Self>,
+    ) {
         if let Call::Provision(call) = &call {
             self.call_provisioner(ticket, call, ctx);
             return;
@@ -253,6 +261,7 @@ impl NodeActor {
             endpoint,
             priority,
             deadline: self.shared.env.clock.now() + call_timeout(&call, priority),
+            limit,
             call,
             ticket,
             epoch: record.epoch,

@@ -38,7 +38,7 @@ use baton_model::port::vital::Vitals;
 use baton_model::settings::PoolSettings;
 use futures_util::stream;
 use running_call::{FinishedCall, RunningCall};
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -79,8 +79,8 @@ pub struct SyncPoolActor {
     forgets: Arc<Semaphore>,
     /// Cancels a logout that waits for its turn, if there is a new call for the node.
     waiting_forgets: BTreeMap<(BmcKey, NodeId), oneshot::Sender<()>>,
-    /// Cancels the slow read that runs at a BMC.
-    slow_reads: BTreeMap<BmcKey, oneshot::Sender<()>>,
+    /// Cancels the slow read that runs at a BMC, for a job of this priority or a more urgent one.
+    slow_reads: BTreeMap<BmcKey, (Priority, oneshot::Sender<()>)>,
     effects: Vec<Effect<Payload>>,
     timer: Option<(Mono, SpawnHandle)>,
 }
@@ -176,7 +176,14 @@ impl SyncPoolActor {
         );
         let cancelled = (!is_needed).then(|| {
             let (cancel, cancelled) = oneshot::channel();
-            self.slow_reads.insert(job.endpoint.bmc, cancel);
+            // No request waits for a look at the sensors that baton takes by itself.
+            let yields_to = if job.priority > Priority::User && job.call.reads_faults() {
+                Priority::User
+            } else {
+                Priority::Emergency
+            };
+            self.slow_reads
+                .insert(job.endpoint.bmc, (yields_to, cancel));
             cancelled
         });
         // The task reports through `results_tx`; the pool counts the call as in flight until then.
@@ -189,11 +196,11 @@ impl SyncPoolActor {
             // This fails if the logout has begun.
             cancel.send(()).unwrap_or_default();
         }
-        if job.priority == Priority::Emergency
-            && let Some(cancel) = self.slow_reads.remove(&job.endpoint.bmc)
+        if let Entry::Occupied(read) = self.slow_reads.entry(job.endpoint.bmc)
+            && job.priority <= read.get().0
         {
             // This fails if the read has just ended.
-            cancel.send(()).unwrap_or_default();
+            read.remove().1.send(()).unwrap_or_default();
         }
         self.core
             .submit(self.env.clock.now(), job, payload, &mut self.effects);

@@ -119,6 +119,7 @@ impl Bench {
             deadline: self.env.clock.now() + Duration::from_secs(60),
             ticket: Ticket(u64::try_from(n).unwrap()),
             epoch: Epoch(3),
+            limit: None,
             login_reason: LogIndex(1),
         };
         (job, target)

@@ -227,7 +227,7 @@ impl Machines for FarmPort {
             let address = address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
-                Call::ReadFaults | Call::ReadLeaks => match self.read(target, budget).await? {
+                _ if call.reads_faults() => match self.read(target, budget).await? {
                     Heard::Power(read) => Ok(Heard::Faults(
                         vec![Sensor::of_part(SensorKind::Fan, "Cooling", read.health)].into(),
                     )),

@@ -4,6 +4,7 @@
 
 mod bad_days;
 mod blackbox;
+mod checks;
 mod determinism;
 mod interference;
 mod planted;

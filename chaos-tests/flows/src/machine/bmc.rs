@@ -3,7 +3,7 @@
 use super::{Edge, Event, Machine, agent};
 use baton_model::json::Json;
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, CallResponse, Findings,
+    BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, CallResponse, Faults, Findings,
     FirmwareInventory, Health, PowerAction, PowerRead, PowerReading, Sensor, SensorKind,
 };
 use serde_json::{Map, json};
@@ -85,7 +85,10 @@ impl Machine {
                     ..FirmwareInventory::default()
                 }))
             }
-            Call::ReadFaults | Call::ReadLeaks => CallResponse::Faults(self.faults(call).into()),
+            _ if call.reads_faults() => CallResponse::Faults(Faults {
+                detectors: ["/LeakDetectors/1".into()].into_iter().collect(),
+                ..self.faults(call).into()
+            }),
             Call::ReadStorage => CallResponse::Storage(self.jobs.controllers(self.is_on)),
             _ => {
                 return Err(BmcError::Unsupported {

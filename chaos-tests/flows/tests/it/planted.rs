@@ -110,7 +110,8 @@ impl Bug {
             | (Self::KeepTenantPort, Call::Provision(ProvisionCall::Connect(Network::Nothing))) => {
                 true
             }
-            (Self::SkipTasks, Call::ReadTasks) | (Self::SkipLeaks, Call::ReadLeaks) => true,
+            (Self::SkipTasks, Call::ReadTasks)
+            | (Self::SkipLeaks, Call::ReadLeaks | Call::ReadDetectors(_)) => true,
             (Self::SkipReadInMaintenance, Call::ReadPower) => node.maintenance && !node.is_locked(),
             (_, Call::Send { command, .. }) => match (self, &*command) {
                 (Self::SendJobTwice, BmcCommand::Job(_))

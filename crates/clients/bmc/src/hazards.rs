@@ -4,15 +4,15 @@
 use baton_model::machine::{Health, Sensor, SensorId, SensorKind};
 use std::time::Duration;
 
-/// How long the sensors are read before a start. One more request of 60 s then still ends within
-/// the time limit of the call.
+/// The longest time for which the sensors are read before a start. An IPMI BMC with 123 sensors and
+/// 30 ms for a request needs 33 s.
 pub(crate) const READ_WITHIN: Duration = Duration::from_secs(45);
 
 /// The maximum number of resources or records in one search, as in a read of all sensors.
 pub(crate) const SOURCES_MAX: usize = 1024;
 
-/// Returns the critical sensors, without those that a sound machine can have while it is off, or
-/// that it can run with.
+/// Returns the critical or wet sensors, without those that a sound machine can have while it is
+/// off, or that it can run with.
 pub(crate) fn without_summary(mut sensors: Vec<Sensor>) -> Vec<Sensor> {
     let of = |kind| {
         sensors
@@ -24,7 +24,8 @@ pub(crate) fn without_summary(mut sensors: Vec<Sensor>) -> Vec<Sensor> {
     let healthy = || of(SensorKind::Power).filter(|one| one.health == Some(Health::Ok));
     let (has_power, has_supply) = (healthy().count() > 0, !healthy().all(is_meter));
     sensors.retain(|sensor| {
-        sensor.health == Some(Health::Critical)
+        let is_wet = sensor.kind == SensorKind::Leak && sensor.health > Some(Health::Ok);
+        (is_wet || sensor.health == Some(Health::Critical))
             && match sensor.kind {
                 SensorKind::Temperature | SensorKind::Leak | SensorKind::System => true,
                 SensorKind::Fan => !are_fans_off,

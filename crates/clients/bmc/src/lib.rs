@@ -23,3 +23,9 @@ pub const HAS_SSH: bool = cfg!(feature = "ssh");
 
 /// Whether this build reaches old BMCs through OpenSSL.
 pub const HAS_OPENSSL: bool = cfg!(feature = "openssl");
+
+/// Returns how long to wait for a response that a power command can do without, if the BMC is
+/// expected to need `usual`. The least time keeps an emergency power-off within its budget of 2 s.
+fn optional_read_limit(usual: std::time::Duration) -> std::time::Duration {
+    usual.max(std::time::Duration::from_millis(1500))
+}

@@ -43,6 +43,7 @@ const fn is_read(call: &Call) -> bool {
         | Call::ReadLog(_)
         | Call::ReadFaults
         | Call::ReadLeaks
+        | Call::ReadDetectors(_)
         | Call::ReadTask(_)
         | Call::ReadTasks
         | Call::ReadStorage

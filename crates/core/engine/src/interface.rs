@@ -327,6 +327,8 @@ pub enum Effect {
         call: Call,
         /// The priority in the sync pool.
         priority: Priority,
+        /// See [`Job::limit`](crate::pool::Job::limit).
+        limit: Option<Duration>,
     },
     /// Let another conductor probe the BMC.
     Probe {

@@ -78,7 +78,7 @@ impl Relatives {
                 let parent = node.parent_node.into_iter();
                 Ok(parent.filter(|id| state.node(*id).is_some()).collect())
             }
-            Self::SamePower if node.lock_caller() == Some(Caller::Emergency) => {
+            Self::SamePower if node.has_emergency_lock() => {
                 check_children(state, node.id)?;
                 // As in any reboot, the children come back with their parent.
                 Ok(dependents(state, node.id)
@@ -141,7 +141,7 @@ pub fn relative_progress(
 #[must_use]
 pub fn caller_for_relatives(node: &NodeRecord) -> Caller {
     match node.lock_caller() {
-        Some(Caller::Emergency) => Caller::Emergency,
+        Some(Caller::Emergency | Caller::Fence) => Caller::Emergency,
         _ => Caller::Relative,
     }
 }

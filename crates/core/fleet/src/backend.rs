@@ -47,6 +47,8 @@ pub enum Request {
     RebootFence(bool),
     /// A hard power-off that waits for no update.
     EmergencyOff,
+    /// The same for a fence.
+    FenceOff,
     /// Records that it has failed.
     EmergencyFailed,
     /// Breaks the lock if `kinds::emergency::may_break` holds for the same revision of the record.
@@ -115,6 +117,7 @@ impl Request {
             | Self::Protect(_)
             | Self::RebootFence(_)
             | Self::EmergencyOff
+            | Self::FenceOff
             | Self::EmergencyFailed
             | Self::BreakLock
             | Self::IgnoreUpdate

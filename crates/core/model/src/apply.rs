@@ -527,6 +527,9 @@ impl Entry<'_> {
                 notify,
             } => {
                 let before = std::mem::replace(&mut record.power_state, state);
+                if (cause, state) == (PowerCause::Sync, Some(PowerState::On)) {
+                    self.count_start(record);
+                }
                 let changed = before != state;
                 let is_unmet = |source: PowerSource| source.cause == PowerCause::Unmet;
                 // Record a user's power-off even if the machine was off already. A bulk operation
@@ -581,6 +584,7 @@ impl Entry<'_> {
                 (record.may_have_new_mainboard, record.has_new_address) = (false, false);
             }
             NodeChange::Layout(layout) => record.layout = Some(layout),
+            NodeChange::LeakDetectors(found) => record.leak_detectors = Some(found),
             NodeChange::RanAfterReboot(reboot) => {
                 record.cleared_reboot = reboot.max(record.cleared_reboot);
             }

@@ -529,6 +529,9 @@ pub enum NodeChange {
     /// End the node's possible stop: the machine was running after the reboot at this log position.
     #[serde(serialize_with = "Since::<5>::variant")]
     RanAfterReboot(u64),
+    /// Set the paths of the machine's leak detectors.
+    #[serde(serialize_with = "Since::<7>::variant")]
+    LeakDetectors(Box<crate::machine::LeakDetectors>),
 }
 
 impl NodeChange {

@@ -21,6 +21,33 @@ pub const NODES_MAX: usize = 256;
 /// bytes each, they take 24 KiB in one record.
 pub const RECENT_MAX: usize = 1000;
 
+/// A machine is held if it goes off for the third time within this many milliseconds. One stop can
+/// be a shutdown by its user, and so can a second. A processor that overheats stops within minutes.
+const REPEATED_WITHIN_MS: u64 = 3_600_000;
+
+/// The times of the last two starts of one machine by power sync.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct SyncStarts {
+    previous: Option<WallMs>,
+    last: WallMs,
+}
+
+impl SyncStarts {
+    /// Returns `earlier` with a further start.
+    pub(crate) fn after(earlier: Option<&Self>, at: WallMs) -> Self {
+        Self {
+            previous: earlier.map(|starts| starts.last),
+            last: at,
+        }
+    }
+
+    /// Whether a stop at this time is the third within the hour.
+    pub(crate) fn are_recent(&self, at: WallMs) -> bool {
+        self.previous
+            .is_some_and(|start| at.0.abs_diff(start.0) < REPEATED_WITHIN_MS)
+    }
+}
+
 /// The replicated state of power corrections.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Corrections {
@@ -70,6 +97,9 @@ pub struct Correction {
     pub is_paced: bool,
     /// The machine's hardware fault, if it has one that forbids a power-on.
     pub fault: Option<Box<str>>,
+    /// See [`Held::allows_tenant`](crate::node::held::Held::allows_tenant).
+    #[serde(with = "Since::<7>")]
+    pub allows_tenant: bool,
     /// Whether Nova gets a power event if the node is held and the machine's actual state is
     /// recorded.
     pub notify: bool,

@@ -242,6 +242,17 @@ features! {
         /// A node says whether its disks are untouched since its undeployment.
         IntactSystems,
     }
+    // Since baton 0.7.0.
+    7 => {
+        /// A node stores where its BMC has leak detectors.
+        KnownDetectors,
+        /// A hold says whether its hardware fault also keeps a tenant from starting the machine.
+        TenantStarts,
+        /// A node stores its last starts by power sync, and is held if it keeps going off.
+        RepeatedStops,
+        /// A fence is a caller of its own.
+        FenceCaller,
+    }
 }
 
 impl Feature {

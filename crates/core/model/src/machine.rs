@@ -21,6 +21,7 @@ mod health;
 mod indicator;
 mod inventory;
 mod job;
+mod leak_detectors;
 mod power;
 mod provision;
 mod response;
@@ -42,6 +43,7 @@ pub use indicator::{Component, Indicator, IndicatorState};
 pub use inventory::{DISK_BYTES_MIN, is_mac};
 pub use job::{Controller, Drive, FirmwareFile, FirmwareSource, Job, NewVolume, Receipt, Volume};
 pub use job::{SizeRule, VolumeLimits};
+pub use leak_detectors::LeakDetectors;
 pub use power::{PowerAction, PowerReading};
 pub use provision::{Network, ProvisionCall, ProvisionError, Tenant, WebCall};
 pub use response::{

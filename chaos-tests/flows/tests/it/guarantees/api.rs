@@ -252,6 +252,7 @@ impl Site<'_> {
                 Err(edit(self, maintenance(false, None)))
             }
             Request::EmergencyOff => Ok(power(PowerRequest::Off, Caller::Emergency)),
+            Request::FenceOff => Ok(power(PowerRequest::Off, Caller::Fence)),
             Request::Provision(Verb::Rescue, _) => Ok(rescue()),
             Request::Provision(verb, mut arguments) => {
                 arguments.remove("configdrive");

@@ -133,6 +133,9 @@ pub(super) struct Judge {
     /// Whether the detector is wet and not overruled. It holds once time has passed, because a
     /// start can be between its check and its command.
     wet: Promise,
+    /// Whether the lock's holder has found the running machine dry, and has not started it since. A
+    /// reboot is judged before its power-off, so it misses a later leak.
+    pub(super) has_judged_reboot: bool,
     /// Whether the address leads elsewhere, or a fenced machine has a new mainboard.
     pub(super) is_out_of_reach: bool,
     /// Whether anything but ordinary events has happened.
@@ -291,6 +294,7 @@ impl Judge {
             .stop_has_waited
             .take_if(|_| !machine.is_on() || self.is_out_of_reach);
         self.wet.advance(Progress::Sent);
+        self.has_judged_reboot &= node.is_locked();
         if !machine.leaks || node.ignores_leak {
             self.wet = Promise::None;
         }
@@ -316,7 +320,8 @@ impl Judge {
             } if !self.has_command_in_flight => {
                 ensure(!promises.fence.holds(), Guarantee::FencedStaysOff)?;
                 ensure(!promises.lockout.holds(), Guarantee::LockedOutStaysOff)?;
-                let is_wet = promises.leak.holds() || self.wet.holds() && !asked.qualification;
+                let is_excused = std::mem::take(&mut self.has_judged_reboot) || asked.qualification;
+                let is_wet = promises.leak.holds() || self.wet.holds() && !is_excused;
                 ensure(!is_wet || asked.named_start, Guarantee::LeakingStaysOff)?;
                 ensure(!promises.stop.holds(), Guarantee::StoppedStaysOff)?;
                 ensure(!self.has_lost_stop, Guarantee::LostStopStaysOff)?;

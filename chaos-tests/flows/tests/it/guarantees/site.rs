@@ -158,6 +158,9 @@ impl<'a> Site<'a> {
             let is_qualifying = self.is_qualifying();
             let Snapshot { world, judge, .. } = &mut self.now;
             if let Some(effect) = world.effects.pop_front() {
+                if matches!(&effect, Effect::Call { call, .. } if call.reads_faults()) {
+                    judge.has_judged_reboot = world.machine.is_on() && !world.machine.leaks;
+                }
                 world.pass(Point::Effect(effect));
                 continue;
             }

@@ -115,6 +115,7 @@ impl Bmc {
                 guard: LoginGuard::default(),
                 personality: blueprint.personality,
                 faults: Faults::default(),
+                fixed_response: None,
                 limits: blueprint.limits.capped_for(blueprint.personality),
                 counters: Counters::default(),
                 writes: Default::default(),

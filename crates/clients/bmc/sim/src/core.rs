@@ -12,6 +12,7 @@ use super::machine::Machine;
 use super::random::SplitMix;
 use super::redfish::personality::Personality;
 use super::replay::Replay;
+use baton_bmc::ipmi::wire::code::CompletionCode;
 use baton_bmc::vendor::Vendor;
 use baton_model::env::Mono;
 use baton_model::machine::{PowerAction, PowerReading};
@@ -151,6 +152,17 @@ impl Contacts {
     }
 }
 
+/// The response to each IPMI request of one kind, in place of the simulated one.
+#[derive(Clone, Copy, Debug)]
+pub struct FixedResponse {
+    /// The network function and the command.
+    pub request: (u8, u8),
+    /// The completion code.
+    pub code: CompletionCode,
+    /// The data.
+    pub data: &'static [u8],
+}
+
 /// The state that the IPMI and Redfish front ends of a BMC share.
 #[derive(Clone, Debug)]
 pub struct Core {
@@ -170,6 +182,8 @@ pub struct Core {
     pub personality: &'static Personality,
     /// The injected faults.
     pub faults: Faults,
+    /// Set by tests that spoil one IPMI command.
+    pub fixed_response: Option<FixedResponse>,
     pub(crate) hardware: Hardware,
     pub(crate) log: EventLog,
     pub(crate) firmware: Firmware,

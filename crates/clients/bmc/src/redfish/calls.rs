@@ -85,7 +85,14 @@ impl Conversation<'_> {
             Call::ReadPower | Call::LogIn => self.power().await,
             Call::Identify => self.identify().await.map(CallResponse::Model),
             Call::ReadSystemUuid => Ok(CallResponse::SystemUuid(self.read_power().await?.uuid)),
-            Call::ReadLeaks => Box::pin(self.read_leaks()).await.map(CallResponse::Faults),
+            Call::ReadLeaks => {
+                let found = Box::pin(self.find_detectors(self.time_left())).await?;
+                Ok(CallResponse::Faults(found))
+            }
+            Call::ReadDetectors(known) => {
+                let found = Box::pin(self.read_detectors(known)).await?;
+                Ok(CallResponse::Faults(found))
+            }
             Call::ReadBoot => self.read_boot().await.map(CallResponse::Boot),
             Call::ReadFirmware => self.read_findings().await.map(CallResponse::Firmware),
             Call::ReadBiosRegistry => Box::pin(self.read_bios_registry()).await,

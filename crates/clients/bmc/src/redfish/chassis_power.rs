@@ -4,12 +4,16 @@ use super::decode;
 use baton_model::machine::{PowerAction, PowerReading};
 use hyper::Uri;
 use serde_json::Value;
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long the chassis can contradict the system. x86-power-control holds the button for at most
 /// this time.
 pub(super) const LAG_MAX: Duration = Duration::from_secs(15);
+
+/// Replaces `LAG_MAX` if the chassis cannot be read at all. ACPI cuts the power after 4 s.
+const UNREAD_MAX: Duration = Duration::from_secs(5);
 
 /// The result of one read of the chassis.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -67,8 +71,8 @@ impl ChassisPower {
         decode::link(self.path.as_deref()?).filter(|_| self.relation != Relation::Shared)
     }
 
-    /// Returns whether the machine may have power.
-    pub(super) fn judge(&mut self, read: ChassisRead, now: Instant) -> bool {
+    /// Returns whether the machine may have power. `during` is the time of the read.
+    pub(super) fn judge(&mut self, read: ChassisRead, during: Range<Instant>) -> bool {
         self.was_on |= read == ChassisRead::On;
         if let ChassisRead::Off | ChassisRead::Shared = read {
             self.relation = match self.relation {
@@ -80,10 +84,12 @@ impl ChassisPower {
             (self.lags_since, self.is_stopping) = (None, false);
             return false;
         }
-        if self.relation == Relation::Lags && self.is_stopping {
-            return true;
+        let lags = self.relation == Relation::Lags;
+        let limit = if self.was_on { LAG_MAX } else { UNREAD_MAX };
+        let is_overdue = during.end >= *self.lags_since.get_or_insert(during.start) + limit;
+        if lags && self.is_stopping {
+            return read == ChassisRead::On || !is_overdue;
         }
-        let is_overdue = now >= *self.lags_since.get_or_insert(now) + LAG_MAX;
         if is_overdue && self.is_stopping {
             self.relation = Relation::StaysOn;
         }

@@ -81,14 +81,13 @@ impl Conversation<'_> {
         else {
             return false;
         };
-        let chassis = self
-            .scope
-            .within(self.resource(&path))
-            .await
-            .ok()
-            .map(Option::unwrap_or_default);
+        let (began, limit) = (Instant::now(), self.link.optional_read_limit());
+        let deadline = self.scope.deadline.min(began + limit);
+        let chassis = timeout_at(deadline, self.resource(&path)).await;
+        let chassis = chassis.ok().and_then(Result::ok);
+        let chassis = chassis.map(Option::unwrap_or_default);
         let read = classify(chassis.as_ref(), system.path());
-        self.link.chassis.judge(read, Instant::now())
+        self.link.chassis.judge(read, began..Instant::now())
     }
 }
 
@@ -105,7 +104,7 @@ mod tests {
         let start = Instant::now();
         let times = (0..60).map(|second| start + Duration::from_secs(second));
         times
-            .take_while(|now| known.judge(classify(chassis, "/Systems/1"), *now))
+            .take_while(|now| known.judge(classify(chassis, "/Systems/1"), *now..*now))
             .count()
     }
 
@@ -121,7 +120,7 @@ mod tests {
             (Some(json!({"PowerState": "On", "Links": both})), [0, 0]),
             (Some(json!({})), [0, 0]),
             (Some(json!({"PowerState": "On"})), [15, 0]),
-            (None, [15, 0]),
+            (None, [5, 0]),
         ] {
             let mut known = ChassisPower::default();
             let delays = [(); 2].map(|()| delay(&mut known, PowerAction::Off, chassis.as_ref()));
@@ -140,13 +139,15 @@ mod tests {
     }
 
     #[test]
-    fn a_chassis_that_has_lagged_before_is_awaited_without_a_limit() {
-        let mut known = ChassisPower::default();
+    fn a_chassis_that_has_lagged_before_is_awaited_for_as_long_as_it_is_on() {
+        let (mut known, now) = (ChassisPower::default(), Instant::now());
         known.on_command(PowerAction::Off);
-        assert!(known.judge(ChassisRead::On, Instant::now()));
-        assert!(!known.judge(ChassisRead::Off, Instant::now()));
-        for chassis in [Some(&json!({"PowerState": "On"})), None] {
-            assert_eq!(delay(&mut known, PowerAction::Off, chassis), 60);
+        assert!(known.judge(ChassisRead::On, now..now));
+        assert!(!known.judge(ChassisRead::Off, now..now));
+        let on = json!({"PowerState": "On"});
+        for (chassis, expected) in [(Some(&on), 60), (None, 5), (Some(&on), 60)] {
+            assert_eq!(delay(&mut known, PowerAction::Off, chassis), expected);
         }
+        assert!(known.judge(ChassisRead::Failed, now..now + LAG_MAX / 2));
     }
 }

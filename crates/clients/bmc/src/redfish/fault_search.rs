@@ -27,7 +27,8 @@ pub(super) struct Search {
     /// The number of `sources` that have been read.
     done: usize,
     pub(super) sensors: Vec<Sensor>,
-    pub(super) detectors: Vec<SensorSource>,
+    /// The paths of the leak detectors, including those that could not be read.
+    pub(super) detectors: Vec<Box<str>>,
     pub(super) has_gaps: bool,
 }
 
@@ -43,28 +44,29 @@ impl Search {
             };
         }
         self.sensors.clear();
-        let unread = self.sources.split_off(self.done);
-        self.sources.retain(|one| !self.detectors.contains(one));
-        self.done = self.sources.len();
-        self.sources.extend(unread);
-        self.sources.append(&mut self.detectors);
+        let again = self.detectors.drain(..).map(SensorSource::Resource);
+        self.sources.extend(again);
     }
 
-    pub(super) fn leads_to_detectors(&self) -> bool {
-        !self.detectors.is_empty()
-            || self
-                .sources
-                .iter()
-                .any(|one| *one != SensorSource::All && !may_skip(one))
-    }
-
-    pub(super) fn next_source(&mut self, deadline: Option<Instant>) -> Option<SensorSource> {
+    pub(super) fn next_source(&mut self) -> Option<SensorSource> {
         let source = self.sources.get(self.done)?;
-        if self.sources.len() > SOURCES_MAX || deadline.is_some_and(|at| at <= Instant::now()) {
+        if self.sources.len() > SOURCES_MAX {
             self.has_gaps = true;
             return None;
         }
         Some(source.clone())
+    }
+
+    /// Returns the result so far.
+    pub(super) fn unfinished(&self) -> Self {
+        let unread = self.sources.iter().skip(self.done);
+        let listed = unread.filter_map(listed_detector);
+        Self {
+            sensors: self.sensors.clone(),
+            detectors: self.detectors.iter().cloned().chain(listed).collect(),
+            has_gaps: true,
+            ..Self::default()
+        }
     }
 
     pub(super) fn record(
@@ -73,18 +75,21 @@ impl Search {
         result: Result<SensorPart, BmcError>,
     ) -> Result<(), BmcError> {
         let mut part = match result {
+            Ok(part) => part,
+            Err(error @ BmcError::Refused { .. }) => return Err(error),
+            Err(error) if source == SensorSource::All => return Err(error),
             // Many BMCs fail to serve some part, above all while the machine is off.
-            Err(
-                BmcError::Garbled { .. } | BmcError::Busy { .. } | BmcError::Misconfigured { .. },
-            ) if may_skip(&source) => {
+            Err(_) => {
                 self.has_gaps = true;
+                self.detectors.extend(listed_detector(&source));
                 SensorPart::default()
             }
-            result => result?,
         };
         self.done += 1;
-        if part.sensors.iter().any(|one| one.kind == SensorKind::Leak) {
-            self.detectors.push(source);
+        if let SensorSource::Resource(path) = source
+            && part.sensors.iter().any(|one| one.kind == SensorKind::Leak)
+        {
+            self.detectors.push(path);
         }
         self.sensors.append(&mut part.sensors);
         part.more.retain(|more| !self.sources.contains(more));
@@ -93,12 +98,11 @@ impl Search {
     }
 }
 
-/// Whether a search may go on without this source. An unread leak detector can be wet; DSP2046
-/// prescribes the paths of detectors and their collections.
-fn may_skip(source: &SensorSource) -> bool {
-    match source {
-        SensorSource::All => false,
-        SensorSource::Resource(path) => !path.contains("/LeakDetectors"),
-        _ => true,
-    }
+/// Returns the path of a source that is a leak detector by its name, which DSP2046 prescribes.
+fn listed_detector(source: &SensorSource) -> Option<Box<str>> {
+    let SensorSource::Resource(path) = source else {
+        return None;
+    };
+    let is_member = path.trim_end_matches('/').contains("/LeakDetectors/");
+    is_member.then(|| path.clone())
 }

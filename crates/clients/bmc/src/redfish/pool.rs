@@ -25,7 +25,7 @@ use super::tls::TicketSlot;
 use crate::vendor::Vendor;
 use baton_model::driver::layout::Layout;
 use baton_model::driver::redfish::RedfishTarget;
-use baton_model::machine::SensorSource;
+use baton_model::machine::LeakDetectors;
 use hyper::Method;
 use hyper::Uri;
 use hyper::header::HeaderValue;
@@ -115,8 +115,10 @@ pub(super) struct Link {
     pub(super) any_encoding: bool,
     /// Whether connections to this BMC can be reused for more than one request.
     pub(super) reuse: Reuse,
-    /// The leak detectors that the last complete search has found.
-    pub(super) leak_detectors: Option<Box<[SensorSource]>>,
+    /// How long the last read of the power state has taken.
+    pub(super) last_read_took: Duration,
+    /// The leak detectors that the last complete search has found, or the last call has named.
+    pub(super) leak_detectors: Option<LeakDetectors>,
     /// The search for faults that is running, or that a call could not finish.
     pub(super) search: Option<Box<Search>>,
     /// Known after the first read of the tasks.
@@ -161,6 +163,7 @@ impl Link {
             chassis: ChassisPower::default(),
             any_encoding: false,
             reuse: Reuse::default(),
+            last_read_took: Duration::ZERO,
             leak_detectors: None,
             search: None,
             tasks: None,
@@ -177,6 +180,11 @@ impl Link {
     /// does. Until the next read, it would take a socket at both ends, and 5 KiB for TLS.
     pub(super) fn watch_connection(&mut self) {
         self.stream.take_if(|stream| !stream.is_usable(&self.waker));
+    }
+
+    /// Returns how long to wait for a resource that a power command can do without.
+    pub(super) fn optional_read_limit(&self) -> Duration {
+        crate::optional_read_limit(self.last_read_took * 2)
     }
 
     /// Whether the link has left the table. If so, the caller must look up the BMC again.

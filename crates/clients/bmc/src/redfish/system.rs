@@ -14,7 +14,7 @@ use crate::vendor::Vendor;
 use baton_model::machine::{BmcError, BmcModel, PowerRead, PowerReading};
 use hyper::{HeaderMap, Method, StatusCode, Uri};
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// Maximum number of systems listed in an error message; enough for the operator to pick the right
 /// one.
@@ -45,6 +45,7 @@ pub(super) fn oem_vendor(resource: &Value) -> Option<&'static Vendor> {
 impl Conversation<'_> {
     /// The power state and the health.
     pub(super) async fn read_power(&mut self) -> Result<PowerRead, BmcError> {
+        let started = Instant::now();
         let body = if self.link.reset.is_none() {
             let system = Box::pin(self.read_system()).await?;
             let fields = serde_json::json!({"PowerState": system["PowerState"], "Status": system["Status"], "UUID": system["UUID"]});
@@ -53,6 +54,7 @@ impl Conversation<'_> {
             self.get_system().await?.body
         };
         let mut read = decode::power_read(&body).map_err(|reason| self.garbled(&reason))?;
+        self.link.last_read_took = started.elapsed();
         self.link.chassis.on_reading(read.power);
         self.link
             .pushed_at
@@ -124,7 +126,12 @@ impl Conversation<'_> {
         if action.allowed.is_none()
             && let Some(path) = action.action_info.take()
         {
-            let response = self.request(&Method::GET, &path, None).await?;
+            // Without the list, the reset types are tried in turn.
+            let limit = self.link.optional_read_limit();
+            let Ok(Ok(response)) = timeout(limit, self.request(&Method::GET, &path, None)).await
+            else {
+                return Ok(action);
+            };
             if response.status.is_success()
                 && let Ok(info) = decode::resource(&response.body)
             {

@@ -8,9 +8,9 @@
 use super::protections::LeakReport;
 use super::{NodeCore, compat};
 use crate::interface::{Context, Effect};
-use crate::work::safety;
+use crate::work::safety::{self, StartFault};
 use baton_model::command::NodeChange;
-use baton_model::corrections::{Correction, Limit};
+use baton_model::corrections::Limit;
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
 use baton_model::machine::{Call, Faults};
@@ -51,20 +51,15 @@ impl NodeCore {
         expected: PowerState,
         limit: Option<Limit>,
     ) -> NodeChange {
-        NodeChange::Correct(Correction {
-            expected,
-            limit,
-            is_paced: context.has_safeguards(),
-            fault: self.blocking_fault(context, expected),
-            notify: context.settings.notify,
-        })
+        let fault = self.blocking_fault(context, expected);
+        safety::correction(context, expected, limit, fault)
     }
 
     pub(super) fn blocking_fault(
         &self,
         context: Context<'_>,
         expected: PowerState,
-    ) -> Option<Box<str>> {
+    ) -> Option<StartFault> {
         let applies = expected == PowerState::On && context.has_safeguards();
         applies.then(|| self.start_fault(context)).flatten()
     }
@@ -77,12 +72,12 @@ impl NodeCore {
         let fault = self.blocking_fault(context, held.expected);
         let awaits_faults = self.faults.is_none() && self.may_have_fault(context);
         let is_known = fault.is_some() || !self.awaits_sensors() && !awaits_faults;
-        (is_known && fault != held.fault).then(|| {
-            NodeChange::Hold(Box::new(Held {
-                fault,
-                ..held.clone()
-            }))
-        })
+        let updated = Held {
+            allows_tenant: fault.as_ref().is_some_and(|one| one.allows_tenant(context)),
+            fault: fault.map(|fault| fault.text),
+            ..held.clone()
+        };
+        (is_known && updated != *held).then(|| NodeChange::Hold(Box::new(updated)))
     }
 
     pub(super) fn may_have_fault(&self, context: Context<'_>) -> bool {
@@ -100,7 +95,7 @@ impl NodeCore {
         } else if self.record.held.as_deref().is_some_and(is_due) {
             self.start_side_read(None, Call::ReadFaults, out);
         } else if self.record.is_protected_by(ProtectionKind::Leak) || self.record.ignores_leak {
-            self.start_side_read(None, Call::ReadLeaks, out);
+            self.start_side_read(None, self.contact.detectors.call(&self.record), out);
         }
     }
 

@@ -7,7 +7,7 @@ use super::{NodeCore, millis};
 use crate::event_log::EventLog;
 use crate::interface::{CallError, Context, Effect};
 use crate::sensors::Readings;
-use crate::work::safety;
+use crate::work::safety::{self, StartFault};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
@@ -175,24 +175,31 @@ impl NodeCore {
 
     /// Returns the known hardware fault that forbids power sync to power the machine on. The start
     /// itself asks the BMC for further ones.
-    pub(super) fn start_fault(&self, context: Context<'_>) -> Option<Box<str>> {
-        /// Substrings of the messages with which BMCs log faults of cooling, and of power.
-        const COOLING: [&str; 5] = ["temp", "therm", "fan", "cool", "leak"];
+    pub(super) fn start_fault(&self, context: Context<'_>) -> Option<StartFault> {
+        /// Substrings of the messages with which BMCs log heat or a leak, and faults of fans and of
+        /// power.
+        const DANGER: [&str; 3] = ["temp", "therm", "leak"];
+        const COOLING: [&str; 2] = ["fan", "cool"];
         const POWER: [&str; 2] = ["power", "volt"];
         let recorded = self.record.log_alarm.as_deref();
         // What a user has merely looked at must not change a decision.
         let sensing = self.periodic_sensors();
         let read = sensing.and_then(|sensing| sensing.log.alarm(recorded, context.wall));
         let has_run_with_fault = safety::health_while_running(&self.record) > Some(Health::Ok);
-        let alarm = sensing.and(read.as_ref().or(recorded)).filter(|alarm| {
+        let logged = sensing.and(read.as_ref().or(recorded)).and_then(|alarm| {
             let text = alarm.text.to_lowercase();
             let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
-            alarm.is_open && (has(&COOLING) || has(&POWER) && !has_run_with_fault)
+            let forbids = has(&DANGER) || has(&COOLING) || has(&POWER) && !has_run_with_fault;
+            (alarm.is_open && forbids).then(|| StartFault {
+                text: format!("the BMC has logged: {}", alarm.text).into(),
+                is_dangerous: has(&DANGER),
+            })
         });
-        sensing
-            .and_then(|_| safety::hazard(&self.record, self.sensors()))
-            .or_else(|| alarm.map(|alarm| format!("the BMC has logged: {}", alarm.text).into()))
-            .or_else(|| safety::start_fault(&self.record, self.faults.as_ref()?))
+        let periodic = sensing.and_then(|_| safety::hazard(&self.record, self.sensors()));
+        let faults = self.faults.as_ref();
+        let asked = faults.and_then(|faults| safety::start_fault(&self.record, faults));
+        let all = [periodic, logged, asked].into_iter().flatten();
+        all.min_by_key(|fault| !fault.is_dangerous)
     }
 
     /// Returns the change that updates `health` to match the last read. Only power sync calls this,

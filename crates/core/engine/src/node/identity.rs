@@ -9,6 +9,7 @@ use baton_model::level::Feature;
 use baton_model::machine::{CallResponse, PowerRead, PowerReading, SystemUuid};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::identity::Identity;
+use baton_model::node::power::Caller;
 use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::node::verdict::Initiator;
 
@@ -22,8 +23,16 @@ impl NodeCore {
         is_current: bool,
     ) -> Result<CallResponse, CallError> {
         let identity = match context.identity {
-            None => return result,
-            Some(Identity::InDoubt(found)) if self.accepts_new_mainboard(found) => {
+            None => {
+                return match result {
+                    Ok(CallResponse::Power(PowerRead {
+                        uuid_error: Some(error),
+                        ..
+                    })) if self.needs_proof(context) => Err((*error).into()),
+                    other => other,
+                };
+            }
+            Some(Identity::InDoubt(found)) if self.accepts_new_mainboard(context, found) => {
                 Identity::First(found)
             }
             Some(identity) => identity,
@@ -50,20 +59,33 @@ impl NodeCore {
         }
     }
 
-    /// Whether an unknown UUID is learned: after a repair, or for a request. A fence needs proof.
-    fn accepts_new_mainboard(&self, found: SystemUuid) -> bool {
-        let node = &self.record;
-        let is_requested = match Initiator::of_lock(node) {
-            // Power sync repeats emergency power-offs, which then have no request.
-            Initiator::Emergency | Initiator::PowerSync | Initiator::CleanUp => node
-                .intent
-                .as_ref()
-                .is_some_and(|lock| lock.request.is_some()),
+    /// Whether the lock is held for a request. Power sync repeats emergency power-offs, which then
+    /// have none.
+    fn is_requested(&self) -> bool {
+        let lock = self.record.intent.as_ref();
+        match Initiator::of_lock(&self.record) {
+            Initiator::Emergency | Initiator::PowerSync | Initiator::CleanUp => {
+                lock.is_some_and(|lock| lock.request.is_some())
+            }
             _ => true,
-        };
+        }
+    }
+
+    /// Whether a read counts only if it shows the node's own machine. That holds during a fence,
+    /// except for an operator's emergency power-off.
+    fn needs_proof(&self, context: Context<'_>) -> bool {
+        let is_emergency = self.record.lock_caller() == Some(Caller::Emergency)
+            && self.is_requested()
+            && context.has(Feature::FenceCaller);
+        self.record.is_protected_by(Kind::Fence) && !is_emergency
+    }
+
+    /// Whether an unknown UUID is learned: after a repair, or for a request.
+    fn accepts_new_mainboard(&self, context: Context<'_>, found: SystemUuid) -> bool {
+        let node = &self.record;
         let is_accepted = self.identity.as_deref() == Some(&Identity::First(found));
-        (is_accepted || is_requested || node.may_have_new_mainboard || needs_recovery(node))
-            && !node.is_protected_by(Kind::Fence)
+        let is_repaired = node.may_have_new_mainboard || needs_recovery(node);
+        (is_accepted || self.is_requested() || is_repaired) && !self.needs_proof(context)
     }
 
     /// Proposes what the last read changes. Returns whether anything was proposed.

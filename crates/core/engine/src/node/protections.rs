@@ -134,7 +134,7 @@ impl NodeCore {
         }
     }
 
-    /// Notes a leak that a periodic read of the sensors has found.
+    /// Notes a leak that a periodic read has found.
     pub(super) fn on_periodic_sensors(&mut self, context: Context<'_>, sensors: &[Sensor]) {
         if let Some(leak) = safety::leak(sensors)
             && safety::checks_leaks(&self.record, context)

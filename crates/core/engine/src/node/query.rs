@@ -48,6 +48,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::PrepareJob(_)
         | Call::ReadFaults
         | Call::ReadLeaks
+        | Call::ReadDetectors(_)
         | Call::ReadSensors(_)
         | Call::ReadLog(_)
         | Call::Send { .. }

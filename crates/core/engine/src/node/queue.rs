@@ -37,7 +37,7 @@ impl QueuedRequest {
         matches!(
             self.request,
             NodeRequest::Power {
-                caller: Caller::Emergency,
+                caller: Caller::Emergency | Caller::Fence,
                 ..
             }
         )
@@ -136,7 +136,7 @@ impl NodeCore {
     /// Whether the lock is held for an emergency power-off, or for a hard power-off that has an
     /// emergency power-off behind it. That one is not broken, because it does the same.
     pub(super) fn is_urgent(&self) -> bool {
-        self.record.lock_caller() == Some(Caller::Emergency)
+        self.record.has_emergency_lock()
             || self.running_power_request() == Some(PowerRequest::Off)
                 && self.is_emergency_waiting()
     }

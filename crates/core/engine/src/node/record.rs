@@ -40,7 +40,7 @@ impl NodeCore {
         self.look_for_leak(context, &old, out);
         let reconfigured = old.driver_info != self.record.driver_info
             || old.interfaces.power != self.record.interfaces.power;
-        self.update_side_reads(context.now, &old, reconfigured, out);
+        self.update_side_reads(context, &old, reconfigured, out);
         if reconfigured || old.identity != self.record.identity {
             self.identity = None;
         }

@@ -87,6 +87,7 @@ impl NodeCore {
                 self.allow_event_call(context);
                 self.bmc_error = None;
             }
+            Ok(CallResponse::Faults(found)) => self.contact.detectors.observe(&self.record, found),
             Ok(_) | Err(CallError::Provision(_)) => {}
             Err(error) => {
                 self.bmc_error = Some(error.to_string().into());

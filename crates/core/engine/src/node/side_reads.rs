@@ -13,6 +13,7 @@
 //! | power state | periodically, while paused work locks a machine that must stay off | never |
 //! | power state | periodically, while the address leads to another machine | never |
 //! | leak detectors | after a power state read, until they are dry | never |
+//! | search for leak detectors | after verification or a change of health, and daily | until it is complete |
 //! | sensors, event log | in rounds; see `health.rs` | if the response is lost |
 
 use super::health::SensorState;
@@ -20,7 +21,7 @@ use super::protections::LeakReport;
 use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX, READ_LOST_AFTER, query, vendor};
 use crate::interface::{CallError, CallerId, Context, Effect};
 use crate::pool::Priority;
-use crate::work::safety;
+use crate::work::{detectors, safety};
 use baton_model::command::NodeChange;
 use baton_model::driver::BmcTarget;
 use baton_model::driver::redfish::RedfishTarget;
@@ -29,13 +30,14 @@ use baton_model::hardware::{BiosInterface, PowerDriver, bmc_target};
 use baton_model::ids::Ticket;
 use baton_model::level::Feature;
 use baton_model::machine::{
-    BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings, PowerReading,
+    BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings, Health, PowerReading,
 };
 use baton_model::node::intent::IntentKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::{bios, boot};
 use baton_model::object::Kind;
+use baton_model::qualification::fingerprint;
 use std::time::Duration;
 
 /// How long a conductor that has just got the node delays the vendor lookup: right after a
@@ -64,6 +66,7 @@ enum Topic {
     Faults,
     Power,
     Leaks,
+    Detectors,
     Other,
 }
 
@@ -121,8 +124,9 @@ impl SideReads {
     }
 
     pub(super) fn is_sensor_call(&self, ticket: Ticket) -> bool {
+        let is_sensors = |read: &SideRead| matches!(read.topic, Topic::Sensors | Topic::Detectors);
         let mut reads = self.in_flight.iter();
-        reads.any(|read| read.ticket == ticket && read.topic == Topic::Sensors)
+        reads.any(|read| read.ticket == ticket && is_sensors(read))
     }
 
     /// Removes and returns the read that waits for `ticket`.
@@ -182,7 +186,7 @@ impl NodeCore {
             Call::ReadTasks => (Topic::Tasks, Priority::Sync),
             Call::ReadFaults => (Topic::Faults, Priority::Sync),
             Call::ReadPower if caller.is_none() => (Topic::Power, Priority::Sync),
-            Call::ReadLeaks => (Topic::Leaks, Priority::Sync),
+            Call::ReadLeaks | Call::ReadDetectors(_) => (Topic::Leaks, Priority::Sync),
             Call::ReadFirmware if caller.is_none() => (Topic::Firmware, Priority::Recovery),
             Call::ReadBoot => (Topic::Boot, Priority::Recovery),
             _ => (Topic::Other, Priority::Recovery),
@@ -207,6 +211,24 @@ impl NodeCore {
             caller,
             is_current: true,
         });
+    }
+
+    /// Searches for leak detectors if that is due.
+    fn search_detectors(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        let is_wanted = context.is_owner && safety::checks_leaks(&self.record, context);
+        if is_wanted && self.contact.detectors.begin_search(context.now) {
+            let (call, limit) = (Call::ReadLeaks, Some(detectors::SEARCH_LIMIT));
+            let reads = &mut self.side_reads.in_flight;
+            reads.retain(|read| read.topic != Topic::Detectors);
+            reads.push(SideRead {
+                ticket: self
+                    .contact
+                    .call_within(call, Priority::Sensors, limit, out),
+                topic: Topic::Detectors,
+                caller: None,
+                is_current: true,
+            });
+        }
     }
 
     /// Makes the calls for sensors and tasks that are due. Runs at the end of every
@@ -246,9 +268,10 @@ impl NodeCore {
         }
     }
 
-    /// Reads the firmware and the vendor if they are due. Runs when a read of the power state
-    /// matches the record.
+    /// Reads the firmware, the vendor and the leak detectors if they are due. Runs when a read of
+    /// the power state matches the record.
     pub(super) fn read_missing_facts(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+        self.search_detectors(context, out);
         let countdown = self.side_reads.firmware_countdown;
         self.side_reads.firmware_countdown = countdown.saturating_sub(1);
         if countdown == 1 && context.is_owner {
@@ -270,6 +293,8 @@ impl NodeCore {
         let (node, reads) = (&self.record, &mut self.side_reads);
         let boot_state = reads.boot_state.take();
         let mut changes = Vec::from_iter(boot_state.and_then(|state| boot::change(node, state)));
+        let detectors = self.contact.detectors.change(node);
+        changes.extend(detectors.filter(|_| context.has(Feature::KnownDetectors)));
         if let Some(found) = reads.firmware.take() {
             changes.extend(bios::findings(node, *found));
         }
@@ -302,6 +327,9 @@ impl NodeCore {
         {
             self.on_periodic_sensors(context, &part.sensors);
         }
+        if let (Ok(CallResponse::Faults(found)), true) = (&result, is_current) {
+            self.contact.detectors.observe(&self.record, found);
+        }
         let reads = &mut self.side_reads;
         // Ignore a response with the BIOS registry if a newer read of the registry is already
         // scheduled, or if an earlier result is still waiting to be stored.
@@ -332,6 +360,12 @@ impl NodeCore {
             (Topic::Leaks, Ok(CallResponse::Faults(found))) => {
                 let is_dry = safety::leak(&found.sensors).is_none() && !found.may_lack_detectors;
                 self.leak = is_dry.then(|| Box::new(LeakReport::Dry));
+            }
+            (Topic::Detectors, Ok(CallResponse::Faults(found))) => {
+                if !found.has_gaps {
+                    self.contact.detectors.end_search(context.now);
+                }
+                self.on_periodic_sensors(context, &found.sensors);
             }
             (Topic::Tasks, _) => self.contact.record_tasks(context, &result),
             (_, Ok(CallResponse::Faults(found))) => self.on_faults(context, found, is_idle, out),
@@ -365,12 +399,12 @@ impl NodeCore {
     /// says whether the address or the credentials of the BMC have changed.
     pub(super) fn update_side_reads(
         &mut self,
-        now: Mono,
+        context: Context<'_>,
         old: &NodeRecord,
         reconfigured: bool,
         out: &mut Vec<Effect>,
     ) {
-        let (node, reads) = (&self.record, &mut self.side_reads);
+        let (now, node, reads) = (context.now, &self.record, &mut self.side_reads);
         if old.properties != node.properties {
             reads.schedule_vendor(node, now);
         }
@@ -399,9 +433,17 @@ impl NodeCore {
         let is_set_up = old.provision_state != ProvisionState::Active
             && node.provision_state == ProvisionState::Active
             && (boot::wants_secure_boot(node) || boot::mode_to_set(node).is_some());
+        // A leak can be the cause of the new health.
+        let is_worse = node.health() > old.health().max(Some(Health::Ok));
+        if reconfigured && fingerprint(old) != fingerprint(node) {
+            self.contact.detectors = Default::default();
+        } else if is_verified || is_worse {
+            self.contact.detectors.search_again(now);
+        }
         if is_verified || is_set_up {
             (reads.firmware_countdown, reads.firmware_retries) = (0, 0);
             self.query_boot_and_firmware(out);
+            self.search_detectors(context, out);
         }
         if old.held != self.record.held || reconfigured {
             self.faults = None;

@@ -4,6 +4,7 @@
 mod asked;
 mod bios;
 mod boot;
+mod checks;
 mod connect;
 mod corrections;
 mod credentials;
@@ -466,7 +467,7 @@ impl World {
                 Ok(CallResponse::Tasks(self.listed_tasks.clone()))
             }
             Call::PrepareJob(_) => Ok(CallResponse::Done),
-            Call::ReadFaults | Call::ReadLeaks => Ok(self.hardware.faults()),
+            _ if call.reads_faults() => self.hardware.faults(call),
             Call::ReadSystemUuid => Ok(CallResponse::SystemUuid(self.hardware.uuid)),
             Call::ReadBiosRegistry => Ok(self.registry.clone()),
             Call::ReadInventory => Ok(CallResponse::Inventory(Box::new(self.inventory.clone()))),
@@ -534,6 +535,7 @@ impl World {
                     CallResponse::Power(PowerRead {
                         health,
                         uuid: self.hardware.uuid,
+                        uuid_error: self.hardware.uuid_error.clone(),
                         ..PowerRead::new(power, session)
                     })
                 })

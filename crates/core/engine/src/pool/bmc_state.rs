@@ -430,6 +430,9 @@ impl BmcState {
 
     /// Returns the timeout for this job, including all retransmissions and logins.
     pub(super) fn timeout(&self, job: &Job, now: Mono, settings: &PoolSettings) -> Duration {
+        if let Some(limit) = job.limit {
+            return limit;
+        }
         if job.priority == Priority::Sensors {
             return SENSORS_TIMEOUT;
         }

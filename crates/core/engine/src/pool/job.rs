@@ -61,6 +61,9 @@ pub struct Job {
     /// When the response is no longer useful. The pool rejects the job when too little time is
     /// left, and never gives the call a timeout that ends after this deadline.
     pub deadline: Mono,
+    /// Replaces the timeout that the pool would choose. It is for checks, whose failure and
+    /// duration say nothing about the BMC as a whole.
+    pub limit: Option<Duration>,
     /// The caller's id for this job; returned in the [`Report`].
     pub ticket: Ticket,
     /// The node's epoch when the job was submitted. The epoch is a counter that increases when
@@ -181,8 +184,8 @@ pub enum PoolRefusal {
         /// The name of the job's operation.
         operation: &'static str,
     },
-    /// The read had begun, and was in the way of an emergency power-off.
-    #[error("`{operation}` was cancelled for an emergency power-off")]
+    /// The read had begun, and was in the way of a more urgent call.
+    #[error("`{operation}` was cancelled for a more urgent call")]
     Cancelled {
         /// The name of the job's operation.
         operation: &'static str,

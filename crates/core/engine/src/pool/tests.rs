@@ -42,6 +42,7 @@ fn job(now: Mono, bmc: u64, priority: Priority) -> Job {
         deadline: now + secs(60),
         ticket: Ticket(bmc),
         epoch: Epoch(1),
+        limit: None,
         login_reason: LogIndex(1),
     }
 }

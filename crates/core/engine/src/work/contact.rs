@@ -6,6 +6,7 @@
 //! response to its call.
 
 use super::boot_watch::BootWatch;
+use super::detectors::Detectors;
 use super::updates::Updates;
 use crate::interface::{CallError, Context, Effect};
 use crate::pool::Priority;
@@ -34,6 +35,8 @@ struct LastRead {
     /// `None` if a command has been sent since the read.
     reading: Option<PowerReading>,
     session: Option<BmcSession>,
+    /// Unlike `reading`, this outlasts commands.
+    is_off: bool,
 }
 
 /// Issues the tickets of calls, and caches the results that later calls can reuse.
@@ -52,6 +55,7 @@ pub(crate) struct Contact {
     /// Set while the machine boots the deploy agent, and after an agent was refused.
     pub(crate) boot: Option<Box<BootWatch>>,
     pub(crate) updates: Updates,
+    pub(crate) detectors: Detectors,
     /// The reboot of the node's possible stop, once the machine has been seen after that reboot,
     /// and whether the machine was running at any of these times.
     seen_after_reboot: Option<(u64, bool)>,
@@ -67,11 +71,23 @@ impl Contact {
     /// Emits a call to the BMC or the deploy agent. Returns the ticket that its response will
     /// carry.
     pub(crate) fn call(&mut self, call: Call, priority: Priority, out: &mut Vec<Effect>) -> Ticket {
+        self.call_within(call, priority, None, out)
+    }
+
+    /// Like `call`; `limit` replaces the usual timeout.
+    pub(crate) fn call_within(
+        &mut self,
+        call: Call,
+        priority: Priority,
+        limit: Option<Duration>,
+        out: &mut Vec<Effect>,
+    ) -> Ticket {
         let ticket = self.ticket();
         out.push(Effect::Call {
             ticket,
             call,
             priority,
+            limit,
         });
         ticket
     }
@@ -83,6 +99,7 @@ impl Contact {
             at: context.now,
             reading: Some(read.power),
             session: read.session.clone(),
+            is_off: matches!(read.power, PowerReading::Off | PowerReading::PoweringOff),
         });
     }
 
@@ -177,6 +194,11 @@ impl Contact {
     pub(crate) fn reading(&self, now: Mono) -> Option<PowerReading> {
         let seen = self.last_read.as_ref()?;
         seen.reading.filter(|_| now.since(seen.at) < READING_FRESH)
+    }
+
+    /// Whether the machine was off or going off at the last read.
+    pub(super) fn was_off(&self) -> bool {
+        self.last_read.as_ref().is_some_and(|seen| seen.is_off)
     }
 
     /// Like `reading`, with the BMC session.

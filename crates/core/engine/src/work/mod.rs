@@ -14,10 +14,12 @@
 mod adopt;
 mod agent;
 mod boot_watch;
+mod checks;
 mod clean_up;
 mod command;
 mod connect;
 mod contact;
+pub(crate) mod detectors;
 pub mod early_end;
 mod files;
 mod flow;
@@ -407,6 +409,9 @@ pub(super) enum Action {
     IfPower { on: Vec<Action>, off: Vec<Action> },
     /// Continue as if the `WorkKind` had returned this value.
     Then(Next),
+    /// Do nothing. A later list of actions starts the machine, so the power-off before this action
+    /// begins a reboot.
+    StartLater,
     /// Sleep for this time.
     Settle(Duration),
     /// Change the power state of the parent or child nodes, and wait for at most `limit`.
@@ -457,6 +462,14 @@ impl Action {
             // allowed to wait for their locks.
             limit: plan::limit(request, None, settings) + settings.lock_wait,
             number,
+        }
+    }
+
+    /// Whether the action starts the machine, or stands for a later start.
+    const fn starts(&self) -> bool {
+        match self {
+            Self::Send(command) => command.is_start(),
+            other => matches!(other, Self::StartLater),
         }
     }
 

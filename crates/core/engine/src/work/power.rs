@@ -10,12 +10,9 @@ use super::{
 };
 use crate::relatives::Relatives;
 use baton_model::command::NodeChange;
-use baton_model::corrections::Correction;
 use baton_model::hardware::{PowerDriver, Slot, fake, supported_power_requests};
 use baton_model::level::Feature;
-use baton_model::machine::{
-    BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading, Sensor,
-};
+use baton_model::machine::{BmcCommand, Call, CallResponse, Flow, PowerAction};
 use baton_model::node::boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::error_info::{ErrorInfo, ErrorKind};
@@ -32,6 +29,10 @@ use std::time::Duration;
 /// How long to wait for a command of a previous holder to take effect. This is longer than the off
 /// phase of a power cycle.
 const LATE_EFFECT: Duration = Duration::from_secs(15);
+
+/// How long a fence retries a BMC that does not respond. Pacemaker ends its agent after 60 s, and
+/// only then tries its next device. The first and the last attempt can each take 15 s more.
+const FENCE_RETRY_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Power {
@@ -113,55 +114,6 @@ impl Power {
         if state == Some(PowerState::On) {
             changes.extend(boot::after_boot(node).map(NodeChange::InternalInfo));
         }
-        Next::Done(changes)
-    }
-
-    /// Whether this starts a machine that has gone off by itself, without an operator's request.
-    fn checks_faults(self, view: NodeView<'_>, response: &CallResponse) -> bool {
-        let (node, CallResponse::Power(read)) = (view.node, response) else {
-            return false;
-        };
-        let is_unexpected = node.held.is_some()
-            || node.power_state == Some(PowerState::On)
-            || node
-                .power_source
-                .is_some_and(|source| source.cause == PowerCause::Sync);
-        let is_program = match self.caller {
-            Some(Caller::Compute) => true,
-            // Only a leak stops these, and IPMI has no leak detectors.
-            Some(Caller::Program | Caller::Fleet) => PowerDriver::of(node) == PowerDriver::Redfish,
-            _ => false,
-        };
-        (self.is_by_sync() || is_program && is_unexpected)
-            && self.request.target() == PowerState::On
-            && view.context.has_safeguards()
-            && matches!(read.power, PowerReading::Off | PowerReading::PoweringOff)
-    }
-
-    /// Starts the machine, or holds the node if a hardware fault forbids that.
-    fn on_faults(self, view: NodeView<'_>, faults: &[Sensor]) -> Next {
-        // Only a part that is known to have failed keeps a tenant from starting the machine.
-        let fault = match self.caller {
-            None => safety::start_fault(view.node, faults),
-            Some(Caller::Compute) => safety::hazard(view.node, faults),
-            Some(_) => safety::leak(faults),
-        };
-        let Some(fault) = fault else {
-            return Next::Continue;
-        };
-        let error = self
-            .caller
-            .map(|_| self.failure_message(view.node, &fault, false));
-        let mut changes = vec![NodeChange::Correct(Correction {
-            expected: PowerState::On,
-            limit: None,
-            is_paced: true,
-            fault: Some(fault),
-            notify: view.context.settings.notify,
-        })];
-        let leak = safety::leak(faults);
-        changes.extend(leak.and_then(|leak| safety::protect_leaking(view.context, leak)));
-        changes.extend(error.map(|error| view.context.error(ErrorKind::Power, &error)));
         Next::Done(changes)
     }
 
@@ -250,7 +202,7 @@ impl WorkKind for Power {
             node.provision_state,
             ProvisionState::Cleaning | ProvisionState::CleanWait
         );
-        if is_cleaning && self.caller != Some(Caller::Emergency) {
+        if is_cleaning && !self.caller.is_some_and(Caller::is_emergency) {
             return Err(Refused::in_state(node.id, request, node.provision_state));
         }
         let supported = supported_power_requests(&node.interfaces.power);
@@ -322,19 +274,12 @@ impl WorkKind for Power {
     }
 
     fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
-        if let CallResponse::Faults(faults) = read.response {
-            return Ok(self.on_faults(view, &faults.sensors));
-        }
         let seen = read.power();
         let target = self.request.target();
         let is_reached =
             matches!(read.response, CallResponse::Power(read) if target.is_reached(read.power));
         if let Some(write) = self.interrupted(view) {
             return Ok(self.after_interruption(view, write, seen, is_reached));
-        }
-        if self.checks_faults(view, read.response) {
-            let start = Action::Then(self.actions(view, seen));
-            return Ok(Next::Run(vec![Action::call(Call::ReadFaults), start]));
         }
         if self.request.is_reboot() || !is_reached {
             return Ok(self.actions(view, seen));
@@ -356,7 +301,11 @@ impl WorkKind for Power {
 
     /// Retries for as long as the timeout of the request.
     fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
-        self.timeout.unwrap_or(view.context.settings.change_timeout)
+        let timeout = self.timeout.unwrap_or(view.context.settings.change_timeout);
+        match self.caller {
+            Some(Caller::Fence) => timeout.min(FENCE_RETRY_MAX),
+            _ => timeout,
+        }
     }
 
     /// Power sync does not wait: the update may return the machine to its recorded state.
@@ -405,7 +354,7 @@ mod tests {
     use crate::interface::Context;
     use baton_model::env::Mono;
     use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, NodeId, WallMs};
-    use baton_model::machine::{BmcSession, PowerRead};
+    use baton_model::machine::{BmcSession, PowerRead, PowerReading};
     use baton_model::node::intent::{Intent, IntentKind};
     use baton_model::settings::NodeSettings;
     use uuid::Uuid;

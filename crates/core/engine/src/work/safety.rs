@@ -1,14 +1,15 @@
 //! What the BMC and the deploy agent contribute to the decision about a power change: running
-//! updates and steps, and hardware faults.
+//! steps, and hardware faults.
 
 use super::steps;
 use crate::interface::Context;
 use baton_model::command::NodeChange;
+use baton_model::corrections::{Correction, Limit};
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
-use baton_model::machine::{BmcCommand, Health, PowerAction, Sensor, SensorKind};
+use baton_model::machine::{Health, Sensor, SensorKind};
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::power::{Caller, PowerState};
+use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::{NodeRecord, Onsets, PowerSource};
 use baton_model::node::verdict::Facts;
@@ -29,25 +30,59 @@ pub(crate) fn checks_leaks(node: &NodeRecord, context: Context<'_>) -> bool {
         && !node.ignores_leak
 }
 
-/// Whether the command may be sent only while the BMC lists no running update.
-pub(super) fn awaits_updates(
-    node: &NodeRecord,
+/// A hardware fault that keeps power sync from starting a machine.
+#[derive(Clone, Debug)]
+pub(crate) struct StartFault {
+    pub(crate) text: Box<str>,
+    /// A leak or heat, which keeps a tenant from starting the machine too.
+    pub(crate) is_dangerous: bool,
+}
+
+impl StartFault {
+    /// Whether a hold for this fault lets a tenant start the machine.
+    pub(crate) fn allows_tenant(&self, context: Context<'_>) -> bool {
+        !self.is_dangerous && context.has(Feature::TenantStarts)
+    }
+}
+
+/// Returns the change that corrects a machine, or holds its node if there is a fault.
+pub(crate) fn correction(
     context: Context<'_>,
-    command: &BmcCommand,
-) -> bool {
-    // This is how operators stop a machine during baton's own job.
-    let is_emergency = node.unfinished.job && node.lock_caller().is_some_and(Caller::is_operator);
-    matches!(command, BmcCommand::Power(action) if *action != PowerAction::Nmi)
-        && PowerDriver::of(node) == PowerDriver::Redfish
-        && !context.settings.safeguards.update_timeout.is_zero()
-        // To older conductors, an emergency power-off looks like any other request.
-        && context.has(Feature::UpdateWait)
-        && !is_emergency
+    expected: PowerState,
+    limit: Option<Limit>,
+    fault: Option<StartFault>,
+) -> NodeChange {
+    NodeChange::Correct(Correction {
+        expected,
+        limit,
+        is_paced: context.has_safeguards(),
+        allows_tenant: fault.as_ref().is_some_and(|one| one.allows_tenant(context)),
+        fault: fault.map(|fault| fault.text),
+        notify: context.settings.notify,
+    })
+}
+
+fn critical(sensors: &[Sensor]) -> impl Iterator<Item = &Sensor> {
+    let all = sensors.iter();
+    all.filter(|one| one.health == Some(Health::Critical))
+}
+
+fn describe(sensor: &Sensor) -> Box<str> {
+    format!("the sensor {} is critical", sensor.name).into()
+}
+
+/// Describes the first sensor that shows a leak or heat.
+pub(crate) fn danger(sensors: &[Sensor]) -> Option<StartFault> {
+    let heat = || critical(sensors).find(|one| one.kind == SensorKind::Temperature);
+    Some(StartFault {
+        text: leak(sensors).or_else(|| heat().map(describe))?,
+        is_dangerous: true,
+    })
 }
 
 /// Describes the first sensor that forbids an automatic start. A machine can run with a failed disk
 /// or memory module, but even a small leak can cause a short circuit.
-pub(crate) fn hazard(node: &NodeRecord, sensors: &[Sensor]) -> Option<Box<str>> {
+pub(crate) fn hazard(node: &NodeRecord, sensors: &[Sensor]) -> Option<StartFault> {
     let while_running = health_while_running(node);
     let is_harmless = |sensor: &Sensor| match sensor.kind {
         SensorKind::Disk | SensorKind::Memory => true,
@@ -58,12 +93,11 @@ pub(crate) fn hazard(node: &NodeRecord, sensors: &[Sensor]) -> Option<Box<str>> 
             sensor.is_overall() || while_running == Some(Health::Critical)
         }
     };
-    let mut failed = sensors
-        .iter()
-        .filter(|one| one.health == Some(Health::Critical));
-    leak(sensors).or_else(|| {
-        let sensor = failed.find(|one| !is_harmless(one))?;
-        Some(format!("the sensor {} is critical", sensor.name).into())
+    danger(sensors).or_else(|| {
+        Some(StartFault {
+            text: describe(critical(sensors).find(|one| !is_harmless(one))?),
+            is_dangerous: false,
+        })
     })
 }
 
@@ -94,14 +128,13 @@ pub(crate) fn protect_leaking(context: Context<'_>, leak: Box<str>) -> Option<No
 /// Returns what forbids an automatic start, given the response to `Call::ReadFaults`. Critical
 /// health does, unless a failed part explains it. The recorded health counts too, because a machine
 /// that has overheated looks healthy once it is off.
-pub(crate) fn start_fault(node: &NodeRecord, faults: &[Sensor]) -> Option<Box<str>> {
-    let critical = || {
-        faults
-            .iter()
-            .filter(|one| one.health == Some(Health::Critical))
-    };
-    let is_critical = node.health() == Some(Health::Critical) || critical().next().is_some();
-    let is_unexplained = is_critical && critical().all(Sensor::is_overall);
-    hazard(node, faults)
-        .or_else(|| is_unexplained.then(|| "the BMC reports critical health".into()))
+pub(crate) fn start_fault(node: &NodeRecord, faults: &[Sensor]) -> Option<StartFault> {
+    let is_critical = node.health() == Some(Health::Critical) || critical(faults).next().is_some();
+    let is_unexplained = is_critical && critical(faults).all(Sensor::is_overall);
+    hazard(node, faults).or_else(|| {
+        is_unexplained.then(|| StartFault {
+            text: "the BMC reports critical health".into(),
+            is_dangerous: false,
+        })
+    })
 }

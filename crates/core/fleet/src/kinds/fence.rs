@@ -67,6 +67,9 @@ impl Kind for KeepOff {
             {
                 Step::Send(Request::Protect(*kind), Stage::Power)
             }
+            (_, Self::ForReboot | Self::With(Fence)) => {
+                Step::Send(Request::FenceOff, Stage::Result)
+            }
             _ => Step::Send(Request::EmergencyOff, Stage::Result),
         })
     }

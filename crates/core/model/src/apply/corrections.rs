@@ -2,15 +2,16 @@
 //! power state.
 //!
 //! Either the correction is queued for execution, or the node is *held*: the machine is left as it
-//! is until an operator decides. A node is held for one of four reasons:
+//! is until an operator decides. A node is held for one of five reasons:
 //! - The machine has a hardware fault.
 //! - An operator has suspended all corrections.
 //! - The node has a [possible stop](crate::node::possible_stop).
+//! - The machine keeps going off.
 //! - The *brake* is engaged, because too many machines needed a correction within a short time.
 
 use super::{Entry, protections};
 use crate::command::{NodeChange, Reply};
-use crate::corrections::{Correction, Corrections, CorrectionsCommand, Hold};
+use crate::corrections::{Correction, Corrections, CorrectionsCommand, Hold, SyncStarts};
 use crate::ids::NodeId;
 use crate::level::Feature;
 use crate::node::edit::clip;
@@ -33,12 +34,17 @@ impl Entry<'_> {
             !self.state.has(Feature::BrakeRelease) && self.state.is_braked()
                 || !corrections.allows(record.id, limit, self.at)
         });
+        let keeps_stopping = correction.limit.is_some()
+            && expected == PowerState::On
+            && (record.sync_starts.as_ref()).is_some_and(|starts| starts.are_recent(self.at));
         let reason = if correction.fault.is_some() {
             HoldReason::Fault
         } else if corrections.hold_at(self.at).is_some() {
             HoldReason::Hold
         } else if expected == PowerState::On && self.state.possible_stop(record).is_some() {
             HoldReason::Outage
+        } else if keeps_stopping {
+            HoldReason::Repeated
         } else if is_braked {
             HoldReason::Brake
         } else {
@@ -47,12 +53,21 @@ impl Entry<'_> {
         };
         (record.queued, record.target_power_state) = (None, None);
         let new = || Box::new(Held::new(expected, reason, self.at));
-        record.held.get_or_insert_with(new).fault = correction.fault;
+        let held = record.held.get_or_insert_with(new);
+        (held.fault, held.allows_tenant) = (correction.fault, correction.allows_tenant);
         Some(NodeChange::Power {
             state: Some(expected.opposite()),
             cause: PowerCause::Sync,
             notify: correction.notify,
         })
+    }
+
+    /// Notes that power sync has found the machine on. Under its lock, it has started the machine.
+    pub(super) fn count_start(&self, record: &mut NodeRecord) {
+        if record.is_locked() && self.state.has(Feature::RepeatedStops) {
+            let starts = SyncStarts::after(record.sync_starts.as_deref(), self.at);
+            record.sync_starts = Some(Box::new(starts));
+        }
     }
 
     fn queue_correction(&self, record: &mut NodeRecord, expected: PowerState, is_paced: bool) {

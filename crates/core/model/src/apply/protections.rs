@@ -89,7 +89,7 @@ pub(super) fn note_emergency(record: &mut NodeRecord) {
 /// Begins or ends an emergency stop for an accepted request.
 pub(super) fn follow_request(record: &mut NodeRecord, work: &IntentKind) {
     if let IntentKind::Power {
-        caller: Some(Caller::Emergency),
+        caller: Some(Caller::Emergency | Caller::Fence),
         ..
     } = work
         && !record.is_fenced_for_reboot()
@@ -130,6 +130,7 @@ pub(super) fn forget_identity(state: &ClusterState, old: &NodeRecord, record: &m
     if !is_edited || fingerprint(old) == fingerprint(record) {
         return;
     }
+    record.leak_detectors = None;
     if record.checks_identity() {
         record.lift(|kind| kind == Kind::Identity);
         record.identity = None;

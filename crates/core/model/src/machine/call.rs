@@ -83,9 +83,12 @@ pub enum Call {
     /// Makes the reads that a job needs, so that a `Send` of it soon afterwards is one request.
     #[serde(serialize_with = "Since::<6>::variant")]
     PrepareJob(Box<(u64, super::Job)>),
-    /// Reads the leak detectors.
+    /// Searches for leak detectors, and reads them. The next call continues an unfinished search.
     #[serde(serialize_with = "Since::<6>::unit_variant")]
     ReadLeaks,
+    /// Reads these leak detectors, and searches only if one of them has gone.
+    #[serde(serialize_with = "Since::<7>::variant")]
+    ReadDetectors(Box<super::LeakDetectors>),
 }
 
 impl Call {
@@ -104,7 +107,7 @@ impl Call {
             Self::WatchEvents(_) => "subscribe to events",
             Self::ReadResource(_) => "get resource",
             Self::ReadSensors(_) => "get sensors",
-            Self::ReadLeaks => "get leak detectors",
+            Self::ReadLeaks | Self::ReadDetectors(_) => "get leak detectors",
             Self::ReadFaults => "get hardware faults",
             Self::ReadLog(_) => "get event log",
             Self::ReadTask(_) => "get task",
@@ -123,6 +126,15 @@ impl Call {
     #[must_use]
     pub const fn is_write(&self) -> bool {
         matches!(self, Self::Send { .. })
+    }
+
+    /// Whether the call looks for hardware faults that can forbid a start.
+    #[must_use]
+    pub const fn reads_faults(&self) -> bool {
+        matches!(
+            self,
+            Self::ReadFaults | Self::ReadLeaks | Self::ReadDetectors(_)
+        )
     }
 
     /// Whether the call polls the progress of a firmware upload. The uploading conductor knows that
@@ -161,6 +173,7 @@ impl Call {
             | Self::PrepareJob(_)
             | Self::ReadFaults
             | Self::ReadLeaks
+            | Self::ReadDetectors(_)
             | Self::ReadStorage
             | Self::ReadMedia
             | Self::ReadResource(_)
@@ -191,6 +204,7 @@ impl Call {
             | Self::PrepareJob(_)
             | Self::ReadFaults
             | Self::ReadLeaks
+            | Self::ReadDetectors(_)
             | Self::ReadStorage => true,
             Self::Send { command, .. } => command.is_laborious(),
             _ => false,

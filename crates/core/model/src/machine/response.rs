@@ -97,7 +97,7 @@ pub enum CallResponse {
     /// Response to `WatchEvents`.
     #[serde(serialize_with = "Since::<3>::variant")]
     Events(EventSource),
-    /// Response to `ReadFaults` and `ReadLeaks`.
+    /// Response to `ReadFaults`, `ReadLeaks` and `ReadDetectors`.
     #[serde(serialize_with = "Since::<4>::variant")]
     Faults(Faults),
     /// Response to `ReadSystemUuid`: `None` if the machine has none.
@@ -123,9 +123,12 @@ pub struct Faults {
     /// Whether a sensor that can forbid a start may be unread.
     #[serde(skip)]
     pub has_gaps: bool,
-    /// Whether a part was unreadable, and the others have no leak detector.
+    /// Whether a leak detector may be unread.
     #[serde(skip)]
     pub may_lack_detectors: bool,
+    /// The leak detectors that the BMC has shown.
+    #[serde(skip)]
+    pub detectors: super::LeakDetectors,
 }
 
 impl From<Vec<Sensor>> for Faults {
@@ -154,6 +157,9 @@ pub struct PowerRead {
     /// The UUID of the machine, if it has one. It is not sent to other conductors.
     #[serde(skip)]
     pub uuid: Option<SystemUuid>,
+    /// Why `uuid` is missing although the machine is known to have one.
+    #[serde(skip)]
+    pub uuid_error: Option<Box<super::BmcError>>,
 }
 
 impl PowerRead {
@@ -166,6 +172,7 @@ impl PowerRead {
             health: None,
             layout: LayoutHint(None),
             uuid: None,
+            uuid_error: None,
         }
     }
 }

@@ -6,6 +6,7 @@
 
 use super::power::PowerState;
 use crate::ids::WallMs;
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 
 /// A correction that is held back until an operator decides.
@@ -20,6 +21,9 @@ pub struct Held {
     /// The hardware fault that keeps power sync from powering the machine on; `None` when there is
     /// no such fault any more.
     pub fault: Option<Box<str>>,
+    /// Whether a tenant may start the machine despite `fault`, which is neither a leak nor heat.
+    #[serde(default, with = "Since::<7>")]
+    pub allows_tenant: bool,
 }
 
 /// Why a machine was not corrected.
@@ -37,16 +41,20 @@ pub enum HoldReason {
     /// The cluster was restored from a backup in which the machine had no instance. The machine
     /// could have been deployed after the backup was taken.
     Restore,
+    /// The machine has gone off for the third time within an hour.
+    #[serde(serialize_with = "Since::<7>::unit_variant")]
+    Repeated,
 }
 
 impl HoldReason {
     /// All of them.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Brake,
         Self::Hold,
         Self::Fault,
         Self::Outage,
         Self::Restore,
+        Self::Repeated,
     ];
 
     /// Returns the name used in the admin API, selectors and metrics.
@@ -58,6 +66,7 @@ impl HoldReason {
             Self::Fault => "fault",
             Self::Outage => "outage",
             Self::Restore => "restore",
+            Self::Repeated => "repeated",
         }
     }
 
@@ -72,6 +81,7 @@ impl HoldReason {
                 "its BMC or the conductors were down, as in a power outage, or its BMC did not start it"
             }
             Self::Restore => "the cluster was restored from a backup",
+            Self::Repeated => "it has gone off three times within an hour",
         }
     }
 }
@@ -84,6 +94,7 @@ impl Held {
             reason,
             since,
             fault: None,
+            allows_tenant: false,
         }
     }
 }

@@ -41,6 +41,14 @@ pub struct Intent {
 }
 
 impl Intent {
+    /// Whether the work is a reboot whose last command has switched the machine off.
+    #[must_use]
+    pub fn has_begun_reboot(&self) -> bool {
+        let leads_to = self.write.as_ref().and_then(|one| one.command.leads_to());
+        matches!(self.kind, IntentKind::Power { request, .. } if request.is_reboot())
+            && leads_to == Some(crate::machine::PowerReading::Off)
+    }
+
     /// Returns the session of the conductor that holds the lock.
     #[must_use]
     pub const fn holder_session(&self) -> Session {

@@ -186,13 +186,22 @@ pub enum Caller {
     /// Its start always waits for its turn in the rack.
     #[serde(serialize_with = "Since::<5>::unit_variant")]
     Fleet,
+    /// The emergency power-off of a fence. A cluster manager waits for it, and needs proof.
+    #[serde(serialize_with = "Since::<7>::unit_variant")]
+    Fence,
 }
 
 impl Caller {
     /// Whether an operator has made the request, in an emergency or not.
     #[must_use]
     pub const fn is_operator(self) -> bool {
-        matches!(self, Self::Operator | Self::Fleet | Self::Emergency)
+        matches!(self, Self::Operator | Self::Fleet) || self.is_emergency()
+    }
+
+    /// Whether the request is an emergency power-off, for a fence or not.
+    #[must_use]
+    pub const fn is_emergency(self) -> bool {
+        matches!(self, Self::Emergency | Self::Fence)
     }
 }
 

@@ -239,6 +239,12 @@ pub struct NodeRecord {
     /// Whether the node was undeployed, and no step can have touched its disks since.
     #[serde(default, with = "Since::<6>")]
     pub has_intact_system: bool,
+    /// The leak detectors that the node's conductors have found; `None` if there is none.
+    #[serde(default, with = "Since::<7>")]
+    pub leak_detectors: Option<Box<crate::machine::LeakDetectors>>,
+    /// When power sync has last started the machine.
+    #[serde(default, with = "Since::<7>")]
+    pub sync_starts: Option<Box<crate::corrections::SyncStarts>>,
 
     /// `name`
     pub name: Option<Box<str>>,
@@ -451,6 +457,12 @@ impl NodeRecord {
             IntentKind::Command(_) => Some(Caller::Operator),
             _ => None,
         }
+    }
+
+    /// Whether the lock is held for an emergency power-off.
+    #[must_use]
+    pub fn has_emergency_lock(&self) -> bool {
+        self.lock_caller().is_some_and(Caller::is_emergency)
     }
 
     /// Whether the lock is held by provision work, and not by a power request or the like.

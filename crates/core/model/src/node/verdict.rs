@@ -40,7 +40,7 @@ impl From<Option<Caller>> for Initiator {
     fn from(caller: Option<Caller>) -> Self {
         match caller {
             Some(Caller::Operator) => Self::Operator,
-            Some(Caller::Emergency) => Self::Emergency,
+            Some(Caller::Emergency | Caller::Fence) => Self::Emergency,
             Some(Caller::Compute) => Self::Compute,
             Some(Caller::Program) => Self::Program,
             Some(Caller::Relative) => Self::Relative,

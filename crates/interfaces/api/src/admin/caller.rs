@@ -101,7 +101,7 @@ impl Equivalent {
         let maintenance = "/nodes/{node}/maintenance";
         Some(match request {
             Request::Power(request, _) => power(*request),
-            Request::EmergencyOff => power(PowerRequest::Off),
+            Request::EmergencyOff | Request::FenceOff => power(PowerRequest::Off),
             Request::Provision(verb, arguments) => put(
                 "/nodes/{node}/states/provision",
                 with(arguments, "target", target(*verb)),
@@ -310,6 +310,7 @@ impl Caller {
         match request {
             Request::Power(request, caller) => switch(request, Source::Fleet(caller)).await?,
             Request::EmergencyOff => switch(PowerRequest::Off, Source::Emergency).await?,
+            Request::FenceOff => switch(PowerRequest::Off, Source::Fence).await?,
             Request::Provision(verb, arguments) => {
                 provision::change(cluster, call, target(verb), Arguments(arguments)).await?
             }

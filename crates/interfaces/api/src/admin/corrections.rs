@@ -199,6 +199,7 @@ impl Decision {
                 "it may be in use since the backup; check it, then accept it with a selector".into()
             }
             (_, Some(fault)) => format!("hardware fault: {fault}"),
+            _ if node.has_other_machine() => "its BMC address leads to another machine".into(),
             _ if reachable.contains(&node.id) => return None,
             _ if node.power_state.is_none() => "its BMC does not respond yet".into(),
             _ => "it is in maintenance".into(),

@@ -215,6 +215,7 @@ impl NodeProblem<'_> {
                     HoldReason::Brake => format!("unexpectedly {power}, left {power} by the brake"),
                     HoldReason::Hold => format!("switched {power} while corrections were held"),
                     HoldReason::Fault => format!("left {power} because of a hardware fault"),
+                    HoldReason::Repeated => format!("{power} for the third time within an hour"),
                     HoldReason::Outage => format!("{power} after a power outage"),
                     HoldReason::Restore => {
                         format!("free in the backup and may be in use now, with power {power}")
@@ -337,6 +338,9 @@ impl NodeProblem<'_> {
             }
             Self::Held(HoldReason::Fault, _) => {
                 "`baton corrections` shows the fault. After the repair, `baton corrections resume` starts the machine; `baton corrections accept` leaves it off."
+            }
+            Self::Held(HoldReason::Repeated, _) => {
+                "A processor may overheat: `baton node NAME` shows the event log. `baton corrections resume` starts the machine; `baton corrections accept` leaves it off."
             }
             Self::Held(HoldReason::Outage, _) => {
                 "They ran before their BMCs or the conductors stopped responding. When power and cooling are stable, `baton corrections resume` starts them; `baton corrections accept` leaves them off."

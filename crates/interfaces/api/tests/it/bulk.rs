@@ -363,6 +363,7 @@ async fn held_fleet() -> World {
     for (number, node) in (1..=5).zip(nodes) {
         world.power(node, PowerState::Off);
         let held = Held {
+            allows_tenant: false,
             expected: PowerState::On,
             reason: if number == 5 {
                 HoldReason::Restore

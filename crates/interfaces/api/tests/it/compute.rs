@@ -207,6 +207,7 @@ async fn nova_is_recognised_at_a_held_node_without_compute_user() {
     let (node, _) = on_instance(&world).await;
     world.cluster.act(node, change(PowerState::On));
     let held = Held {
+        allows_tenant: false,
         expected: PowerState::Off,
         reason: HoldReason::Hold,
         since: WallMs(0),

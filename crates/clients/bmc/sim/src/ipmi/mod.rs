@@ -265,6 +265,12 @@ impl IpmiService {
                 reply
             }
         };
+        if let Some(fixed) = core.fixed_response
+            && fixed.request == (request.netfn.0, request.command)
+        {
+            reply = commands::CommandResponse::data_of(fixed.data);
+            reply.code = fixed.code;
+        }
         if let Some(closing) = reply.closes
             && self.sessions.find_mut(closing).is_none()
         {

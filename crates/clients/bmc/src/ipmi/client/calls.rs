@@ -45,7 +45,7 @@ impl IpmiClient {
                 .read_uuid(target, budget)
                 .await
                 .map(CallResponse::SystemUuid),
-            Call::ReadLeaks => Ok(CallResponse::Faults(Vec::new().into())),
+            Call::ReadLeaks | Call::ReadDetectors(_) => Ok(CallResponse::Faults(Vec::new().into())),
             Call::ReadBoot => self
                 .boot_state(target, budget)
                 .await
@@ -113,10 +113,12 @@ impl IpmiClient {
         target: &Arc<IpmiTarget>,
         budget: Duration,
     ) -> Result<CallResponse, BmcError> {
-        let sensors = SensorCall::new(self, target, budget.min(hazards::READ_WITHIN));
+        let deadline = tokio::time::Instant::now() + budget.min(hazards::READ_WITHIN);
+        // A request that reaches its own deadline would end the session, which the start needs.
+        let sensors = SensorCall::new(self, target, budget * 2);
         let status = self.query(target, Job::PowerState, ChassisStatus::decode, budget);
         let status = status.await?;
-        let mut faults = sensors.read_hazards().await?;
+        let mut faults = sensors.read_hazards(deadline).await?;
         faults.sensors.splice(..0, status.faults());
         Ok(CallResponse::Faults(faults))
     }

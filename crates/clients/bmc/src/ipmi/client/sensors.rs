@@ -13,7 +13,7 @@ use baton_model::driver::ipmi::IpmiTarget;
 use baton_model::machine::{BmcError, ErrorClass, Faults, SensorPart, SensorSource};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// Number of bytes of a record that are requested at once. A piece of this size fits into the
 /// smallest message that a BMC must handle (IPMI 2.0 §6.14).
@@ -72,29 +72,23 @@ impl<'a> SensorCall<'a> {
         Ok(part)
     }
 
-    /// Reads all sensors that respond in time. Many BMCs fail to read some while the machine is
-    /// off, and some have no sensors at all.
-    pub(super) async fn read_hazards(&self) -> Result<Faults, BmcError> {
+    /// Reads all sensors that respond before `deadline`. Many BMCs fail to read some while the
+    /// machine is off, and some have no sensors at all.
+    pub(super) async fn read_hazards(&self, deadline: Instant) -> Result<Faults, BmcError> {
         let (mut sources, mut faults) = (vec![SensorSource::All], Faults::default());
         let mut done = 0;
         while let Some(source) = sources.get(done).cloned()
             && done < hazards::SOURCES_MAX
-            && Instant::now() < self.deadline
+            && let Ok(result) = timeout_at(deadline, self.read(&source)).await
         {
             done += 1;
-            match self.read(&source).await {
+            match result {
                 Ok(mut part) => {
                     part.more.retain(|more| !sources.contains(more));
                     sources.append(&mut part.more);
                     faults.sensors.append(&mut part.sensors);
                 }
                 Err(error @ BmcError::Refused { .. }) => return Err(error),
-                // All later records would be missing.
-                Err(error @ BmcError::Busy { .. })
-                    if !matches!(source, SensorSource::Described(_)) =>
-                {
-                    return Err(error);
-                }
                 Err(error) if error.class() != ErrorClass::Transient => {}
                 Err(_) if sources.iter().filter(|one| **one == source).count() < ATTEMPTS_MAX => {
                     sources.push(source);

@@ -2,39 +2,58 @@
 //! UUID holds for all its requests.
 
 use super::IpmiClient;
-use crate::ipmi::session::{Job, SessionIds};
+use crate::ipmi::session::{Job, SessionIds, errors::ErrorBuilder};
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::{BmcError, Call, CallResponse, ErrorClass, SystemUuid};
+use baton_model::machine::{BmcError, Call, CallResponse, ErrorClass, Silence, SystemUuid};
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
-/// A BMC that has never reported a UUID is asked only once in `RETRY_AFTER` after this many
-/// failures in a row. Some ignore a command that they lack, and each attempt then delays a read.
+/// The pause after a failed read, so that one power action waits for the UUID only once.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// A BMC that has never reported a UUID gets `LONG_RETRY_AFTER` after this many failures in a row.
+/// Some ignore a command that they lack, and each attempt then delays a read.
 const FAILURES_MAX: u8 = 2;
-/// That delays one in 30 reads at the default interval of power sync.
-const RETRY_AFTER: Duration = Duration::from_hours(1);
+/// That delays one in 60 reads at the default interval of power sync.
+const LONG_RETRY_AFTER: Duration = Duration::from_hours(1);
 
 /// What the last reads of one machine have returned.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub(super) struct KnownUuid {
+    /// The session in which `uuid` was read.
     session: Option<SessionIds>,
     uuid: Option<SystemUuid>,
-    failures: u8,
-    retry_at: Option<Instant>,
+    failure: Option<Box<Failure>>,
+}
+
+/// The last of `count` failed reads in a row.
+#[derive(Clone)]
+struct Failure {
+    error: BmcError,
+    at: Instant,
+    count: u8,
 }
 
 impl KnownUuid {
-    fn needs_read(&self, session: Option<SessionIds>, has_uuid: bool, now: Instant) -> bool {
-        (session.is_none() || self.session != session) && (has_uuid || self.retry_at <= Some(now))
+    fn may_read(&self, has_uuid: bool, now: Instant) -> bool {
+        self.failure.as_ref().is_none_or(|failure| {
+            let is_lacking = !has_uuid && failure.count >= FAILURES_MAX;
+            now >= failure.at
+                + if is_lacking {
+                    LONG_RETRY_AFTER
+                } else {
+                    RETRY_AFTER
+                }
+        })
     }
 
-    fn on_failure(&mut self, now: Instant) {
-        self.failures = self.failures.saturating_add(1);
-        self.retry_at = (self.failures >= FAILURES_MAX).then(|| now + RETRY_AFTER);
+    fn on_failure(&mut self, error: BmcError, at: Instant) {
+        let count = self.failure.as_ref().map_or(0, |failure| failure.count);
+        let count = count.saturating_add(1);
+        self.failure = Some(Box::new(Failure { error, at, count }));
     }
 }
 
@@ -65,6 +84,7 @@ impl IpmiClient {
         }
     }
 
+    /// The command for the UUID is optional, so its failure does not fail the read.
     pub(crate) async fn read_power_and_uuid(
         &self,
         target: &Arc<IpmiTarget>,
@@ -73,29 +93,28 @@ impl IpmiClient {
         let started = Instant::now();
         let mut response = self.call(target, &Call::ReadPower, budget).await?;
         let (key, session) = (self.uuid_key(target), self.session_ids(target));
-        let mut known = self.uuids().get(&key).copied().unwrap_or_default();
+        let mut known = self.uuids().get(&key).cloned().unwrap_or_default();
         let has_uuid = known.uuid.or(target.system_uuid).is_some();
-        if known.needs_read(session, has_uuid, started) {
-            match self
-                .read_uuid(target, budget.saturating_sub(started.elapsed()))
-                .await
-            {
+        let is_current = |known: &KnownUuid| session.is_some() && known.session == session;
+        if !is_current(&known) && known.may_read(has_uuid, started) {
+            let took = started.elapsed();
+            let within = crate::optional_read_limit(took).min(budget.saturating_sub(took));
+            // A request that reaches its own deadline would end the session.
+            let read = timeout(within, self.read_uuid(target, budget)).await;
+            let errors = ErrorBuilder::new(target, Job::SystemGuid);
+            match read.unwrap_or_else(|_| Err(errors.silent(within, 1, Silence::Total))) {
                 // A BMC that has just restarted will know it soon.
                 Ok(None) if has_uuid => return Ok(response),
-                Ok(uuid) => {
-                    known = KnownUuid {
-                        session,
-                        uuid,
-                        ..KnownUuid::default()
-                    }
-                }
-                Err(error) if has_uuid => return Err(error),
-                Err(_) => known.on_failure(started),
+                Ok(uuid) => (known.session, known.uuid, known.failure) = (session, uuid, None),
+                Err(error) => known.on_failure(error, Instant::now()),
             }
-            self.uuids().insert(key, known);
+            self.uuids().insert(key, known.clone());
         }
         if let CallResponse::Power(read) = &mut response {
-            read.uuid = known.uuid;
+            match known.failure {
+                Some(failure) => read.uuid_error = has_uuid.then(|| Box::new(failure.error)),
+                None => read.uuid = known.uuid,
+            }
         }
         Ok(response)
     }
@@ -109,10 +128,12 @@ mod tests {
     fn a_bmc_that_has_failed_twice_is_asked_again_later_or_if_a_uuid_is_expected() {
         let (mut known, now) = (KnownUuid::default(), Instant::now());
         for is_asked in [true, false] {
-            known.on_failure(now);
-            assert_eq!(known.needs_read(None, false, now), is_asked);
+            let (bmc, reason) = ("bmc".into(), "no route".into());
+            known.on_failure(BmcError::Unreachable { bmc, reason }, now);
+            assert!(!known.may_read(true, now));
+            assert_eq!(known.may_read(false, now + RETRY_AFTER), is_asked);
         }
-        assert!(known.needs_read(None, true, now));
-        assert!(known.needs_read(None, false, now + RETRY_AFTER));
+        assert!(known.may_read(true, now + RETRY_AFTER));
+        assert!(known.may_read(false, now + LONG_RETRY_AFTER));
     }
 }

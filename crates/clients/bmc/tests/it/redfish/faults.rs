@@ -106,10 +106,11 @@ async fn an_unreadable_detector_does_not_count_as_dry() {
     let resources =
         json!({"/LeakDetectors": members(&["/LeakDetectors/1"]), "/LeakDetectors/1": null});
     let result = read("OK", chassis, resources).await;
-    assert!(
-        matches!(result, Err(BmcError::Garbled { .. })),
-        "{result:?}"
-    );
+    let Ok(CallResponse::Faults(found)) = result else {
+        panic!("{result:?}")
+    };
+    assert!(found.may_lack_detectors);
+    assert_eq!(found.detectors.paths(), ["/LeakDetectors/1".into()]);
 }
 
 #[tokio::test]
@@ -133,9 +134,9 @@ async fn an_interrupted_search_continues_and_reads_its_detectors_again() {
     })
     .await;
     let (client, target) = (client(), target(&server.origin, json!({})));
-    let first = client
-        .call(&target, &Call::ReadFaults, Duration::from_secs(2))
-        .await;
+    let first = client.call(&target, &Call::ReadLeaks, Duration::from_secs(60));
+    // A request cancels the search.
+    let first = tokio::time::timeout(Duration::from_secs(2), first).await;
     assert!(first.is_err(), "{first:?}");
     server.take_requests();
     is_first_call.store(false, Ordering::SeqCst);
@@ -207,11 +208,46 @@ async fn a_known_detector_that_is_missing_fails_the_read_unless_all_else_is_well
         })
         .await;
         let (client, target) = (client(), target(&server.origin, json!({})));
-        assert!(client.call_once(&target, Call::ReadLeaks).await.is_ok());
+        let Ok(CallResponse::Faults(found)) = client.call_once(&target, Call::ReadLeaks).await
+        else {
+            panic!("the search has failed");
+        };
         switch.store(false, Ordering::SeqCst);
-        for call in [Call::ReadLeaks, Call::ReadFaults] {
+        for call in [
+            Call::ReadDetectors(found.detectors.into()),
+            Call::ReadFaults,
+        ] {
             let result = client.call_once(&target, call).await;
             assert_eq!(result.is_err(), fails, "{health} {chassis}: {result:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn what_hangs_hides_no_wet_detector() {
+    let bmc = FakeBmc::new();
+    let system = bmc.state().system_path;
+    let server = Server::plain(move |seen| {
+        json_response(&match &*seen.path {
+            path if path == system => {
+                json!({"Links": {"Chassis": [link("/Backplane"), link("/Rack")]}})
+            }
+            "/Backplane" | "/LeakDetectors/0" => return Reply::Hang,
+            "/Rack" => json!({"LeakDetectors": link("/LeakDetectors")}),
+            "/LeakDetectors" => members(&["/LeakDetectors/1"]),
+            "/LeakDetectors/1" => json!({"Name": "Hose", "DetectorState": "Warning"}),
+            _ => return bmc.respond(seen),
+        })
+    })
+    .await;
+    let (client, target) = (client(), target(&server.origin, json!({})));
+    let known = ["/LeakDetectors/0", "/LeakDetectors/1"].map(Box::from);
+    let known = Box::new(known.into_iter().collect());
+    for call in [Call::ReadLeaks, Call::ReadDetectors(known)] {
+        let result = client.call(&target, &call, Duration::from_secs(4)).await;
+        assert!(
+            matches!(&result, Ok(CallResponse::Faults(found)) if found.sensors.len() == 1),
+            "{result:?}"
+        );
     }
 }

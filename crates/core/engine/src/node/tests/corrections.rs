@@ -53,6 +53,7 @@ impl World {
             record.power_state = Some(PowerState::On);
             self.commit(Command::NodeCreate(Box::new(record)));
             let correction = Correction {
+                allows_tenant: false,
                 expected: PowerState::On,
                 limit: self.settings.safeguards.limit,
                 is_paced: true,

@@ -20,6 +20,11 @@ pub(super) struct Hardware {
     pub(super) failed: Vec<SensorKind>,
     pub(super) uuid: Option<baton_model::machine::SystemUuid>,
     pub(super) has_gaps: bool,
+    pub(super) is_air_cooled: bool,
+    pub(super) uuid_error: Option<Box<BmcError>>,
+    /// The calls that have looked for faults, and their error.
+    pub(super) fault_reads: Vec<Call>,
+    pub(super) fault_error: Option<CallError>,
     watts: Option<f64>,
     has_no_end: bool,
     error: Option<CallError>,
@@ -29,14 +34,20 @@ pub(super) struct Hardware {
 }
 
 impl Hardware {
-    pub(super) fn faults(&self) -> CallResponse {
+    pub(super) fn faults(&mut self, call: &Call) -> Result<CallResponse, CallError> {
+        self.fault_reads.push(call.clone());
+        self.fault_error.clone().map_or(Ok(()), Err)?;
         let part = |kind: &SensorKind| Sensor::of_part(*kind, "Part 1", Some(Health::Critical));
         let overall = Sensor::of_part(SensorKind::System, Sensor::OVERALL, self.health);
-        CallResponse::Faults(baton_model::machine::Faults {
+        Ok(CallResponse::Faults(baton_model::machine::Faults {
             sensors: self.failed.iter().map(part).chain([overall]).collect(),
             has_gaps: self.has_gaps,
             may_lack_detectors: self.has_gaps,
-        })
+            detectors: (!self.is_air_cooled)
+                .then(|| "/LeakDetectors/1".into())
+                .into_iter()
+                .collect(),
+        }))
     }
 
     pub(super) fn log(&self) -> CallResponse {

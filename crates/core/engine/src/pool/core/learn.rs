@@ -58,6 +58,17 @@ impl<T> SyncPool<T> {
             Outcome::Failed(BmcError::Refused { .. }) if flight.outdated => {
                 self.counters.auth_refused += 1;
             }
+            Outcome::Failed(error @ BmcError::Refused { .. }) => {
+                self.counters.auth_refused += 1;
+                state.refused(error.clone(), job.login_reason, now, &self.settings);
+            }
+            // One resource that hangs or asks for a pause must not delay the command.
+            Outcome::Failed(_) if job.limit.is_some() => self.counters.failed += 1,
+            Outcome::Answered if job.limit.is_some() => {
+                answered = true;
+                self.counters.answered += 1;
+                state.record_response(None, now);
+            }
             Outcome::Answered
             | Outcome::Failed(
                 BmcError::Declined { .. }
@@ -90,10 +101,6 @@ impl<T> SyncPool<T> {
                         self.concurrency.silent(flight.started);
                     }
                 }
-            }
-            Outcome::Failed(error @ BmcError::Refused { .. }) => {
-                self.counters.auth_refused += 1;
-                state.refused(error.clone(), job.login_reason, now, &self.settings);
             }
             Outcome::Failed(error @ BmcError::Busy { retry_after, .. }) => {
                 self.counters.failed += 1;

@@ -194,22 +194,28 @@ impl Work {
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
         let now = ctx.now();
+        if let Ok(CallResponse::Power(read)) = &result
+            && let Some(error) = &read.uuid_error
+        {
+            self.warn(format!(
+                "Could not check the identity of the machine: {error}"
+            ));
+        }
         match &mut self.state {
             WorkState::Fencing(fencing) => {
                 let deadline = fencing.deadline();
                 self.on_end_session_result(deadline, result.map(drop), ctx)
             }
-            WorkState::OpeningSession { .. } => self.on_open_session_result(result.map(drop), ctx),
-            WorkState::CheckingUpdates {
-                pending, time_left, ..
+            WorkState::Checking {
+                check,
+                on_failure,
+                time_left,
+                pending,
+                ..
             } => {
-                self.deadline = now + *time_left;
-                let pending = pending.clone();
-                self.on_updates_result(pending, &result, ctx)
-            }
-            WorkState::Preparing { pending, .. } => {
-                let pending = pending.clone();
-                self.on_prepared(pending, result, ctx)
+                self.deadline = time_left.map_or(self.deadline, |left| now + left);
+                let (check, on_failure, pending) = (*check, *on_failure, pending.clone());
+                self.on_check_result(check, on_failure, pending, result, ctx)
             }
             WorkState::Sent { pending, .. } => {
                 let pending = pending.clone();
@@ -272,6 +278,7 @@ impl Work {
         };
         // A machine that was not off all the time may have started and stopped by itself.
         let is_off = matches!(reading, Some(PowerReading::Off | PowerReading::PoweringOff));
+        self.is_rebooting &= state == PowerState::Off || is_off || reading.is_none();
         self.repeat_start_at
             .take_if(|_| !is_off && !matches!(result, Err(CallError::QueueFull(_))));
         if self

@@ -7,12 +7,14 @@
 //! command is sent only after it has been *announced*, that is, committed to the Raft log.
 
 mod call;
+mod check;
 mod end;
 mod former_session;
+mod pending;
 mod retry;
 mod send;
-mod update_check;
 
+use super::checks::{Check, OnFailure};
 use super::early_end::Cause;
 use super::steps::resume_error;
 use super::{
@@ -27,14 +29,14 @@ use baton_model::ids::{IntentId, RequestId, Ticket};
 use baton_model::machine::{Call, CallResponse, Flow, PowerReading};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::logins::Stage;
-use baton_model::node::power::{Caller, PowerState};
+use baton_model::node::power::PowerState;
 use baton_model::node::provision::{Takeover, Verb};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::port::node::{LAST_ACTIVITY, NodeError, NodeResponse};
 use call::{POLL_FIRST, Poll};
 use former_session::{EarlyStop, Fencing};
+use pending::PendingCommand;
 use retry::RetryWindow;
-use send::PendingCommand;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -137,20 +139,12 @@ enum WorkState {
     /// The next command is sent at `at`, but only after it has been announced for an open BMC
     /// session.
     Sending { at: Mono, pending: PendingCommand },
-    /// Reading the power state in order to open a BMC session for a command.
-    OpeningSession {
+    /// Making a check before a command. With `time_left`, the work has that time afterwards.
+    Checking {
         ticket: Ticket,
-        pending: PendingCommand,
-    },
-    /// Reading the BMC's tasks before a power command. The work has `time_left` afterwards.
-    CheckingUpdates {
-        ticket: Ticket,
-        pending: PendingCommand,
-        time_left: Duration,
-    },
-    /// Making the reads before a job or a start.
-    Preparing {
-        ticket: Ticket,
+        check: Check,
+        on_failure: OnFailure,
+        time_left: Option<Duration>,
         pending: PendingCommand,
     },
     /// A command is in flight.
@@ -202,8 +196,8 @@ pub(crate) struct Work {
     excluded: Duration,
     /// When the last event was handled. A proposal of the work has been waiting since then.
     pub(crate) last_event: Mono,
-    /// Consecutive attempts to open a BMC session for the current command.
-    session_attempts: u8,
+    /// Whether the work has switched the machine off for a reboot, and not seen it on since.
+    is_rebooting: bool,
     /// Whether the last check of the lease has failed.
     awaits_lease: bool,
     /// When an accepted power-on is sent once more, unless the machine has reacted by then.
@@ -257,12 +251,16 @@ impl WorkContext<'_> {
     }
 
     fn call(&mut self, call: Call) -> Ticket {
+        self.call_within(call, None)
+    }
+
+    fn call_within(&mut self, call: Call, limit: Option<Duration>) -> Ticket {
         let priority = if self.is_urgent {
             Priority::Emergency
         } else {
             Priority::User
         };
-        self.contact.call(call, priority, self.out)
+        self.contact.call_within(call, priority, limit, self.out)
     }
 }
 
@@ -279,7 +277,7 @@ impl Work {
             deadline: Mono(u64::MAX),
             excluded: Duration::ZERO,
             last_event: Mono(0),
-            session_attempts: 0,
+            is_rebooting: false,
             awaits_lease: false,
             repeat_start_at: None,
             retry: None,
@@ -345,10 +343,7 @@ impl Work {
         let waits_for_bmc = match &self.state {
             WorkState::Calling { call, .. } => !matches!(call, Call::Provision(_)),
             WorkState::Fencing(_) | WorkState::AwaitingPower { .. } => true,
-            WorkState::Sending { .. }
-            | WorkState::OpeningSession { .. }
-            | WorkState::Preparing { .. }
-            | WorkState::CheckingUpdates { .. } => true,
+            WorkState::Sending { .. } | WorkState::Checking { .. } => true,
             WorkState::Paused(_, pending) => pending.is_some(),
             _ => false,
         };
@@ -372,9 +367,7 @@ impl Work {
     pub(crate) fn awaits(&self, ticket: Ticket) -> bool {
         match &self.state {
             WorkState::Fencing(Fencing::InFlight { ticket: asked, .. })
-            | WorkState::OpeningSession { ticket: asked, .. }
-            | WorkState::CheckingUpdates { ticket: asked, .. }
-            | WorkState::Preparing { ticket: asked, .. }
+            | WorkState::Checking { ticket: asked, .. }
             | WorkState::Sent { ticket: asked, .. }
             | WorkState::FinalPowerRead { ticket: asked, .. }
             | WorkState::AwaitingRelatives(asked) => *asked == ticket,
@@ -411,7 +404,6 @@ impl Work {
 
     /// Schedules the retry of a failed proposal.
     pub(crate) fn try_again_at(&mut self, later: Mono) {
-        self.session_attempts = 0;
         self.exclude_wait(RETRY_AFTER);
         match &mut self.state {
             WorkState::Sending { at, .. }
@@ -459,10 +451,13 @@ impl Work {
             WorkState::Calling { call, .. } => {
                 return format!("the response of the BMC to `{}`", call.operation()).into();
             }
-            WorkState::CheckingUpdates { .. } => "the BMC to list its tasks",
-            WorkState::OpeningSession { .. } => "the response of the BMC to a power state read",
+            WorkState::Checking { check, .. } if *check != Check::Job => match check {
+                Check::Updates => "the BMC to list its tasks",
+                Check::Leaks | Check::Faults => "the BMC to show its sensors",
+                _ => "the response of the BMC to a power state read",
+            },
             WorkState::Sending { pending, .. }
-            | WorkState::Preparing { pending, .. }
+            | WorkState::Checking { pending, .. }
             | WorkState::Sent { pending, .. } => {
                 return format!("the BMC to accept `{}`", pending.command).into();
             }
@@ -514,9 +509,7 @@ impl Work {
             WorkState::FinalPowerRead { deadline, .. } => return (*deadline).max(now),
             // The work has ended, so its overall deadline no longer applies.
             WorkState::Closing { at, .. } => return (*at).max(now),
-            WorkState::OpeningSession { .. }
-            | WorkState::Preparing { .. }
-            | WorkState::CheckingUpdates { .. }
+            WorkState::Checking { .. }
             | WorkState::Sent { .. }
             | WorkState::SavingAcceptance
             | WorkState::AwaitingRelatives(_) => self.deadline,
@@ -556,21 +549,21 @@ impl Work {
             return self.fail(&error, false, ctx);
         }
         match &self.state {
-            WorkState::CheckingUpdates {
-                pending, time_left, ..
+            WorkState::Checking {
+                pending,
+                time_left: Some(time_left),
+                ..
             } if ctx.is_urgent => {
                 self.deadline = now + *time_left;
                 self.send_now(PendingCommand::new(pending.command.clone(), false), ctx)
             }
             WorkState::Sending { pending, .. }
-                if ctx.is_urgent && pending.check.waits_since.is_some() =>
+                if ctx.is_urgent && pending.checks.waits_since.is_some() =>
             {
                 self.send_now(PendingCommand::new(pending.command.clone(), false), ctx)
             }
             // It has sent no command yet, and the emergency power-off does not wait for children.
-            WorkState::AwaitingRelatives(_)
-                if ctx.is_urgent && ctx.node.lock_caller() != Some(Caller::Emergency) =>
-            {
+            WorkState::AwaitingRelatives(_) if ctx.is_urgent && !ctx.node.has_emergency_lock() => {
                 self.fail("an emergency power-off has replaced it", false, ctx)
             }
             WorkState::Fencing(fencing) => self.advance_fencing(*fencing, ctx),
@@ -644,6 +637,8 @@ impl Work {
         if must_pause(ctx.node, &intent.kind) {
             return self.pause(ctx);
         }
+        // The previous holder has judged the reboot, or the machine still runs.
+        self.is_rebooting |= self.taken_over && intent.has_begun_reboot();
         let next = kind.begin(ctx.view(self.taken_over));
         self.apply_next(next, ctx)
     }
@@ -654,7 +649,7 @@ impl Work {
             return self.fail("the node was set to maintenance", false, ctx);
         }
         // Clearing `kind` makes `start` set a new deadline after the pause.
-        self.kind = None;
+        (self.kind, self.is_rebooting) = (None, false);
         self.deadline = Mono(u64::MAX);
         self.state = WorkState::Paused(ctx.now() + MAINTENANCE_CHECK_INTERVAL, None);
         Transition::Wait
@@ -713,6 +708,7 @@ impl Work {
                 return self.advance(ctx);
             }
             Some(Action::Then(next)) => return self.apply_next(next, ctx),
+            Some(Action::StartLater) => return self.advance(ctx),
             Some(Action::Settle(span)) if span.is_zero() => return self.advance(ctx),
             Some(Action::AwaitAgent(span)) => {
                 self.state = WorkState::AwaitingAgent {

@@ -3,26 +3,27 @@
 //! next holder of the node's lock can block a late command by ending the session (*fencing*).
 
 use super::former_session::EarlyStop;
+use super::pending::{PendingCommand, Progress};
 use super::{
     LEASE_POLL, MAINTENANCE_CHECK_INTERVAL, RETRY_AFTER, Transition, Work, WorkContext, WorkState,
 };
 use crate::interface::{CallError, LogEvent};
+use crate::work::checks::Check;
 use crate::work::early_end::Cause;
 use crate::work::{CommandFailure, Next, Remedy, safety};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcCommand, BmcError, Call, CallResponse, PowerAction};
+use baton_model::machine::{BmcCommand, BmcError, Call, PowerAction};
 use baton_model::node::boot;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::possible_stop;
 use baton_model::node::ramdisk::Ramdisk;
-use baton_model::node::verdict::{Facts, Initiator, Verdict};
+use baton_model::node::verdict::{Facts, Verdict};
 use std::time::Duration;
 
-/// The maximum number of consecutive attempts to open a BMC session for one command. One lost
-/// session is common (the BMC has restarted); three mean that something closes sessions as fast as
-/// baton opens them.
+/// The most BMC sessions in a row that one command can lose. One lost session is common (the BMC
+/// has restarted); more mean that something closes sessions as fast as baton opens them.
 const SESSIONS_MAX: u8 = 3;
 
 /// OpenBMC confirms and drops a power-on while it holds the power button, for up to this time. A
@@ -30,43 +31,6 @@ const SESSIONS_MAX: u8 = 3;
 pub(super) const START_SHOWS_WITHIN: Duration = Duration::from_secs(15);
 
 pub(super) const START: BmcCommand = BmcCommand::Power(PowerAction::On);
-
-/// A command that the BMC has not accepted yet.
-#[derive(Clone, Debug)]
-pub(super) struct PendingCommand {
-    pub(super) command: BmcCommand,
-    /// Whether the work continues if the BMC declines the command.
-    is_optional: bool,
-    /// The number of failed attempts.
-    tries: u32,
-    /// Whether the command sets a one-time boot device in place of a persistent one that the BMC
-    /// has declined. baton then sets the device again before each start of the machine.
-    emulates_persistence: bool,
-    /// For a job or a start, whether the reads before it have been made.
-    is_prepared: bool,
-    pub(super) check: UpdateCheck,
-}
-
-/// The progress of asking the BMC for running updates before one command.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct UpdateCheck {
-    pub(super) valid_until: Mono,
-    pub(super) waits_since: Option<Mono>,
-    pub(super) failures: u8,
-}
-
-impl PendingCommand {
-    pub(super) fn new(command: BmcCommand, is_optional: bool) -> Self {
-        Self {
-            command,
-            is_optional,
-            tries: 0,
-            emulates_persistence: false,
-            is_prepared: false,
-            check: UpdateCheck::default(),
-        }
-    }
-}
 
 impl Work {
     /// Whether the call with this ticket is a command that changes the BMC's password.
@@ -79,7 +43,7 @@ impl Work {
     pub(crate) fn logs_in(&self, ticket: Ticket) -> bool {
         let is_login = match &self.state {
             WorkState::Calling { call, .. } => *call == Call::LogIn,
-            WorkState::OpeningSession { pending, .. } => {
+            WorkState::Checking { pending, .. } => {
                 matches!(pending.command, BmcCommand::SetPassword(_))
             }
             _ => false,
@@ -99,85 +63,60 @@ impl Work {
 
     /// Sends the pending command if these conditions hold:
     ///
-    /// - `decide_command` allows it.
+    /// - `decide_command` allows it, and for the power-off of a reboot also the start.
     /// - This conductor's lease (its time-limited right to manage nodes) is valid.
-    /// - A BMC session is open.
-    /// - For a start, the node has no possible stop, and the leak detectors are dry.
-    /// - For a power change, the BMC has just listed no running update.
+    /// - For a start, the node has no possible stop.
+    /// - All checks have been made, of which the first opens a BMC session.
     /// - The command has been announced with that session, unless it is an [`EarlyStop`].
     ///
-    /// Otherwise opens a session, announces the command, waits or fails, depending on what is
-    /// missing.
+    /// Otherwise makes a check, announces the command, waits or fails.
     pub(super) fn send(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         let has_lease = self.check_lease(ctx);
         let WorkState::Sending { pending, .. } = &self.state else {
             return Transition::Wait;
         };
+        let mut pending = pending.clone();
+        let situation = self.situation(&pending.command, ctx);
+        let (session, begins_reboot) = (ctx.contact.session(ctx.now()), situation.begins_reboot());
         let facts = Facts {
             relative_flashes: ctx.context.relative_flashes,
             ..safety::facts(ctx.node)
         };
-        let checked = match facts.decide_command(ctx.node, &pending.command) {
-            Verdict::Wait(_) if ctx.context.settings.pauses => {
-                // The time limit of the work does not include the pause.
-                self.deadline = self.deadline + MAINTENANCE_CHECK_INTERVAL;
-                let at = ctx.now() + MAINTENANCE_CHECK_INTERVAL;
-                self.state = WorkState::Paused(
-                    at,
-                    Some(PendingCommand {
-                        is_prepared: false,
-                        ..pending.clone()
-                    }),
-                );
-                return Transition::Wait;
-            }
-            verdict => verdict.into_result(),
+        let verdict = match facts.decide_command(ctx.node, &pending.command) {
+            Verdict::Go if begins_reboot => facts.decide_command(ctx.node, &START),
+            verdict => verdict,
         };
-        if let Err(refused) = checked {
+        if matches!(verdict, Verdict::Wait(_)) && ctx.context.settings.pauses {
+            // The time limit of the work does not include the pause, and no check outlasts it.
+            self.deadline = self.deadline + MAINTENANCE_CHECK_INTERVAL;
+            (pending.checks, self.is_rebooting) = (Progress::default(), false);
+            self.state = WorkState::Paused(ctx.now() + MAINTENANCE_CHECK_INTERVAL, Some(pending));
+            return Transition::Wait;
+        }
+        if let Err(refused) = verdict.into_result() {
             self.status = refused.status;
             return self.fail(refused.text.trim_end_matches('.'), false, ctx);
         }
         if !has_lease {
-            // The BMC session can expire during this wait, which is not the fault of the BMC.
-            self.session_attempts = 0;
             self.exclude_wait(LEASE_POLL);
-            return self.send_later(LEASE_POLL, ctx);
+            return self.send_at(ctx.now() + LEASE_POLL, pending);
         }
-        let Some(session) = ctx.contact.session(ctx.now()) else {
-            return self.open_session(ctx);
-        };
-        if let Some(reboot) = ctx.context.possible_stop
-            && matches!(pending.command, BmcCommand::Power(_))
-            && !ctx.is_urgent
-        {
-            match ctx.contact.has_run_after(reboot) {
-                None => return self.open_session(ctx),
-                // The proposal ends the possible stop, before the work switches the machine off.
-                Some(true) => return Transition::Save(Vec::new()),
-                Some(false) if pending.command.is_start() => {
-                    self.status = 409;
-                    return self.fail(possible_stop::NOT_STARTED, false, ctx);
-                }
-                Some(false) => {}
+        let possible_stop = situation.possible_stop().filter(|_| session.is_some());
+        match possible_stop.and_then(|reboot| ctx.contact.has_run_after(reboot)) {
+            // The proposal ends the possible stop, before the work switches the machine off.
+            Some(true) => return Transition::Save(Vec::new()),
+            Some(false) if pending.command.is_start() => {
+                self.status = 409;
+                return self.fail(possible_stop::NOT_STARTED, false, ctx);
             }
+            Some(false) | None => {}
         }
-        if ctx.now() >= pending.check.valid_until
-            && !ctx.is_urgent
-            && safety::awaits_updates(ctx.node, ctx.context, &pending.command)
-        {
-            return self.check_updates(pending.clone(), ctx);
+        if let Some(check) = self.next_check(&pending, ctx) {
+            return self.begin_check(check, pending, ctx);
         }
-        // An operator may start a wet machine, and power sync has read all sensors.
-        if pending.command.is_start()
-            && !pending.is_prepared
-            && !matches!(
-                Initiator::of_lock(ctx.node),
-                Initiator::Operator | Initiator::PowerSync
-            )
-            && safety::checks_leaks(ctx.node, ctx.context)
-        {
-            return self.prepare(Call::ReadLeaks, pending.clone(), ctx);
-        }
+        let Some(session) = session else {
+            return self.on_session_lost(pending, ctx);
+        };
         let view = ctx.view(self.taken_over);
         let kind = self.kind.as_ref();
         let Some(command) = kind.and_then(|kind| kind.prepare_command(view, &pending.command))
@@ -196,10 +135,6 @@ impl Work {
         let is_announced = ctx.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
         if !is_announced && !matches!(self.early_stop, EarlyStop::Running { .. }) {
-            // An announced job counts as sent after a takeover, so its reads come first.
-            if let (BmcCommand::Job(job), false) = (command, pending.is_prepared) {
-                return self.prepare(Call::PrepareJob(job), pending.clone(), ctx);
-            }
             let mut changes = Vec::from_iter(ctx.contact.fenced_change(ctx.node));
             // Store the boot device so that it is set again before each start. But do not store it
             // while a ramdisk is being booted, or the ramdisk's boot device would also be set when
@@ -216,61 +151,12 @@ impl Work {
             return Transition::Save(changes);
         }
         ctx.contact.invalidate();
-        let mut pending = pending.clone();
+        self.is_rebooting |= begins_reboot;
         // If the command fails, an update may be the reason, so a retry needs a new check.
-        pending.check.valid_until = Mono(0);
+        pending.checks.valid_until[Check::Updates as usize] = Mono(0);
         let ticket = ctx.call(Call::Send { command, session });
         self.state = WorkState::Sent { ticket, pending };
         Transition::Wait
-    }
-
-    fn prepare(
-        &mut self,
-        call: Call,
-        pending: PendingCommand,
-        ctx: &mut WorkContext<'_>,
-    ) -> Transition {
-        let ticket = ctx.call(call);
-        self.state = WorkState::Preparing { ticket, pending };
-        Transition::Wait
-    }
-
-    /// Handles the result of the reads before a command. After an error, a job repeats its reads.
-    pub(super) fn on_prepared(
-        &mut self,
-        mut pending: PendingCommand,
-        result: Result<CallResponse, CallError>,
-        ctx: &mut WorkContext<'_>,
-    ) -> Transition {
-        // The BMC session can expire during the reads.
-        self.session_attempts = 0;
-        match result {
-            Ok(CallResponse::Faults(found)) if found.may_lack_detectors => {
-                self.warn("Could not check for a leak: a chassis is unreadable".to_owned());
-            }
-            Ok(CallResponse::Faults(found)) => {
-                let leak = safety::leak(&found.sensors);
-                if let Some(change) =
-                    leak.and_then(|leak| safety::protect_leaking(ctx.context, leak))
-                {
-                    // The protection then refuses the command.
-                    self.send_at(ctx.now(), pending);
-                    return Transition::Save(vec![change]);
-                }
-            }
-            _ if !pending.command.is_start() => {}
-            Err(CallError::QueueFull(_)) => return self.send_at(ctx.now() + RETRY_AFTER, pending),
-            Err(error) if error.is_transient() => {
-                return match self.retry_delay(&error, ctx) {
-                    Some(pause) => self.send_at(ctx.now() + pause, pending),
-                    None => self.fail(&error.to_string(), true, ctx),
-                };
-            }
-            Err(error) => self.warn(format!("Could not check for a leak: {error}")),
-            Ok(_) => {}
-        }
-        pending.is_prepared = true;
-        self.send_now(pending, ctx)
     }
 
     pub(super) fn send_at(&mut self, at: Mono, pending: PendingCommand) -> Transition {
@@ -278,61 +164,19 @@ impl Work {
         Transition::Wait
     }
 
-    fn send_later(&mut self, pause: Duration, ctx: &WorkContext<'_>) -> Transition {
-        if let WorkState::Sending { pending, .. }
-        | WorkState::OpeningSession { pending, .. }
-        | WorkState::Sent { pending, .. } = &self.state
-        {
-            return self.send_at(ctx.now() + pause, pending.clone());
-        }
-        Transition::Wait
-    }
-
-    /// Reads the power state, which opens a BMC session and returns its id.
-    fn open_session(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
-        self.session_attempts = self.session_attempts.saturating_add(1);
-        if self.session_attempts > SESSIONS_MAX {
+    /// Sends the command in a new BMC session, because the last one has ended too early.
+    pub(super) fn on_session_lost(
+        &mut self,
+        mut pending: PendingCommand,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        pending.lost_sessions += 1;
+        if pending.lost_sessions > SESSIONS_MAX {
             let error = "the BMC closed each session before a command could be sent";
             return self.fail(error, false, ctx);
         }
-        if let WorkState::Sending { pending, .. } = &self.state {
-            let pending = pending.clone();
-            let ticket = ctx.call(Call::ReadPower);
-            self.state = WorkState::OpeningSession { ticket, pending };
-        }
-        Transition::Wait
-    }
-
-    /// Handles the result of the read with which `open_session` opens a BMC session.
-    pub(super) fn on_open_session_result(
-        &mut self,
-        result: Result<(), CallError>,
-        ctx: &mut WorkContext<'_>,
-    ) -> Transition {
-        let Err(error) = result else {
-            self.send_later(Duration::ZERO, ctx);
-            return self.send(ctx);
-        };
-        // A failed read does not count towards `SESSIONS_MAX`, which limits how often the BMC can
-        // close a session.
-        self.session_attempts = self.session_attempts.saturating_sub(1);
-        if matches!(error, CallError::QueueFull(_)) {
-            return self.send_later(RETRY_AFTER, ctx);
-        }
-        let needs_bmc = self.kind.as_ref().is_none_or(|kind| kind.needs_bmc());
-        match (self.delay_if_transient(&error, ctx), &self.state) {
-            (Some(pause), _) => self.send_later(pause, ctx),
-            (None, WorkState::OpeningSession { pending, .. })
-                if pending.is_optional && !needs_bmc =>
-            {
-                self.warn(format!(
-                    "Skipped `{}`: {error}",
-                    pending.command.operation()
-                ));
-                self.advance(ctx)
-            }
-            (None, _) => self.fail(&error.to_string(), true, ctx),
-        }
+        ctx.contact.forget();
+        self.send_now(pending, ctx)
     }
 
     /// Handles the response of the BMC to a command.
@@ -343,7 +187,6 @@ impl Work {
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
         let Err(error) = result else {
-            self.session_attempts = 0;
             // Power sync has its own retries, each with a check for faults. The repetition is
             // optional, and so is not repeated itself.
             let is_requested = ctx.node.lock_caller().is_some() || ctx.node.has_provision_lock();
@@ -359,20 +202,12 @@ impl Work {
             return Transition::Save(vec![NodeChange::WriteAccepted(self.intent)]);
         };
         match &error {
-            CallError::QueueFull(_) => {
-                self.session_attempts = 0;
-                self.send_later(RETRY_AFTER, ctx)
-            }
-            // The command had no effect, so send it again in a new session.
-            CallError::Bmc(BmcError::SessionOver { .. }) => {
-                ctx.contact.forget();
-                self.send_later(Duration::ZERO, ctx);
-                self.send(ctx)
-            }
+            CallError::QueueFull(_) => self.send_at(ctx.now() + RETRY_AFTER, pending),
+            // The command had no effect.
+            CallError::Bmc(BmcError::SessionOver { .. }) => self.on_session_lost(pending, ctx),
             // Some BMCs lose the first command. Others show it late or never, and their machines
             // boot as wanted, so the work continues.
             CallError::Bmc(error @ BmcError::BootDeviceNotShown { .. }) => {
-                self.session_attempts = 0;
                 if pending.tries == 0 {
                     let pending = PendingCommand {
                         tries: 1,
@@ -385,10 +220,7 @@ impl Work {
                 ctx.log(LogEvent::BootDeviceNotShown { error });
                 self.advance(ctx)
             }
-            _ => {
-                self.session_attempts = 0;
-                self.on_command_failure(pending, &error, ctx)
-            }
+            _ => self.on_command_failure(pending, &error, ctx),
         }
     }
 
@@ -398,7 +230,7 @@ impl Work {
         error: &CallError,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
-        pending.tries = pending.tries.saturating_add(1);
+        (pending.tries, pending.lost_sessions) = (pending.tries.saturating_add(1), 0);
         let Some(kind) = self.kind.clone() else {
             return self.fail(&error.to_string(), false, ctx);
         };

@@ -231,6 +231,7 @@ impl JobRun<'_> {
             await_idle(true),
         ];
         actions.extend(self.power(PowerRequest::Off)?);
+        actions.push(Action::StartLater);
         Ok(actions)
     }
 

@@ -197,7 +197,7 @@ fn hold(
             true
         }
         _ if request.target() != held.expected => false,
-        Compute | Relative if held.fault.is_some() => true,
+        Compute | Relative if held.fault.is_some() && !held.allows_tenant => true,
         Compute => {
             held.reason == HoldReason::Restore
                 || held.expected == PowerState::Off && facts.is_compute_stale

@@ -50,6 +50,7 @@ pub(crate) enum Source {
     /// A fleet operation, whose machines are started one after another.
     Fleet(Caller),
     Emergency,
+    Fence,
 }
 
 /// Has the node's conductor change the power state.
@@ -61,7 +62,11 @@ pub(crate) async fn change(
     timeout_s: Option<u32>,
     source: Source,
 ) -> Result<(), ApiError> {
-    let caller = if source == Source::Emergency && cluster.state().has(Feature::EmergencyOff) {
+    let caller = if source == Source::Fence && cluster.state().has(Feature::FenceCaller) {
+        Caller::Fence
+    } else if matches!(source, Source::Emergency | Source::Fence)
+        && cluster.state().has(Feature::EmergencyOff)
+    {
         Caller::Emergency
     } else if call.access.is_compute()
         || node.held.is_some() && source == Source::Api && may_be_compute(call)

@@ -95,6 +95,7 @@ impl NodeHarness {
             deadline: self.world.now + Duration::from_secs(60),
             ticket: baton_model::ids::Ticket(1),
             epoch: Epoch(0),
+            limit: None,
             login_reason: LogIndex(1),
         };
         let mut out = Vec::new();

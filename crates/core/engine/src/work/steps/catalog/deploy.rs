@@ -3,7 +3,7 @@
 
 use super::agent_step::call_agent;
 use crate::work::steps::step::{Outcome, Step, StepProgress, StepResult, StepRun, perform};
-use crate::work::{Next, agent, files};
+use crate::work::{Action, Next, agent, files};
 use baton_model::machine::{AgentCall, CallResponse, Network};
 use baton_model::node::live::Source;
 use baton_model::node::power::PowerState;
@@ -53,6 +53,7 @@ impl Step for TearDownAgent {
     fn begin(&self, run: StepRun<'_>) -> StepResult {
         let mut actions = agent::end(run.view, Some(Network::Instance));
         actions.extend(agent::boot_disk(run.view.node));
+        actions.push(Action::StartLater);
         perform(actions)
     }
 

@@ -1,0 +1,43 @@
+//! A command that the BMC has not accepted yet, and the progress of its checks.
+
+use crate::work::checks::Check;
+use baton_model::env::Mono;
+use baton_model::machine::BmcCommand;
+
+#[derive(Clone, Debug)]
+pub(super) struct PendingCommand {
+    pub(super) command: BmcCommand,
+    /// Whether the work continues if the BMC declines the command.
+    pub(super) is_optional: bool,
+    /// The number of failed attempts.
+    pub(super) tries: u32,
+    /// Whether the command sets a one-time boot device in place of a persistent one that the BMC
+    /// has declined. baton then sets the device again before each start of the machine.
+    pub(super) emulates_persistence: bool,
+    /// The number of BMC sessions in a row that have ended before the command was sent.
+    pub(super) lost_sessions: u8,
+    pub(super) checks: Progress,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Progress {
+    /// Until when each check counts as made.
+    pub(super) valid_until: [Mono; Check::ALL.len()],
+    /// The failed reads of the BMC's tasks in a row.
+    pub(super) failures: u8,
+    /// Since when the command waits for an update.
+    pub(super) waits_since: Option<Mono>,
+}
+
+impl PendingCommand {
+    pub(super) fn new(command: BmcCommand, is_optional: bool) -> Self {
+        Self {
+            command,
+            is_optional,
+            tries: 0,
+            emulates_persistence: false,
+            lost_sessions: 0,
+            checks: Progress::default(),
+        }
+    }
+}
