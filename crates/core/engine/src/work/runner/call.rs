@@ -286,6 +286,8 @@ impl Work {
             .take_if(|at| *at <= now && reading == Some(PowerReading::Off))
             .is_some()
         {
+            // A leak can have cut the power again, so the repeated start of a reboot is checked.
+            self.is_rebooting = false;
             let limit = poll.deadline.since(now).max(START_SHOWS_WITHIN);
             self.actions.push_front(Action::AwaitPower { state, limit });
             self.actions.push_front(Action::TrySend(START));
