@@ -6,11 +6,13 @@
 use baton_actors::shared::Lease;
 use baton_cluster::Cluster;
 use baton_model::duration::millis;
+use baton_model::ownership::ConductorStatus::{Draining, Up};
 use baton_model::port::cluster::ClusterStatus as _;
 use baton_model::port::lease::OwnLease as _;
 use baton_model::port::power::PowerReports;
 use baton_model::state::Attribute;
 use serde_json::{Value, json};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::signal::unix::Signal;
 
@@ -22,6 +24,7 @@ pub(crate) struct Sources {
     pub(crate) cluster: Cluster,
     pub(crate) lease: Arc<Lease>,
     pub(crate) power: Arc<dyn PowerReports>,
+    pub(crate) is_draining: Arc<AtomicBool>,
 }
 
 /// Logs a report for each `signal`. `sources` is empty while the conductor starts.
@@ -48,8 +51,13 @@ impl Sources {
             json!({"node": node.id, "purpose": lock.kind.purpose(), "since_unix_ms": lock.since})
         });
         let power = self.power.here(0);
+        // The session of a conductor without a substitute stays up during its drain.
+        let status = state.conductor(me).map(|record| match record.status {
+            Up if self.is_draining.load(Ordering::Relaxed) => Draining,
+            other => other,
+        });
         json!({
-            "status": state.conductor(me).map(|record| record.status),
+            "status": status,
             "lease_ms": millis(self.lease.remaining()),
             "feature_level": state.level(),
             "cluster": self.cluster.report(),

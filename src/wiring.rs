@@ -32,6 +32,7 @@ use baton_model::secret::Secret;
 use baton_openstack::{ComputeOptions, ServiceLogin};
 use baton_provision::conductor::Deployments;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -53,6 +54,7 @@ pub(crate) struct Process {
     redfish: RedfishClient,
     notifications: Arc<Notifications>,
     reloaded: watch::Sender<Arc<Config>>,
+    is_draining: Arc<AtomicBool>,
 }
 
 impl Process {
@@ -210,6 +212,7 @@ impl Process {
             redfish,
             notifications,
             reloaded,
+            is_draining: Arc::default(),
         })
     }
 
@@ -227,19 +230,25 @@ impl Process {
             cluster: self.cluster.clone(),
             lease: self.conductor.lease().clone(),
             power: self.conductor.power(),
+            is_draining: self.is_draining.clone(),
         }
+    }
+
+    fn begin_drain(&self) {
+        self.is_draining.store(true, Ordering::Relaxed);
+        self.listeners.set_stopping();
     }
 
     /// Hands the nodes over to other conductors. `timeout` limits the wait for running operations
     /// that no other conductor could finish.
     pub(crate) async fn drain(&self, timeout: Duration) {
-        self.listeners.set_stopping();
+        self.begin_drain();
         self.conductor.drain(timeout).await;
     }
 
     /// Hands the nodes over to other conductors, and waits for all running operations.
     pub(crate) async fn drain_until_idle(&self) {
-        self.listeners.set_stopping();
+        self.begin_drain();
         self.conductor.drain_until_idle().await;
     }
 
