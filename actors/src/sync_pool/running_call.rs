@@ -16,9 +16,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 /// How far a call is allowed to exceed its time budget before it is cancelled. The BMC client must
-/// finish within the budget, so this limit matters only if the client has a bug. A hung call would
-/// otherwise occupy one of the pool's slots for concurrent calls forever.
-const OVERTIME: Duration = Duration::from_secs(2);
+/// finish within the budget, or wait at most 15 s for the outcome of a login. So this limit matters
+/// only if the client has a bug. A hung call would otherwise occupy one of the pool's slots for
+/// concurrent calls forever.
+const OVERTIME: Duration = Duration::from_secs(17);
 
 /// A call that the pool has allowed to start.
 pub(super) struct RunningCall {

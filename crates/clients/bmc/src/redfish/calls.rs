@@ -47,7 +47,7 @@ impl RedfishClient {
             ..CallScope::new(target, call.operation(), budget)
         };
         scope
-            .within(async {
+            .within(|| async {
                 let mut held = self.hold(target).await;
                 let mut conversation = scope.conversation(&self.shared, &mut held);
                 let result = match call {

@@ -47,7 +47,7 @@ impl RedfishClient {
     ) -> Result<ConsoleOffer, BmcError> {
         let scope = CallScope::new(target, "find the console", BUDGET);
         scope
-            .within(async {
+            .within(|| async {
                 let mut held = self.hold(target).await;
                 let offer = Box::pin(scope.conversation(&self.shared, &mut held).consoles()).await;
                 self.release(held);

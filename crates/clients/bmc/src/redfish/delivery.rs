@@ -36,6 +36,11 @@ const WARM: Duration = Duration::from_secs(2);
 /// and the sushy release note `disable-conn-pooling`.
 const BREAKS_MAX: u8 = 2;
 
+/// How long to wait for the response to a login, whatever is left of the call. A refusal that is
+/// not seen is not counted, so the password would be sent until the account is locked. OpenBMC
+/// delays a refusal by about 2 s, and this leaves room for a BMC that is five times as slow.
+const LOGIN_WAIT: Duration = Duration::from_secs(15);
+
 impl Conversation<'_> {
     /// Sends one request with these credentials, and returns the response whatever its status.
     /// Follows one redirect that stays on this BMC.
@@ -89,6 +94,7 @@ impl Conversation<'_> {
         body: &Option<Bytes>,
         safety: RepeatSafety,
     ) -> Result<HttpResponse, BmcError> {
+        self.scope.check_deadline()?;
         Counters::add(&self.shared.counters.requests);
         let recorded = crate::transcript::redfish(
             self.target,
@@ -108,6 +114,7 @@ impl Conversation<'_> {
         let mut kept = self.link.stream.take().filter(|_| self.may_reuse(safety));
         if let Some(stream) = kept.take_if(|stream| stream.is_usable(Waker::noop())) {
             self.count_attempt_once();
+            self.note_login(method, credentials);
             let request = self.build(method, path, credentials, body);
             match exchange(stream, request, self.body_max).await {
                 Ok((response, stream)) => {
@@ -126,6 +133,7 @@ impl Conversation<'_> {
         // `connect` and `exchange` are boxed. A new connection is rarely needed, and without boxing
         // their futures would enlarge the future of every request.
         let stream = Box::pin(self.connect()).await?;
+        self.note_login(method, credentials);
         let request = self.build(method, path, credentials, body);
         match Box::pin(exchange(stream, request, self.body_max)).await {
             Ok((response, stream)) => {
@@ -133,6 +141,19 @@ impl Conversation<'_> {
                 Ok(record(response))
             }
             Err(error) => Err(self.broken(method, error)),
+        }
+    }
+
+    /// Extends the call by up to [`LOGIN_WAIT`] if the next request tests the password: it opens a
+    /// session, or uses basic authentication that no earlier call has tested.
+    fn note_login(&self, method: &Method, credentials: &Credentials) {
+        let is_login = match credentials {
+            Some((name, _)) => name == header::AUTHORIZATION && self.tests_basic,
+            None => method == Method::POST && self.target.username.is_some(),
+        };
+        if is_login {
+            self.scope
+                .set_login_deadline(Some(Instant::now() + LOGIN_WAIT));
         }
     }
 
@@ -169,6 +190,7 @@ impl Conversation<'_> {
     /// this BMC serves only one request per connection.
     fn keep(&mut self, stream: Option<Stream>) {
         self.responded_at = Some(Instant::now());
+        self.scope.set_login_deadline(None);
         let is_wanted = self.may_reuse(RepeatSafety::Harmless) && !self.shared.pool.is_over();
         self.link.stream = stream.filter(|_| is_wanted);
     }
@@ -218,6 +240,7 @@ impl Conversation<'_> {
 
     /// Opens a new connection. If the connection pool is full, closes another connection first.
     pub(super) async fn connect(&mut self) -> Result<Stream, BmcError> {
+        self.scope.check_deadline()?;
         let shared = self.shared;
         self.scope.attempts.fetch_add(1, Ordering::Relaxed);
         if shared.pool.is_full() {

@@ -33,7 +33,7 @@ impl RedfishClient {
         let mut link = Link::new(Arc::clone(&anonymous), Arc::default());
         let scope = CallScope::new(&anonymous, "read the service root", budget);
         let mut conversation = scope.conversation(&self.shared, &mut link);
-        scope.within(Box::pin(conversation.detect(target))).await
+        scope.within(|| Box::pin(conversation.detect(target))).await
     }
 }
 

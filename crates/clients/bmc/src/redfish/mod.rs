@@ -97,11 +97,11 @@ use self::tls::TlsConfigs;
 use baton_config::resources::FileShares;
 use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
 use baton_model::machine::{BmcError, Call, CallResponse, PowerReading};
-use futures_util::{FutureExt as _, StreamExt as _};
+use futures_util::StreamExt as _;
 use std::fmt;
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::Instant;
@@ -364,6 +364,10 @@ struct CallScope<'a> {
     retries_reads: bool,
     /// Whether the call must send the password, instead of using the session of another system.
     tests_password: bool,
+    /// Until when to wait for the response to the login in flight.
+    login_deadline: Mutex<Option<Instant>>,
+    /// Whether the call runs past its deadline, only to learn the outcome of its login.
+    is_overdue: AtomicBool,
 }
 
 impl<'a> CallScope<'a> {
@@ -377,12 +381,15 @@ impl<'a> CallScope<'a> {
             bound_to: None,
             retries_reads: false,
             tests_password: false,
+            login_deadline: Mutex::new(None),
+            is_overdue: AtomicBool::new(false),
         }
     }
 
     fn conversation<'t>(&'t self, shared: &'t Shared, link: &'t mut Link) -> Conversation<'t> {
         Conversation {
             shared,
+            tests_basic: !link.basic_works,
             link,
             target: self.target,
             scope: self,
@@ -400,15 +407,37 @@ impl<'a> CallScope<'a> {
         }
     }
 
-    /// Runs `call`, and fails it at the deadline. This is not an `async fn`, because the future of
-    /// an `async fn` would contain `call` twice. That would add several kilobytes, which every read
-    /// of every BMC would have to allocate and move.
-    fn within<T>(
-        &self,
-        call: impl Future<Output = Result<T, BmcError>>,
-    ) -> impl Future<Output = Result<T, BmcError>> {
-        tokio::time::timeout_at(self.deadline, call)
-            .map(|ended| ended.unwrap_or_else(|_elapsed| Err(self.overdue())))
+    /// Runs `call`, and fails it at the deadline, unless a login is in flight then. It takes a
+    /// function, because a future as argument would be stored twice. That would add several
+    /// kilobytes, which every read of every BMC would have to allocate and move.
+    async fn within<T, F>(&self, call: impl FnOnce() -> F) -> Result<T, BmcError>
+    where
+        F: Future<Output = Result<T, BmcError>>,
+    {
+        let mut call = std::pin::pin!(call());
+        let mut deadline = Some(self.deadline);
+        while let Some(at) = deadline {
+            if let Ok(result) = tokio::time::timeout_at(at, &mut call).await {
+                return result;
+            }
+            self.is_overdue.store(true, Ordering::Relaxed);
+            deadline = self.set_login_deadline(None);
+        }
+        Err(self.overdue())
+    }
+
+    /// Returns the previous value.
+    fn set_login_deadline(&self, deadline: Option<Instant>) -> Option<Instant> {
+        let known = self.login_deadline.lock();
+        std::mem::replace(&mut known.unwrap_or_else(PoisonError::into_inner), deadline)
+    }
+
+    /// Fails if the call may send no further request.
+    fn check_deadline(&self) -> Result<(), BmcError> {
+        if self.is_overdue.load(Ordering::Relaxed) {
+            return Err(self.overdue());
+        }
+        Ok(())
     }
 
     fn overdue(&self) -> BmcError {

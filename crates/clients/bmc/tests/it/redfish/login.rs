@@ -43,6 +43,47 @@ async fn an_expired_session_is_renewed_once_and_unnoticed() {
     assert_eq!(server.connections(), 1);
 }
 
+/// The time limit of a call to a BMC that takes twice as long for a login.
+const SHORT: Duration = Duration::from_millis(500);
+
+/// Starts a BMC that delays its response to each request with a password.
+async fn slow_to_log_in(bmc: &FakeBmc) -> Server {
+    let handler = bmc.handler();
+    Server::plain(move |seen| {
+        let is_basic = seen.header("authorization").is_some() && seen.path.contains("/Systems");
+        let has_password = is_basic || seen.path.ends_with("/Sessions");
+        Reply::Late(SHORT * 2 * u32::from(has_password), Box::new(handler(seen)))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_slow_refusal_is_awaited_past_the_deadline() {
+    for auth in ["session", "basic"] {
+        let server = slow_to_log_in(&FakeBmc::new()).await;
+        let info = json!({"redfish_auth_type": auth, "redfish_password": "wrong"});
+        let read = client()
+            .power_state(&target(&server.origin, info), SHORT)
+            .await;
+        assert!(
+            matches!(read, Err(BmcError::Refused { .. })),
+            "{auth}: {read:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_login_that_ends_past_the_deadline_keeps_its_session_and_sends_nothing_more() {
+    let server = slow_to_log_in(&FakeBmc::new()).await;
+    let (client, target) = (client(), target(&server.origin, json!({})));
+    let read = client.power_state(&target, SHORT).await;
+    assert!(matches!(read, Err(BmcError::Silent { .. })), "{read:?}");
+    let last = server.take_lines().pop();
+    assert_eq!(last.unwrap(), "POST /redfish/v1/SessionService/Sessions");
+    assert!(client.power_state(&target, BUDGET).await.is_ok());
+    assert_eq!(client.stats().logins, 1);
+}
+
 #[tokio::test]
 async fn a_session_is_renewed_every_day() {
     let bmc = FakeBmc::new();

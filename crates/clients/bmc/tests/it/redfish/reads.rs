@@ -76,7 +76,7 @@ async fn a_connection_that_the_bmc_closed_meanwhile_is_replaced_silently() {
     // The server closes the connection after each complete response, without announcing it.
     let server = Server::plain(move |seen| match handler(seen) {
         Reply::Bytes(bytes) => Reply::Last(bytes),
-        other @ (Reply::Last(_) | Reply::Hang | Reply::Drip(_)) => other,
+        other => other,
     })
     .await;
     let (client, target) = (client(), target(&server.origin, json!({})));

@@ -37,6 +37,8 @@ pub(crate) enum Reply {
     Bytes(Vec<u8>),
     /// Send these bytes and close.
     Last(Vec<u8>),
+    /// React after this time.
+    Late(std::time::Duration, Box<Self>),
     /// Never respond.
     Hang,
     /// Send one byte at a time, with pauses, for ever.
@@ -163,7 +165,11 @@ async fn serve(
         busiest.fetch_max(now, Ordering::SeqCst);
         seen.lock().expect("not poisoned").push(request.clone());
         tokio::task::yield_now().await;
-        let reply = handler(&request);
+        let mut reply = handler(&request);
+        while let Reply::Late(delay, late) = reply {
+            tokio::time::sleep(delay).await;
+            reply = *late;
+        }
         busy.fetch_sub(1, Ordering::SeqCst);
         match reply {
             Reply::Bytes(bytes) => {
@@ -179,7 +185,7 @@ async fn serve(
                 drop(sent.await);
                 return;
             }
-            Reply::Hang => std::future::pending().await,
+            Reply::Hang | Reply::Late(..) => std::future::pending().await,
             Reply::Drip(bytes) => {
                 for byte in bytes {
                     if io.write_all(&[byte]).await.is_err() || io.flush().await.is_err() {

@@ -209,7 +209,7 @@ async fn a_ca_that_was_removed_is_trusted_no_more() {
     let handler = FakeBmc::new().handler();
     let server = Server::tls(identity.acceptor(BOTH), move |seen| match handler(seen) {
         Reply::Bytes(bytes) => Reply::Last(bytes),
-        other @ (Reply::Last(_) | Reply::Hang | Reply::Drip(_)) => other,
+        other => other,
     })
     .await;
     let file = authority.ca_file();
@@ -308,7 +308,7 @@ async fn reconnects_resume_the_tls_session() {
         let server = Server::tls(identity.acceptor(&[version]), move |seen| {
             match handler(seen) {
                 Reply::Bytes(bytes) => Reply::Last(bytes),
-                other @ (Reply::Last(_) | Reply::Hang | Reply::Drip(_)) => other,
+                other => other,
             }
         })
         .await;
