@@ -178,6 +178,19 @@ impl Router {
             .is_some_and(|record| record.is_locked())
     }
 
+    /// Returns the response to a request. A retry only learns that the request was accepted, which
+    /// is not enough for a caller that waits for the BMC.
+    async fn outcome(&self, request: Forwarded) -> Result<NodeResponse, NodeError> {
+        let is_awaited = matches!(request.request.inner(), NodeRequest::Command(command)
+            if baton_engine::work::is_awaited(command));
+        match self.follow(request).await? {
+            NodeResponse::Accepted if is_awaited => Err(NodeError::Unknown(
+                "it was interrupted before the BMC had confirmed the command".into(),
+            )),
+            response => Ok(response),
+        }
+    }
+
     async fn follow(&self, mut request: Forwarded) -> Result<NodeResponse, NodeError> {
         let last = Instant::now() + self.time_of_owner(&request.request);
         let (mut search_ends, mut previous_owner) = (last, None);
@@ -258,7 +271,7 @@ impl NodeGateway for Router {
         request: NodeRequest,
     ) -> BoxFuture<'_, Result<NodeResponse, NodeError>> {
         let seen = Revision(0);
-        Box::pin(self.follow(Forwarded {
+        Box::pin(self.outcome(Forwarded {
             node,
             id,
             request,
@@ -394,6 +407,37 @@ mod tests {
         let asked = peers.requests.lock().unwrap();
         let asked: Vec<_> = asked.iter().map(|(conductor, _)| *conductor).collect();
         assert_eq!(asked, [holder, owner, owner]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_command_whose_caller_waits_for_the_bmc_is_not_done_by_being_accepted() {
+        use baton_model::machine::BmcCommand;
+        let (cluster, node) = (TestCluster::new(), NodeId(Uuid::from_u128(7)));
+        cluster.commit(up(2));
+        let record = NodeRecord::new(node, "ipmi".into(), WallMs(0));
+        cluster.commit(Command::NodeCreate(Box::new(record)));
+        for (command, response, is_known) in [
+            (BmcCommand::ClearBootDevice, NodeResponse::Done, true),
+            (BmcCommand::ClearBootDevice, NodeResponse::Accepted, false),
+            (
+                BmcCommand::SetSecureBoot(true),
+                NodeResponse::Accepted,
+                true,
+            ),
+        ] {
+            let peers = Arc::new(ScriptedPeers {
+                responses: Mutex::new(vec![Ok(Ok(response.clone()))]),
+                requests: Mutex::default(),
+            });
+            let state = cluster.state.clone();
+            let registry = Arc::new(Registry::new(state.clone(), Arc::default()));
+            let router = Router::new(ConductorId(1), state, peers, registry, Duration::ZERO);
+            let (id, request) = (RequestId("req-1".into()), NodeRequest::Command(command));
+            match router.request(node, id, request).await {
+                Ok(found) => assert!(is_known && found == response),
+                Err(error) => assert!(!is_known && matches!(error, NodeError::Unknown(_))),
+            }
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -220,6 +220,13 @@ fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKin
     }
 }
 
+/// Whether the response to this command says that the BMC has taken it, and not only that a
+/// conductor will send it.
+#[must_use]
+pub fn is_awaited(command: &baton_model::machine::BmcCommand) -> bool {
+    command::OneCommand(command.clone()).is_awaited()
+}
+
 /// Returns the intent kind and the work for a request; `None` if the request needs no lock, for
 /// example because it only changes the provision state.
 pub(super) fn of_request(
