@@ -3,11 +3,11 @@
 
 use crate::shared::Shared;
 use crate::sync_pool::{Forget, Probe};
-use baton_engine::login::{self, Attempt};
+use baton_engine::login::{self, Attempt, Permit};
 use baton_engine::pool::{Failure, Job, Priority};
 use baton_model::driver::BmcTarget;
 use baton_model::endpoint::Endpoint;
-use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
+use baton_model::ids::{Epoch, NodeId, Ticket};
 use baton_model::machine::{Call, CallResponse};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
@@ -24,7 +24,7 @@ pub(crate) struct DirectCalls<'a> {
     endpoint: Endpoint,
     priority: Priority,
     epoch: Epoch,
-    login_reason: LogIndex,
+    permit: Permit,
 }
 
 impl<'a> DirectCalls<'a> {
@@ -51,8 +51,14 @@ impl<'a> DirectCalls<'a> {
             now: shared.env.clock.wall(),
             window,
             pause: if is_emergency { Duration::ZERO } else { window },
+            is_emergency,
+            repeated: None,
         };
         attempt.admit(state).map_err(|error| error.to_string())?;
+        let permit = Permit {
+            is_emergency,
+            ..Permit::of(node, &target)
+        };
         Ok(Self {
             shared,
             node: node.id,
@@ -60,17 +66,8 @@ impl<'a> DirectCalls<'a> {
             endpoint,
             priority,
             epoch: node.epoch,
-            login_reason: if is_emergency {
-                LogIndex(node.login_reason.0 + 1)
-            } else {
-                node.reason_to_log_in()
-            },
+            permit,
         })
-    }
-
-    /// Lets the next call log in, although the BMC has refused the last login.
-    pub(crate) const fn allow_another_login(&mut self) {
-        self.login_reason.0 += 1;
     }
 
     pub(crate) async fn call(&self, call: Call) -> Result<CallResponse, Failure> {
@@ -84,7 +81,7 @@ impl<'a> DirectCalls<'a> {
             ticket: Ticket(0),
             epoch: self.epoch,
             limit: None,
-            login_reason: self.login_reason,
+            permit: self.permit,
         };
         let (target, (reply_to, reply)) = (self.target.clone(), oneshot::channel());
         // A full mailbox drops `reply_to`.

@@ -244,6 +244,17 @@ impl Sessions for TestMember {
     }
 }
 
+/// A password that a [`TestMachine`] was sent.
+#[derive(Clone, Debug)]
+pub struct SentPassword {
+    /// When it arrived.
+    pub at: tokio::time::Instant,
+    /// The password.
+    pub password: Box<str>,
+    /// Whether the BMC has accepted it.
+    pub is_accepted: bool,
+}
+
 /// One machine behind a [`TestBmc`].
 #[derive(Clone, Debug)]
 pub struct TestMachine {
@@ -255,6 +266,10 @@ pub struct TestMachine {
     pub keeps_sessions: bool,
     /// The only password that the BMC accepts. `None` accepts any password.
     pub password: Option<Box<str>>,
+    /// Whether the BMC refuses the next login, whatever its password.
+    pub refuses_next: bool,
+    /// All logins, if the BMC has a `password`.
+    pub logins: Vec<SentPassword>,
     /// The number of refused logins.
     pub refused: u64,
     in_a_row: u64,
@@ -278,6 +293,8 @@ impl Default for TestMachine {
             silent: false,
             keeps_sessions: false,
             password: None,
+            refuses_next: false,
+            logins: Vec::new(),
             refused: 0,
             in_a_row: 0,
             most_in_a_row: 0,
@@ -381,10 +398,13 @@ impl TestBmc {
             BmcTarget::Fake => "",
         };
         let refuses = self.with(&address, |machine| {
-            let refuses = machine
-                .password
-                .as_deref()
-                .is_some_and(|wanted| wanted != given);
+            let is_right = machine.password.as_deref().map(|wanted| wanted == given);
+            let refuses = std::mem::take(&mut machine.refuses_next) || is_right == Some(false);
+            machine.logins.extend(is_right.map(|_| SentPassword {
+                at: tokio::time::Instant::now(),
+                password: given.into(),
+                is_accepted: !refuses,
+            }));
             machine.refused += u64::from(refuses);
             machine.in_a_row = if refuses { machine.in_a_row + 1 } else { 0 };
             machine.most_in_a_row = machine.most_in_a_row.max(machine.in_a_row);

@@ -29,6 +29,7 @@ use uuid::Uuid;
 
 mod emergency;
 mod life;
+mod login_search;
 mod passwords;
 mod preload;
 mod relatives;

@@ -28,7 +28,7 @@ pub(super) async fn switch_off(
         PowerDriver::Fake => Ok(()),
         PowerDriver::None => Err(failed("its power interface cannot do that".to_owned())),
         PowerDriver::Ipmi | PowerDriver::Redfish => {
-            let mut bmc =
+            let bmc =
                 DirectCalls::new(shared, records, node, Priority::Emergency).map_err(failed)?;
             let (limit, has_login_to_spare) =
                 (shared.settings().change_timeout, node.logins.is_none());
@@ -36,7 +36,7 @@ pub(super) async fn switch_off(
                 Some(Identity::Other(found)) => Err(node.other_machine_error(found).to_string()),
                 _ => Ok(()),
             };
-            let result = until_off(&mut bmc, check, limit, has_login_to_spare).await;
+            let result = until_off(&bmc, check, limit, has_login_to_spare).await;
             bmc.close();
             result.map_err(failed)
         }
@@ -45,7 +45,7 @@ pub(super) async fn switch_off(
 
 /// Repeats the command until the BMC accepts it, and the read until the machine is off.
 async fn until_off(
-    bmc: &mut DirectCalls<'_>,
+    bmc: &DirectCalls<'_>,
     check_identity: impl Fn(Option<SystemUuid>) -> Result<(), String>,
     limit: Duration,
     mut has_login_to_spare: bool,
@@ -72,7 +72,6 @@ async fn until_off(
             // Some BMCs refuse the right password now and then.
             Some(Failure::Bmc(BmcError::Refused { .. })) if has_login_to_spare => {
                 has_login_to_spare = false;
-                bmc.allow_another_login();
                 sleep(POLL_INTERVAL).await;
             }
             Some(failure) if is_late || failure.class() == ErrorClass::NeedsOperator => {

@@ -7,7 +7,7 @@ use crate::probe;
 use crate::sync_pool::{BlockLogin, CredentialsChanged, Forget, Submit};
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_engine::interface::{CallError, Effect, Input, LogEvent};
-use baton_engine::login::{self, Attempt};
+use baton_engine::login::{self, Attempt, Permit};
 use baton_engine::pool::{Job, Priority};
 use baton_model::command::{ActOnNode, Command, FencingToken};
 use baton_model::driver::{BmcTarget, DriverInfoError};
@@ -245,6 +245,8 @@ impl NodeActor {
             now: self.shared.env.clock.wall(),
             window,
             pause: self.core.login_pause(window),
+            is_emergency: priority == Priority::Emergency,
+            repeated: self.core.repeated_refusal(),
         };
         let admitted = attempt.admit(&self.shared.state.read());
         if let Err(error) = admitted {
@@ -265,7 +267,7 @@ impl NodeActor {
             call,
             ticket,
             epoch: record.epoch,
-            login_reason: record.reason_to_log_in(),
+            permit: Permit::of(record, &target),
         };
         let submit = Submit {
             job,
@@ -327,7 +329,7 @@ impl NodeActor {
     }
 
     /// Handles a change of `driver_info`. Logs out of the BMC sessions that used the old values.
-    /// Also allows calls again if a refused login has blocked them (closes the circuit breaker). If
+    /// Also allows calls again if a refused login or the circuit breaker has blocked them. If
     /// `driver_info` still names the same machine, queued calls are sent with the new credentials.
     /// Otherwise the queued calls are never sent.
     fn driver_info_changed(&mut self) {

@@ -1,11 +1,11 @@
 //! The messages that the sync pool (the actor that schedules all calls to BMCs) receives and sends.
 
 use actix::{Message, Recipient};
+use baton_engine::login::{self, Permit};
 use baton_engine::pool::{Job, PoolStats, Report};
 use baton_model::driver::BmcTarget;
 use baton_model::endpoint::{BlockPrefix, BmcKey, Endpoint};
-use baton_model::hardware;
-use baton_model::ids::{LogIndex, NodeId};
+use baton_model::ids::NodeId;
 use baton_model::machine::BmcError;
 use baton_model::node::record::NodeRecord;
 use baton_model::settings::PoolSettings;
@@ -66,10 +66,8 @@ pub struct Forget {
 
 // --- CredentialsChanged --------------------------------------------------------------------------
 
-/// An operator changed `driver_info`. If a refused login has blocked calls to the BMC (opened the
-/// circuit breaker), calls are allowed again, so the next job can start regardless of its priority.
-/// Queued jobs get the new credentials, because a refusal of the old credentials would block calls
-/// again.
+/// A node has other credentials, or retries refused ones. Its next job may log in with them, also if
+/// the circuit breaker is open. Its queued jobs get these credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct CredentialsChanged {
@@ -97,9 +95,8 @@ pub struct BlockLogin {
     pub endpoint: Endpoint,
     /// The refusal.
     pub refusal: BmcError,
-    /// The node's `login_reason` at the time of the refusal: the Raft log index of the latest
-    /// reason to try a login, such as new credentials.
-    pub reason: LogIndex,
+    /// The login that was refused.
+    pub permit: Permit,
 }
 
 impl BlockLogin {
@@ -107,12 +104,15 @@ impl BlockLogin {
     #[must_use]
     pub fn of(record: &NodeRecord, prefix: BlockPrefix) -> Option<Self> {
         let refused = record.login_refused.as_ref()?;
-        let target = hardware::bmc_target(record).ok()?;
+        let target = login::target(record, record.uses_previous_password()).ok()?;
         Some(Self {
             node: record.id,
             endpoint: Endpoint::of(record.id, &target, prefix),
             refusal: BmcError::from(&**refused),
-            reason: record.login_reason,
+            permit: Permit {
+                reason: record.login_reason,
+                ..Permit::of(record, &target)
+            },
         })
     }
 }

@@ -25,6 +25,7 @@ use actix::{
     Actor, Addr, AsyncContext, Context, Handler, MessageResult, Recipient, SpawnHandle,
     StreamHandler,
 };
+use baton_engine::login::CredentialsKey;
 use baton_engine::pool::{Effect, Failure, Job, JobId, Outcome, Priority, Report, SyncPool};
 use baton_model::driver::BmcTarget;
 use baton_model::endpoint::{BmcKey, MachineKey};
@@ -371,13 +372,16 @@ impl Handler<CredentialsChanged> for SyncPoolActor {
         // Update the credentials only in queued jobs for the same machine. A job that was meant for
         // the node's previous machine must not be redirected to the new machine.
         let machine = MachineKey::of(node, &new);
-        self.core.amend(bmc, node, |payload| {
-            if MachineKey::of(node, &payload.target) == machine {
+        let switch = |payload: &mut Payload| {
+            let is_same = MachineKey::of(node, &payload.target) == machine;
+            if is_same {
                 payload.target = new.clone();
             }
-        });
+            is_same
+        };
+        let (now, credentials) = (self.env.clock.now(), CredentialsKey::of(&new));
         self.core
-            .credentials_changed(self.env.clock.now(), bmc, &mut self.effects);
+            .credentials_changed(now, (bmc, node), credentials, switch, &mut self.effects);
         if let Some(old) = old {
             self.end_session(old, None);
         }
@@ -395,11 +399,11 @@ impl Handler<BlockLogin> for SyncPoolActor {
             node,
             endpoint,
             refusal,
-            reason,
+            permit,
         } = message;
         let now = self.env.clock.now();
         self.core
-            .bar(now, node, endpoint, (refusal, reason), &mut self.effects);
+            .bar(now, node, endpoint, (refusal, permit), &mut self.effects);
         self.run_effects(ctx);
     }
 }

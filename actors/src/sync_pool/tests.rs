@@ -7,7 +7,7 @@ use actix::ActorContext;
 use baton_engine::pool::{Job, PoolRefusal, Priority};
 use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget, Privilege};
 use baton_model::endpoint::{BlockPrefix, Endpoint};
-use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
+use baton_model::ids::{Epoch, NodeId, Ticket};
 use baton_model::machine::{
     BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse, PowerAction, PowerRead,
     PowerReading,
@@ -120,7 +120,7 @@ impl Bench {
             ticket: Ticket(u64::try_from(n).unwrap()),
             epoch: Epoch(3),
             limit: None,
-            login_reason: LogIndex(1),
+            permit: baton_engine::login::Permit::default(),
         };
         (job, target)
     }

@@ -56,7 +56,7 @@ section! {
     /// lockout. baton tries to log in earlier if the password has worked before, if the credentials
     /// change, if the node leaves maintenance, or if an API user makes a request. Even then, baton
     /// causes at most three refused logins per BMC within this time, and at most two within a
-    /// twelfth of this time (75 s by default).
+    /// twelfth of this time (75 s by default), apart from the first try of a new password.
     auth_breaker_open: Seconds = 900, ours, live, range(1, 86_400);
     /// Maximum number of BMC calls that wait in the queue.
     queue_max: u32 = 1_048_576, ours, live, range(100, 10_000_000);

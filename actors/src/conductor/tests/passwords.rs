@@ -166,6 +166,28 @@ async fn repeated_requests_leave_a_login_for_the_new_password() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_retry_of_a_refused_password_does_not_delay_the_new_one() {
+    local(async {
+        for is_right in [true, false] {
+            let chassis = Chassis::new(1).await;
+            chassis.change_on_bmc("new");
+            for _ in 0..6 {
+                chassis.power_off().await;
+            }
+            assert_eq!(refused(&chassis.world), 2);
+            chassis.change_in_baton(if is_right { "new" } else { "mistyped" });
+            for _ in 0..100 {
+                chassis.power_off().await;
+                let is_off = chassis.world.is_settled(chassis.nodes[0], PowerState::Off);
+                assert_eq!(is_off, is_right);
+            }
+            assert_eq!(refused(&chassis.world), if is_right { 2 } else { 3 });
+        }
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn wrong_passwords_share_the_budget_and_the_right_one_is_tried_when_it_has_room() {
     local(async {
         let chassis = Chassis::new(1).await;

@@ -8,6 +8,11 @@
 //! The decisions depend only on the replicated state, so they are the same on all conductors, and
 //! for all nodes that share a BMC.
 
+mod recent;
+
+pub(crate) use recent::RecentRefusals;
+pub use recent::{CredentialsKey, Permit};
+
 use crate::interface::CallError;
 use crate::pool::PoolRefusal;
 use baton_model::driver::{BmcTarget, DriverInfoError};
@@ -53,20 +58,23 @@ pub fn target(node: &NodeRecord, previous: bool) -> Result<BmcTarget, DriverInfo
     Ok(target)
 }
 
-/// Address, user name and password.
-fn account(target: &BmcTarget) -> (String, &str, &str) {
+/// Returns the user name and the password.
+fn credentials(target: &BmcTarget) -> (&str, &str) {
     match target {
-        BmcTarget::Ipmi(ipmi) => (
-            format!("{}:{}", ipmi.address, ipmi.port),
-            &ipmi.username,
-            ipmi.password.expose(),
-        ),
+        BmcTarget::Ipmi(ipmi) => (&ipmi.username, ipmi.password.expose()),
         BmcTarget::Redfish(redfish) => (
-            redfish.origin.to_string(),
             redfish.username.as_deref().unwrap_or_default(),
             redfish.password.expose(),
         ),
         BmcTarget::Fake => Default::default(),
+    }
+}
+
+fn address(target: &BmcTarget) -> Box<str> {
+    match target {
+        BmcTarget::Ipmi(ipmi) => format!("{}:{}", ipmi.address, ipmi.port).into(),
+        BmcTarget::Redfish(redfish) => redfish.origin.clone(),
+        BmcTarget::Fake => Box::default(),
     }
 }
 
@@ -91,6 +99,11 @@ pub struct Attempt<'a> {
     pub window: Duration,
     /// How long the node's own refusal does: `window`, or less if it is retried early.
     pub pause: Duration,
+    /// Whether the call belongs to an emergency power-off.
+    pub is_emergency: bool,
+    /// A refusal that does not count against this call: see
+    /// [`NodeCore::repeated_refusal`](crate::node::NodeCore::repeated_refusal).
+    pub repeated: Option<WallMs>,
 }
 
 impl Attempt<'_> {
@@ -107,11 +120,12 @@ impl Attempt<'_> {
         if let Some(error) = nodes.iter().find_map(|other| self.refused_to(other)) {
             return Err(error);
         }
-        // Credentials that the BMC has refused for no node are presumed valid.
+        // Credentials that the BMC has refused for no node are presumed valid. The record of
+        // another node does not say which password it was refused with, so an emergency ignores it.
         let is_suspect = |other: &&NodeRecord| {
             other.previous_password().is_none() && self.has_credentials_of(other)
         };
-        if self.node.logins.is_none() && !nodes.iter().any(is_suspect) {
+        if self.node.logins.is_none() && (self.is_emergency || !nodes.iter().any(is_suspect)) {
             return Ok(());
         }
         if nodes.iter().any(|other| self.waits_for(other)) {
@@ -119,15 +133,15 @@ impl Attempt<'_> {
             return Err(CallError::QueueFull(message.into()));
         }
         let refused = nodes.iter().flat_map(|node| refusals(node)).copied();
+        let refused = refused.filter(|at| Some(*at) != self.repeated);
         let Some(wait) = budget_wait(refused, 0, self.now, self.window) else {
             return Ok(());
         };
-        let (bmc, username, _) = account(self.target);
         let logins = nodes.iter().filter_map(|node| node.logins.as_deref());
         let newest = logins.max_by_key(|one| one.refused.last().copied());
         let last = BmcError::Refused {
-            bmc: bmc.into(),
-            username: username.into(),
+            bmc: address(self.target),
+            username: credentials(self.target).0.into(),
             reason: newest.map(|one| one.reason.clone()).unwrap_or_default(),
         };
         let message = format!(
@@ -142,11 +156,7 @@ impl Attempt<'_> {
     }
 
     fn has_credentials_of(&self, other: &NodeRecord) -> bool {
-        let (_, username, password) = account(self.target);
-        bmc_target(other).is_ok_and(|target| {
-            let theirs = account(&target);
-            (theirs.1, theirs.2) == (username, password)
-        })
+        bmc_target(other).is_ok_and(|theirs| credentials(&theirs) == credentials(self.target))
     }
 
     /// Returns an error if the BMC has recently refused a login for the node `other`, and that

@@ -25,6 +25,8 @@ pub(super) struct Refusals {
     follow_restart: bool,
     /// The refusal whose early retry has begun, and the last ticket before that retry.
     retried: Option<(WallMs, Ticket)>,
+    /// The first of two refusals of one password that had worked.
+    repeated: Option<WallMs>,
     /// When the console was refused, and the BMC session that the other calls had then.
     console: Option<(WallMs, Option<BmcSession>)>,
 }
@@ -35,6 +37,25 @@ impl NodeCore {
         if self.confirmed.is_some() && self.bmc_error.is_some() && self.is_bmc_silent {
             self.refusals.get_or_insert_default().follow_restart = true;
         }
+    }
+
+    /// Notes whether the refusal that has just arrived repeats the only one before it.
+    pub(super) fn note_repetition(&mut self, refused: &[WallMs]) {
+        if let [first, _] = *refused
+            && self.password_stage().is_none()
+            && !self.may_be_mistyped()
+        {
+            self.refusals.get_or_insert_default().repeated = Some(first);
+        }
+    }
+
+    /// Returns the refusal that does not count against the first try of a new password, because
+    /// the only other refusal was a retry with the same, replaced password.
+    #[must_use]
+    pub fn repeated_refusal(&self) -> Option<WallMs> {
+        let first = self.refusals.as_ref()?.repeated?;
+        let is_new = self.password_stage().is_some() && !self.uses_previous_password();
+        (is_new && matches!(self.logins().refused[..], [at, _] if at == first)).then_some(first)
     }
 
     /// Work does not wait for such credentials, and leaves the next login for their correction.
@@ -101,7 +122,7 @@ impl NodeCore {
             .then(|| context.now + pause.saturating_sub(age(last, context.wall)))
     }
 
-    /// Closes the auth breaker and reads the power state, if the early retry is due.
+    /// Lets the sync pool try the refused credentials and reads the power state, if the early retry is due.
     pub(super) fn retry_login(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if self
             .login_retry_due(context)

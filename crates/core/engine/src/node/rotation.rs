@@ -253,6 +253,7 @@ impl NodeCore {
         let mut report = self.logins();
         report.count(context.wall, reason);
         self.note_restart();
+        self.note_repetition(&report.refused);
         let was_previous = self.rotation.uses_previous;
         let is_repeated = match report.stage {
             _ if !is_current => true,
@@ -275,7 +276,7 @@ impl NodeCore {
         };
         self.set_logins(report);
         if is_repeated {
-            // `ForgetBmc` also closes the circuit breaker that the refusal has opened for this BMC.
+            // `ForgetBmc` also lets the sync pool try the other password.
             out.push(Effect::ForgetBmc);
             self.contact.forget();
             self.login = LoginStatus::RetryAllowed;

@@ -1,19 +1,19 @@
 //! The state that the sync pool (the scheduler of BMC calls) keeps for one BMC: its round-trip
-//! time, its breakers, and its waiting *jobs* (calls).
+//! time, its circuit breaker, and its waiting *jobs* (calls).
 //!
-//! The *circuit breaker* blocks calls to a BMC that does not respond. The *auth breaker* blocks
-//! calls to a BMC that has refused the credentials. A *probe* is a single call that an open circuit
-//! breaker lets through.
+//! The *circuit breaker* blocks calls to a BMC that does not respond. A *probe* is a single call
+//! that an open circuit breaker lets through.
 //!
 //! There can be 100,000 BMCs, so the state of a healthy idle BMC needs no heap allocation; only a
 //! failing BMC has a `Box`. Invariant: `in_flight` is the only running call to this BMC.
 
 use super::concurrency_limit::QUICK;
 use super::job::{Class, Job, JobId, Lane, PoolRefusal, Priority};
+use crate::login::{Permit, RecentRefusals};
 use baton_model::duration::millis;
 use baton_model::endpoint::{BlockKey, Endpoint, Protocol};
 use baton_model::env::Mono;
-use baton_model::ids::{LogIndex, NodeId};
+use baton_model::ids::NodeId;
 use baton_model::machine::{BmcError, Call};
 use baton_model::settings::{FIRST_CONTACT, PoolSettings};
 use std::time::Duration;
@@ -49,6 +49,7 @@ pub(super) struct BmcState {
     /// How many jobs in a row have started at this BMC while a less urgent job was waiting.
     passed_over: u8,
     pub(super) failure: Option<Box<BmcFailure>>,
+    pub(super) refusals: RecentRefusals,
 }
 
 /// The failure state of a BMC, which delays or blocks calls.
@@ -57,7 +58,6 @@ pub(super) struct BmcFailure {
     pub(super) kind: BmcFailureKind,
     /// The last error.
     pub(super) last: BmcError,
-    pub(super) since: Mono,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,10 +69,6 @@ pub(super) enum BmcFailureKind {
         probe_at: Mono,
         user_at: Mono,
     },
-    /// The BMC refused the credentials. `reason` is the `login_reason` of the refused job. That is
-    /// the Raft log index of the last event that justified a new login attempt for the node, such
-    /// as a change of credentials.
-    Auth { until: Mono, reason: LogIndex },
     /// The BMC asked for a pause.
     Busy { until: Mono },
 }
@@ -99,7 +95,7 @@ const LATE_UNKNOWN: Duration = Duration::from_millis(500);
 const SENSORS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl BmcState {
-    pub(super) const fn new(node: NodeId, endpoint: Endpoint, now: Mono) -> Self {
+    pub(super) fn new(node: NodeId, endpoint: Endpoint, now: Mono) -> Self {
         Self {
             node,
             block: endpoint.block,
@@ -117,6 +113,7 @@ impl BmcState {
             queue: Vec::new(),
             passed_over: 0,
             failure: None,
+            refusals: RecentRefusals::default(),
         }
     }
 
@@ -168,19 +165,20 @@ impl BmcState {
         now: Mono,
         settings: &PoolSettings,
     ) -> Gate {
-        let mut lane = Lane::Healthy;
+        if let Some(refusal) = self.refusals.against(job.permit, now) {
+            return Gate::Shut(PoolRefusal::AuthBroken {
+                last: Box::new(refusal.error.clone()),
+                retry_in: refusal.until.since(now),
+            });
+        }
+        // A BMC can take seconds to refuse a password.
+        let mut lane = match self.refusals.of(job.permit.credentials) {
+            Some(_) => Lane::Suspect,
+            None => Lane::Healthy,
+        };
         match self.failure.as_deref() {
             None => {}
-            Some(BmcFailure { kind, last, .. }) => match *kind {
-                BmcFailureKind::Auth { until, reason }
-                    if now < until && job.login_reason <= reason =>
-                {
-                    return Gate::Shut(PoolRefusal::AuthBroken {
-                        last: Box::new(last.clone()),
-                        retry_in: until.since(now),
-                    });
-                }
-                BmcFailureKind::Auth { .. } => lane = Lane::Suspect,
+            Some(BmcFailure { kind, last }) => match *kind {
                 BmcFailureKind::Silent {
                     failures,
                     probe_at,
@@ -250,25 +248,20 @@ impl BmcState {
         }
     }
 
+    /// Returns how many times in a row the BMC did not respond.
+    fn failures(&self) -> u32 {
+        match self.failure.as_deref().map(|failure| failure.kind) {
+            Some(BmcFailureKind::Silent { failures, .. }) => failures,
+            Some(BmcFailureKind::Busy { .. }) | None => 0,
+        }
+    }
+
     pub(super) fn is_open(&self, settings: &PoolSettings) -> bool {
-        matches!(self.failure.as_deref(), Some(BmcFailure { kind: BmcFailureKind::Silent { failures, .. }, .. })
-            if *failures >= settings.open_after)
+        self.failures() >= settings.open_after.max(1)
     }
 
     pub(super) fn is_suspect(&self) -> bool {
-        self.failure
-            .as_deref()
-            .is_some_and(|trouble| !matches!(trouble.kind, BmcFailureKind::Busy { .. }))
-    }
-
-    pub(super) fn auth_broken(&self) -> Option<(&BmcFailure, Mono)> {
-        match self.failure.as_deref() {
-            Some(trouble) => match trouble.kind {
-                BmcFailureKind::Auth { until, .. } => Some((trouble, until)),
-                BmcFailureKind::Silent { .. } | BmcFailureKind::Busy { .. } => None,
-            },
-            None => None,
-        }
+        self.failures() > 0
     }
 
     // --- Learning --------------------------------------------------------------------------------
@@ -323,14 +316,7 @@ impl BmcState {
         jitter: u64,
         settings: &PoolSettings,
     ) {
-        let (failures, since) = match self.failure.as_deref() {
-            Some(BmcFailure {
-                kind: BmcFailureKind::Silent { failures, .. },
-                since,
-                ..
-            }) => (failures.saturating_add(1), *since),
-            Some(_) | None => (1, now),
-        };
+        let failures = self.failures().saturating_add(1);
         let doublings = failures.saturating_sub(settings.open_after).min(16);
         let pause = settings
             .probe_backoff_min
@@ -343,65 +329,31 @@ impl BmcState {
                 user_at: now + settings.user_probe_interval,
             },
             last,
-            since,
         }));
     }
 
-    /// Resets the breakers after a change of credentials.
-    pub(super) fn credentials_changed(&mut self) {
+    /// Closes the circuit breaker. The next call is expected to log in.
+    pub(super) fn start_over(&mut self) {
         self.failure = None;
         self.answered_at = Mono(0);
     }
 
-    /// Opens the auth breaker after the BMC has refused the login of a job whose `login_reason` is
-    /// `reason`. Until the backoff ends, only a job with a later `login_reason` passes.
+    /// Records that the BMC has refused a login of `node`.
     pub(super) fn refused(
         &mut self,
-        last: BmcError,
-        reason: LogIndex,
+        node: NodeId,
+        (error, permit): (BmcError, Permit),
         now: Mono,
         settings: &PoolSettings,
     ) {
-        let since = self.auth_broken().map_or(now, |(trouble, _)| trouble.since);
-        let reason = self
-            .refused_reason()
-            .map_or(reason, |known| known.max(reason));
-        self.answered_at = Mono(0);
-        self.failure = Some(Box::new(BmcFailure {
-            kind: BmcFailureKind::Auth {
-                until: now + settings.auth_backoff,
-                reason,
-            },
-            last,
-            since,
-        }));
+        self.start_over();
+        self.refusals
+            .add(node, permit, error, now, settings.auth_backoff);
     }
 
-    /// Opens the auth breaker for a refused login that is stored in the node record. The refusal
-    /// was seen by another conductor, or by this conductor under an earlier lease. Does nothing if
-    /// the BMC has responded to this pool, or the refusal is already known. Returns whether the
-    /// breaker was opened.
-    pub(super) fn bar(
-        &mut self,
-        last: BmcError,
-        reason: LogIndex,
-        now: Mono,
-        settings: &PoolSettings,
-    ) -> bool {
-        let is_known = self.refused_reason().is_some_and(|known| reason <= known);
-        if self.answered_at != Mono(0) || is_known {
-            return false;
-        }
-        self.refused(last, reason, now, settings);
-        true
-    }
-
-    /// Returns the `login_reason` of the last refused login.
-    fn refused_reason(&self) -> Option<LogIndex> {
-        match self.failure.as_deref()?.kind {
-            BmcFailureKind::Auth { reason, .. } => Some(reason),
-            BmcFailureKind::Silent { .. } | BmcFailureKind::Busy { .. } => None,
-        }
+    /// Whether the BMC has responded to this pool since the last refused login.
+    pub(super) fn has_responded(&self) -> bool {
+        self.answered_at != Mono(0)
     }
 
     pub(super) fn busy(
@@ -418,7 +370,6 @@ impl BmcState {
         self.failure = Some(Box::new(BmcFailure {
             kind: BmcFailureKind::Busy { until: now + pause },
             last,
-            since: now,
         }));
     }
 
@@ -445,13 +396,7 @@ impl BmcState {
         if job.call.is_laborious() {
             return settings.walk_timeout;
         }
-        let failures = match self.failure.as_deref() {
-            Some(BmcFailure {
-                kind: BmcFailureKind::Silent { failures, .. },
-                ..
-            }) => *failures,
-            Some(_) | None => 0,
-        };
+        let failures = self.failures();
         let learned = match (self.srtt_us, job.priority) {
             (0, Priority::Emergency | Priority::User) => {
                 settings.read_timeout_initial * FIRST_CONTACT
@@ -508,7 +453,7 @@ impl BmcState {
 
     /// Whether a BMC session is likely to be open, so that the next call needs no login.
     fn is_warm(&self, now: Mono, settings: &PoolSettings) -> bool {
-        self.answered_at != Mono(0)
+        self.has_responded()
             && now.since(self.answered_at) <= settings.warm_for
             && self.failure.is_none()
     }

@@ -31,9 +31,10 @@ use super::job::{CLASSES, Class, Failure, Job, JobId, LANES, Lane, PoolRefusal, 
 use super::pace::TokenBucket;
 use super::precedence::Precedence;
 use super::stats::Counters;
+use crate::login::{CredentialsKey, Permit};
 use baton_model::endpoint::{BlockKey, BmcKey, Endpoint};
 use baton_model::env::Mono;
-use baton_model::ids::{LogIndex, NodeId};
+use baton_model::ids::NodeId;
 use baton_model::machine::{BmcError, CallResponse};
 use baton_model::settings::PoolSettings;
 use std::collections::{BTreeMap, BTreeSet};
@@ -125,9 +126,9 @@ struct Flight {
     /// Whether a timeout of this call counts as a failure of the BMC. It does not if the call's
     /// time limit (`budget`) was too short.
     timeout_counts: bool,
-    /// Whether the credentials have changed, or the node has left, after the call started. If so, a
-    /// refused login is ignored: nobody would close the auth breaker again.
-    outdated: bool,
+    /// Whether the node has left after the call started. If so, a refused login is not kept,
+    /// because nobody would remove it.
+    has_left: bool,
 }
 
 #[derive(Default)]
@@ -321,13 +322,14 @@ impl<T> SyncPool<T> {
     /// Call this when `node` no longer uses this BMC. Rejects the node's waiting jobs, and drops
     /// the BMC's state unless other jobs use it.
     pub fn forget(&mut self, now: Mono, bmc: BmcKey, node: NodeId, out: &mut Vec<Effect<T>>) {
-        let Some(state) = self.bmcs.get(&bmc) else {
+        let Some(state) = self.bmcs.get_mut(&bmc) else {
             return;
         };
+        state.refusals.remove_node(node);
         if let Some(entry) = state.in_flight.and_then(|id| self.jobs.get_mut(&id))
             && let Some(flight) = &mut entry.flight
         {
-            flight.outdated |= entry.job.node == node;
+            flight.has_left |= entry.job.node == node;
         }
         let waiting: Vec<JobId> = state.queue.iter().map(|(_, id)| *id).collect();
         for id in waiting {
@@ -351,41 +353,42 @@ impl<T> SyncPool<T> {
         self.dispatch(now, out);
     }
 
-    /// Changes the payloads of the jobs that `node` has waiting at this BMC.
-    pub fn amend(&mut self, bmc: BmcKey, node: NodeId, mut change: impl FnMut(&mut T)) {
-        let Some(state) = self.bmcs.get(&bmc) else {
+    /// Lets the next call of `node` log in with `credentials`, also if they were refused or the
+    /// circuit breaker is open. `switch` gets the payload of each job that the node has waiting, and
+    /// returns whether the job uses these credentials from now on.
+    pub fn credentials_changed(
+        &mut self,
+        now: Mono,
+        (bmc, node): (BmcKey, NodeId),
+        credentials: CredentialsKey,
+        mut switch: impl FnMut(&mut T) -> bool,
+        out: &mut Vec<Effect<T>>,
+    ) {
+        let Some(state) = self.bmcs.get_mut(&bmc) else {
             return;
         };
         for (_, id) in &state.queue {
-            if let Some(entry) = self.jobs.get_mut(id).filter(|e| e.job.node == node) {
-                change(&mut entry.payload);
+            if let Some(entry) = self.jobs.get_mut(id).filter(|e| e.job.node == node)
+                && switch(&mut entry.payload)
+            {
+                entry.job.permit.credentials = credentials;
             }
         }
+        state.start_over();
+        state.refusals.remove(node, credentials);
+        self.offer(now, bmc, out);
+        self.dispatch(now, out);
     }
 
-    /// Resets the BMC's breakers after a change of credentials.
-    pub fn credentials_changed(&mut self, now: Mono, bmc: BmcKey, out: &mut Vec<Effect<T>>) {
-        if let Some(state) = self.bmcs.get_mut(&bmc) {
-            state.credentials_changed();
-            let flying = state.in_flight.and_then(|id| self.jobs.get_mut(&id));
-            if let Some(flight) = flying.and_then(|entry| entry.flight.as_mut()) {
-                flight.outdated = true;
-            }
-            self.offer(now, bmc, out);
-            self.dispatch(now, out);
-        }
-    }
-
-    /// Opens the auth breaker, which blocks calls to a BMC that has refused the credentials. Use
-    /// this for a refusal that is stored in the node record: another conductor has seen it, or this
-    /// conductor under an earlier lease. The effect is the same as if the BMC had just refused a
-    /// job of this pool whose `login_reason` is `reason`.
+    /// Adds a refused login that is stored in the node record: another conductor has seen it, or
+    /// this conductor under an earlier lease. Does nothing if the BMC has responded to this pool
+    /// since, or the refusal is known.
     pub fn bar(
         &mut self,
         now: Mono,
         node: NodeId,
         endpoint: Endpoint,
-        (refusal, reason): (BmcError, LogIndex),
+        (error, permit): (BmcError, Permit),
         out: &mut Vec<Effect<T>>,
     ) {
         let is_new = !self.bmcs.contains_key(&endpoint.bmc);
@@ -396,7 +399,8 @@ impl<T> SyncPool<T> {
             .bmcs
             .entry(endpoint.bmc)
             .or_insert_with(|| BmcState::new(node, endpoint, now));
-        if state.bar(refusal, reason, now, &self.settings) {
+        if !state.has_responded() && !state.refusals.has(permit) {
+            state.refused(node, (error, permit), now, &self.settings);
             self.offer(now, endpoint.bmc, out);
             self.dispatch(now, out);
         }

@@ -1,8 +1,9 @@
 //! The jobs that are submitted to the sync pool (the scheduler of BMC calls), and their results.
 
+use crate::login::Permit;
 use baton_model::endpoint::Endpoint;
 use baton_model::env::Mono;
-use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
+use baton_model::ids::{Epoch, NodeId, Ticket};
 use baton_model::machine::{BmcError, Call, CallResponse, ErrorClass};
 use baton_model::settings::PoolSettings;
 use std::num::NonZeroU64;
@@ -70,12 +71,8 @@ pub struct Job {
     /// another conductor takes the node over. It is checked before a write is sent to the BMC, so
     /// that a conductor that has lost the node sends none.
     pub epoch: Epoch,
-    /// The Raft log index of the last event that justifies a new login attempt, such as a change of
-    /// the node's credentials; see
-    /// [`NodeRecord::reason_to_log_in`](baton_model::node::record::NodeRecord::reason_to_log_in).
-    /// After the BMC has refused a job's login, the pool blocks further jobs, but lets a job with a
-    /// higher index through.
-    pub login_reason: LogIndex,
+    /// Decides whether the job starts after the BMC has refused a login.
+    pub permit: Permit,
 }
 
 impl Job {
@@ -135,8 +132,7 @@ pub enum PoolRefusal {
         /// The time until a job of the same priority is let through to test the BMC.
         retry_in: Duration,
     },
-    /// The auth breaker (the circuit breaker for logins) of this BMC is open: the BMC has refused
-    /// the credentials, and BMCs lock an account after repeated attempts.
+    /// The BMC has refused the job's credentials, and BMCs lock an account after repeated attempts.
     #[error(
         "{last}. baton does not log in again for {} s, so that the BMC does not lock the account. New credentials in \
          driver_info, the end of the maintenance or a later request allow a login earlier, within a limit",

@@ -8,6 +8,7 @@ mod order;
 mod sensors;
 
 use super::*;
+use crate::login::{CredentialsKey, Permit};
 use baton_model::endpoint::{BlockKey, BmcKey, Endpoint, Protocol};
 use baton_model::env::Mono;
 use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
@@ -43,7 +44,15 @@ fn job(now: Mono, bmc: u64, priority: Priority) -> Job {
         ticket: Ticket(bmc),
         epoch: Epoch(1),
         limit: None,
-        login_reason: LogIndex(1),
+        permit: permit(1),
+    }
+}
+
+/// Returns a permit with the credentials that all jobs of these tests have.
+fn permit(reason: u64) -> Permit {
+    Permit {
+        reason: LogIndex(reason),
+        ..Permit::default()
     }
 }
 
@@ -149,6 +158,14 @@ impl PoolFixture {
         self.submit(job);
         assert_eq!(self.started(), []);
         self.rejected().pop().expect("a refusal")
+    }
+
+    /// Lets the node of this BMC try its credentials again.
+    fn credentials_changed(&mut self, bmc: u64) {
+        let place = (BmcKey(bmc), NodeId(Uuid::from_u128(u128::from(bmc))));
+        let same = CredentialsKey::default();
+        self.pool
+            .credentials_changed(self.now, place, same, |_| true, &mut self.out);
     }
 }
 

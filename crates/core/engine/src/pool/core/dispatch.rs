@@ -130,7 +130,7 @@ impl<T> SyncPool<T> {
             lane,
             late_at,
             timeout_counts: budget * 2 >= wanted,
-            outdated: false,
+            has_left: false,
         });
         let waited = now.since(entry.submitted);
         self.counters.record_start(priority, waited);

@@ -55,12 +55,12 @@ impl<T> SyncPool<T> {
                 state.used_session(now);
                 self.sensor_concurrency.answered(now, flight.started, None);
             }
-            Outcome::Failed(BmcError::Refused { .. }) if flight.outdated => {
+            Outcome::Failed(BmcError::Refused { .. }) if flight.has_left => {
                 self.counters.auth_refused += 1;
             }
             Outcome::Failed(error @ BmcError::Refused { .. }) => {
                 self.counters.auth_refused += 1;
-                state.refused(error.clone(), job.login_reason, now, &self.settings);
+                state.refused(job.node, (error.clone(), job.permit), now, &self.settings);
             }
             // One resource that hangs or asks for a pause must not delay the command.
             Outcome::Failed(_) if job.limit.is_some() => self.counters.failed += 1,
@@ -117,6 +117,9 @@ impl<T> SyncPool<T> {
                 self.counters.failed += 1;
             }
         }
+        if answered {
+            state.refusals.remove(job.node, job.permit.credentials);
+        }
         if flight.lane == Lane::Suspect {
             self.adapt_suspects(answered);
         }
@@ -149,7 +152,7 @@ impl<T> SyncPool<T> {
             let idle = state.in_flight.is_none() && state.queue.is_empty();
             // Keep a BMC whose calls are blocked because it has refused the credentials: dropping
             // its state would allow another failed login.
-            let barred = state.auth_broken().is_some_and(|(_, until)| now < until);
+            let barred = state.refusals.newest().is_some_and(|one| now < one.until);
             let old = now.since(state.touched_at) >= self.settings.forget_after;
             if idle && old && !barred {
                 self.bmcs.remove(&key);

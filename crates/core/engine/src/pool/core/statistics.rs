@@ -24,20 +24,20 @@ impl<T> SyncPool<T> {
             counters: self.counters.clone(),
         };
         for (key, state) in &self.bmcs {
-            if let Some((trouble, until)) = state.auth_broken() {
+            if state.is_suspect() {
+                stats.silent += 1;
+                stats.breakers_open += usize::from(state.is_open(&self.settings));
+            } else if let Some(refusal) = state.refusals.newest() {
                 stats.auth_broken_total += 1;
                 if stats.auth_broken.len() < AUTH_BROKEN_MAX {
                     stats.auth_broken.push(AuthBroken {
                         bmc: *key,
-                        node: state.node,
-                        since: now.since(trouble.since),
-                        retry_in: until.since(now),
-                        error: trouble.last.to_string().into(),
+                        node: refusal.node,
+                        since: now.since(refusal.since),
+                        retry_in: refusal.until.since(now),
+                        error: refusal.error.to_string().into(),
                     });
                 }
-            } else if state.is_suspect() {
-                stats.silent += 1;
-                stats.breakers_open += usize::from(state.is_open(&self.settings));
             }
             let slow = SlowBmc {
                 bmc: *key,

@@ -2,10 +2,13 @@
 //! *probe* is a single call that an open breaker lets through.
 //!
 //! `bar` tells the pool about a refused login that is stored in the node record. The *reason* of a
-//! job (`login_reason`) is the Raft log index of the last event that justifies a new login attempt,
+//! job (`Permit::reason`) is the Raft log index of the last event that justifies a new login attempt,
 //! such as new credentials.
 
 use super::*;
+use baton_model::ids::WallMs;
+use baton_model::json::Json;
+use baton_model::node::record::NodeRecord;
 
 fn busy() -> BmcError {
     BmcError::Busy {
@@ -238,9 +241,7 @@ fn one_refused_login_stops_everything_until_the_credentials_change() {
     }
     let stats = fixture.pool.stats(fixture.now);
     assert_eq!((stats.auth_broken_total, stats.auth_broken.len()), (1, 1));
-    fixture
-        .pool
-        .credentials_changed(fixture.now, BmcKey(1), &mut fixture.out);
+    fixture.credentials_changed(1);
     fixture.pass(ms(1));
     fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
 }
@@ -285,17 +286,54 @@ fn a_refusal_after_its_node_has_left_does_not_bar_its_return() {
     }
 }
 
+/// Returns a job of node number `node` at BMC 1, with this password.
+fn job_with(now: Mono, node: u128, password: &str) -> Job {
+    let mut record = NodeRecord::new(NodeId(Uuid::from_u128(node)), "ipmi".into(), WallMs(0));
+    record.interfaces.power = "ipmitool".into();
+    let info = format!(r#"{{"ipmi_address": "10.0.0.1", "ipmi_password": "{password}"}}"#);
+    record.driver_info = Json::parse(&info).unwrap();
+    Job {
+        node: record.id,
+        permit: Permit::of(&record, &crate::login::target(&record, false).unwrap()),
+        ..job(now, 1, Priority::Sync)
+    }
+}
+
 #[test]
 fn a_refusal_of_the_old_credentials_does_not_bar_the_new_ones() {
     let mut fixture = PoolFixture::new(PoolSettings::default());
-    let late = fixture.submit(job(fixture.now, 1, Priority::Sync));
+    let late = fixture.submit(job_with(fixture.now, 1, "old"));
     fixture.started();
-    fixture
-        .pool
-        .credentials_changed(fixture.now, BmcKey(1), &mut fixture.out);
+    fixture.credentials_changed(1);
     fixture.pass(ms(10));
     fixture.end(late, Outcome::Failed(&refused()));
-    fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
+    fixture.run_job(job_with(fixture.now, 1, "new"), Outcome::Answered);
+    assert_eq!(fixture.pool.stats(fixture.now).auth_broken_total, 0);
+}
+
+#[test]
+fn a_refusal_bars_the_nodes_with_the_same_credentials_and_no_others() {
+    let mut fixture = PoolFixture::new(PoolSettings::default());
+    let mistyped = job_with(fixture.now, 2, "mistyped");
+    fixture.run_job(mistyped, Outcome::Failed(&refused()));
+    fixture.run_job(job_with(fixture.now, 1, "right"), Outcome::Answered);
+    for node in [2, 3] {
+        let refusal = fixture.refusal(job_with(fixture.now, node, "mistyped"));
+        assert_eq!(refusal.last_error(), Some(&refused()), "{refusal}");
+    }
+    let stats = fixture.pool.stats(fixture.now);
+    assert_eq!(stats.auth_broken[0].node, NodeId(Uuid::from_u128(2)));
+}
+
+#[test]
+fn emergency_power_offs_repeat_a_refused_login_once() {
+    let mut fixture = PoolFixture::new(PoolSettings::default());
+    let mut stop = job(fixture.now, 1, Priority::Emergency);
+    stop.permit.is_emergency = true;
+    for _ in 0..2 {
+        fixture.run_job(stop.clone(), Outcome::Failed(&refused()));
+    }
+    assert_eq!(fixture.refusal(stop).last_error(), Some(&refused()));
 }
 
 #[test]
@@ -306,9 +344,7 @@ fn a_refusal_of_the_new_credentials_bars_the_bmc_even_if_they_left_in_the_same_m
         Outcome::Failed(&busy()),
     );
     let patient = fixture.submit(job(fixture.now, 1, Priority::Sync));
-    fixture
-        .pool
-        .credentials_changed(fixture.now, BmcKey(1), &mut fixture.out);
+    fixture.credentials_changed(1);
     assert_eq!(fixture.started(), [patient]);
     fixture.end(patient, Outcome::Failed(&refused()));
     let refusal = fixture.refusal(job(fixture.now, 1, Priority::Sync));
@@ -377,7 +413,7 @@ fn a_login_that_was_refused_elsewhere_is_not_tried_here() {
             fixture.now,
             read.node,
             read.endpoint,
-            (refused(), LogIndex(1)),
+            (refused(), permit(1)),
             &mut fixture.out,
         );
     };
@@ -406,13 +442,11 @@ fn new_credentials_reset_a_breaker_that_the_record_opened() {
         fixture.now,
         read.node,
         read.endpoint,
-        (refused(), LogIndex(1)),
+        (refused(), permit(1)),
         &mut fixture.out,
     );
     fixture.refusal(read.clone());
-    fixture
-        .pool
-        .credentials_changed(fixture.now, read.endpoint.bmc, &mut fixture.out);
+    fixture.credentials_changed(1);
     fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
 }
 
@@ -421,14 +455,14 @@ fn each_reason_to_try_a_refused_login_allows_one_attempt() {
     let mut fixture = PoolFixture::new(PoolSettings::default());
     let read = job(fixture.now, 1, Priority::Sync);
     let with = |reason| Job {
-        login_reason: LogIndex(reason),
+        permit: permit(reason),
         ..read.clone()
     };
     fixture.pool.bar(
         fixture.now,
         read.node,
         read.endpoint,
-        (refused(), LogIndex(5)),
+        (refused(), permit(5)),
         &mut fixture.out,
     );
     fixture.refusal(with(5));
@@ -448,7 +482,7 @@ fn each_reason_to_try_a_refused_login_allows_one_attempt() {
         fixture.now,
         read.node,
         read.endpoint,
-        (refused(), LogIndex(7)),
+        (refused(), permit(7)),
         &mut fixture.out,
     );
     fixture.refusal(with(7));

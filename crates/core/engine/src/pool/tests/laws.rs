@@ -164,11 +164,7 @@ impl Account {
                     .pool
                     .forget(now, BmcKey(bmc), node, &mut self.fixture.out);
             }
-            Event::Credentials { bmc } => {
-                self.fixture
-                    .pool
-                    .credentials_changed(now, BmcKey(bmc), &mut self.fixture.out);
-            }
+            Event::Credentials { bmc } => self.fixture.credentials_changed(bmc),
             Event::Pass { millis } => self.fixture.pass(ms(millis)),
         }
         self.book();

@@ -96,7 +96,7 @@ impl NodeHarness {
             ticket: baton_model::ids::Ticket(1),
             epoch: Epoch(0),
             limit: None,
-            login_reason: LogIndex(1),
+            permit: baton_engine::login::Permit::of(&self.record, &target),
         };
         let mut out = Vec::new();
         let id = self.pool.submit(self.world.now, request, (), &mut out);
