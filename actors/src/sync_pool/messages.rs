@@ -66,8 +66,8 @@ pub struct Forget {
 
 // --- CredentialsChanged --------------------------------------------------------------------------
 
-/// A node has other credentials, or retries refused ones. Its next job may log in with them, also if
-/// the circuit breaker is open. Its queued jobs get these credentials.
+/// A node has other credentials, or retries refused ones. Its next job may log in with them, also
+/// if the circuit breaker is open. Its queued jobs get these credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct CredentialsChanged {

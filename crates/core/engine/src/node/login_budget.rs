@@ -122,7 +122,8 @@ impl NodeCore {
             .then(|| context.now + pause.saturating_sub(age(last, context.wall)))
     }
 
-    /// Lets the sync pool try the refused credentials and reads the power state, if the early retry is due.
+    /// Lets the sync pool try the refused credentials and reads the power state, if the early retry
+    /// is due.
     pub(super) fn retry_login(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         if self
             .login_retry_due(context)

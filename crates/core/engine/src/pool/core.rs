@@ -354,8 +354,8 @@ impl<T> SyncPool<T> {
     }
 
     /// Lets the next call of `node` log in with `credentials`, also if they were refused or the
-    /// circuit breaker is open. `switch` gets the payload of each job that the node has waiting, and
-    /// returns whether the job uses these credentials from now on.
+    /// circuit breaker is open. `switch` gets the payload of each job that the node has waiting,
+    /// and returns whether the job uses these credentials from now on.
     pub fn credentials_changed(
         &mut self,
         now: Mono,

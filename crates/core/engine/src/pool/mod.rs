@@ -2,10 +2,10 @@
 //! not only those of power sync.
 //!
 //! The pool handles priorities, limits, pacing, learned timeouts, the adaptive concurrency limit,
-//! and the circuit breaker for a BMC that does not respond. [`crate::login`] tells it whether a call
-//! may log in. The pool has no socket, timer or clock: its actor passes in `now` and carries out
-//! the effects. Invariants: **at most one call per BMC is in flight**, and every submitted job is
-//! either started or rejected, exactly once.
+//! and the circuit breaker for a BMC that does not respond. [`crate::login`] tells it whether a
+//! call may log in. The pool has no socket, timer or clock: its actor passes in `now` and carries
+//! out the effects. Invariants: **at most one call per BMC is in flight**, and every submitted job
+//! is either started or rejected, exactly once.
 
 mod bmc_state;
 mod concurrency_limit;

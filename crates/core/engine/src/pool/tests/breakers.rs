@@ -2,8 +2,8 @@
 //! *probe* is a single call that an open breaker lets through.
 //!
 //! `bar` tells the pool about a refused login that is stored in the node record. The *reason* of a
-//! job (`Permit::reason`) is the Raft log index of the last event that justifies a new login attempt,
-//! such as new credentials.
+//! job (`Permit::reason`) is the Raft log index of the last event that justifies a new login
+//! attempt, such as new credentials.
 
 use super::*;
 use baton_model::ids::WallMs;
