@@ -9,6 +9,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::endpoint::Endpoint;
 use baton_model::ids::{Epoch, NodeId, Ticket};
 use baton_model::machine::{Call, CallResponse};
+use baton_model::node::login_purpose::Purpose;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use std::time::Duration;
@@ -38,27 +39,13 @@ impl<'a> DirectCalls<'a> {
         let target = login::target(node, node.uses_previous_password());
         let target = target.map_err(|error| error.to_string())?;
         let endpoint = Endpoint::of(node.id, &target, shared.prefix);
-        // An emergency power-off repeats a refused login, if the budget of refusals has room.
-        let (window, is_emergency) = (
-            shared.settings().login_window,
-            priority == Priority::Emergency,
-        );
-        let attempt = Attempt {
-            node,
-            call: &Call::ReadPower,
-            bmc: endpoint.bmc,
-            target: &target,
-            now: shared.env.clock.wall(),
-            window,
-            pause: if is_emergency { Duration::ZERO } else { window },
-            is_emergency,
-            repeated: None,
+        let purpose = match priority {
+            Priority::Emergency => Purpose::Emergency,
+            _ => Purpose::Routine,
         };
-        attempt.admit(state).map_err(|error| error.to_string())?;
-        let permit = Permit {
-            is_emergency,
-            ..Permit::of(node, &target)
-        };
+        let (now, window) = (shared.env.clock.wall(), shared.settings().login_window);
+        let permit = Attempt::new(node, &target, endpoint.bmc, purpose).admit(state, now, window);
+        let permit = permit.map_err(|error| error.to_string())?;
         Ok(Self {
             shared,
             node: node.id,

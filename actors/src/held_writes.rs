@@ -14,7 +14,7 @@
 
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{BmcError, Call, CallResponse, DiscardCounts};
+use baton_model::machine::{BmcError, Call, CallResponse, Delivery, DiscardCounts};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::{EventStream, Machines};
@@ -94,6 +94,7 @@ impl Machines for HeldWrites {
                 Err(BmcError::Unreachable {
                     bmc: "held back".into(),
                     reason: error.to_string().into(),
+                    delivery: Delivery::Unknown,
                 })
             })
         })

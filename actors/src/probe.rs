@@ -4,7 +4,7 @@
 use crate::direct_calls::{CALL_TIMEOUT, DirectCalls};
 use crate::shared::Shared;
 use baton_engine::interface::{Probed, Prober};
-use baton_engine::pool::{Failure, PoolRefusal, Priority};
+use baton_engine::pool::{Failure, NotStarted, Priority};
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::machine::Call;
 use baton_model::node::record::RefusedLogin;
@@ -74,8 +74,8 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, is_urgent: bool) -> Optio
         Err(Failure::Bmc(error)) => {
             RefusedLogin::of(&error).map_or(ProbeResult::Failed, ProbeResult::Refused)
         }
-        Err(Failure::Refused(PoolRefusal::Silent { .. })) => ProbeResult::Failed,
-        Err(Failure::Refused(_) | Failure::Lost { .. }) => ProbeResult::Unknown,
+        Err(Failure::NotStarted(NotStarted::Silent { .. })) => ProbeResult::Failed,
+        Err(Failure::NotStarted(_) | Failure::Lost { .. }) => ProbeResult::Unknown,
     };
     bmc.close();
     Some(reach)

@@ -4,14 +4,16 @@
 use baton_model::apply::apply;
 use baton_model::command::{Command, Proposal, ProposalId, Reply, Session};
 use baton_model::driver::BmcTarget;
+use baton_model::driver::console::ConsoleTarget;
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount, WallMs};
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse, PowerAction, PowerRead,
-    PowerReading,
+    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse, Delivery, PowerAction,
+    PowerRead, PowerReading,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ChangeSink, ProposeError, Proposer, RenewError, Sessions};
+use baton_model::port::console::Terminal;
 use baton_model::port::machine::Machines;
 use baton_model::port::vital::Vitals;
 use baton_model::state::StateView;
@@ -266,8 +268,12 @@ pub struct TestMachine {
     pub keeps_sessions: bool,
     /// The only password that the BMC accepts. `None` accepts any password.
     pub password: Option<Box<str>>,
+    /// Whether a new password takes effect. Otherwise the BMC only accepts the command.
+    pub takes_passwords: bool,
     /// Whether the BMC refuses the next login, whatever its password.
     pub refuses_next: bool,
+    /// How long the BMC takes to refuse a login. The client waits for that past its deadline.
+    pub refusal_delay: Duration,
     /// All logins, if the BMC has a `password`.
     pub logins: Vec<SentPassword>,
     /// The number of refused logins.
@@ -293,7 +299,9 @@ impl Default for TestMachine {
             silent: false,
             keeps_sessions: false,
             password: None,
+            takes_passwords: false,
             refuses_next: false,
+            refusal_delay: Duration::ZERO,
             logins: Vec::new(),
             refused: 0,
             in_a_row: 0,
@@ -376,6 +384,7 @@ impl TestBmc {
             within,
             attempts: 1,
             cause: Default::default(),
+            delivery: Delivery::Unknown,
         }
     }
 }
@@ -391,6 +400,16 @@ impl TestBmc {
             tokio::time::sleep(budget).await;
             return Err(Self::silent(address, "power status", budget));
         }
+        self.log_in(target).await?;
+        self.open(&address);
+        Ok(CallResponse::Power(PowerRead::new(
+            power,
+            self.own(&address).map(BmcSession::Ipmi),
+        )))
+    }
+
+    async fn log_in(&self, target: &BmcTarget) -> Result<(), BmcError> {
+        let address = Self::address(target);
         tokio::time::sleep(Duration::from_millis(2)).await;
         let given = match target {
             BmcTarget::Ipmi(ipmi) => ipmi.password.expose(),
@@ -411,17 +430,14 @@ impl TestBmc {
             refuses
         });
         if refuses {
+            tokio::time::sleep(self.with(&address, |machine| machine.refusal_delay)).await;
             return Err(BmcError::Refused {
                 bmc: address,
                 username: "admin".into(),
                 reason: "RAKP 2 HMAC is invalid".into(),
             });
         }
-        self.open(&address);
-        Ok(CallResponse::Power(PowerRead::new(
-            power,
-            self.own(&address).map(BmcSession::Ipmi),
-        )))
+        Ok(())
     }
 
     async fn send(
@@ -452,6 +468,11 @@ impl TestBmc {
                 } else {
                     machine.fenced_off.push(*action);
                 }
+            }
+            if let (false, true, BmcCommand::SetPassword(new)) = (machine.silent, open, command)
+                && machine.takes_passwords
+            {
+                machine.password = Some(new.password.expose().clone());
             }
             (machine.silent, open)
         });
@@ -520,6 +541,20 @@ impl Machines for TestBmc {
                     operation: other.operation(),
                     reason: "the simulated BMC does not support this".into(),
                 }),
+            }
+        })
+    }
+
+    fn console<'a>(
+        &'a self,
+        target: &'a ConsoleTarget,
+        user: &'a dyn Terminal,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let result = self.log_in(&target.bmc()).await;
+            user.connected(result.as_ref().copied());
+            if result.is_ok() {
+                std::future::pending::<()>().await;
             }
         })
     }

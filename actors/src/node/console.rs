@@ -76,9 +76,10 @@ impl NodeActor {
         }));
         let (shared, core) = (&self.shared, &self.core);
         let admit = |target: &ConsoleTarget| {
-            let bmc = Endpoint::of(record.id, &target.bmc(), shared.prefix).bmc;
+            let target = target.bmc();
+            let bmc = Endpoint::of(record.id, &target, shared.prefix).bmc;
             let (now, window) = (shared.env.clock.wall(), shared.settings().login_window);
-            core.admit_console(&shared.state.read(), bmc, now, window)
+            core.admit_console(&shared.state.read(), (&target, bmc), now, window)
         };
         console.connect(
             target,

@@ -7,7 +7,7 @@ use crate::probe;
 use crate::sync_pool::{BlockLogin, CredentialsChanged, Forget, Submit};
 use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_engine::interface::{CallError, Effect, Input, LogEvent};
-use baton_engine::login::{self, Attempt, Permit};
+use baton_engine::login;
 use baton_engine::pool::{Job, Priority};
 use baton_model::command::{ActOnNode, Command, FencingToken};
 use baton_model::driver::{BmcTarget, DriverInfoError};
@@ -17,6 +17,7 @@ use baton_model::ids::{Ticket, WallMs};
 use baton_model::machine::{BmcError, Call, ProvisionCall, ProvisionError};
 use baton_model::node::bios::omit_known_registry;
 use baton_model::node::intent::{LOCK_LOG, STATE_LOG};
+use baton_model::node::login_purpose::Purpose;
 use baton_model::node::power::show;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::planted::planted;
@@ -176,12 +177,12 @@ impl NodeActor {
         let (lease, checked) = (&self.shared.lease, Call::Provision(call.clone()));
         if !lease.may_send(self.id, record.epoch, &checked) {
             let message = "the lease of this conductor has expired".into();
-            self.fail_later(ticket, CallError::QueueFull(message), ctx);
+            self.fail_later(ticket, CallError::Postponed(message), ctx);
             return;
         }
         if self.shared.downloads.is_postponed(record) {
             let message = "this conductor stops; the next one writes the image".into();
-            self.fail_later(ticket, CallError::QueueFull(message), ctx);
+            self.fail_later(ticket, CallError::Postponed(message), ctx);
             return;
         }
         let Some(provisioner) = self.shared.provisioner() else {
@@ -236,23 +237,22 @@ impl NodeActor {
             self.fail_later(ticket, CallError::Bmc(error), ctx);
             return;
         }
-        let window = self.shared.settings().login_window;
-        let attempt = Attempt {
-            node: self.core.record(),
-            call: &call,
-            bmc: resolved.endpoint.bmc,
-            target: &resolved.target,
-            now: self.shared.env.clock.wall(),
-            window,
-            pause: self.core.login_pause(window),
-            is_emergency: priority == Priority::Emergency,
-            repeated: self.core.repeated_refusal(),
-        };
-        let admitted = attempt.admit(&self.shared.state.read());
-        if let Err(error) = admitted {
-            self.fail_later(ticket, error, ctx);
-            return;
+        let mut attempt = self
+            .core
+            .login_attempt(&resolved.target, resolved.endpoint.bmc);
+        attempt.is_password_check = call == Call::LogIn;
+        if priority == Priority::Emergency {
+            attempt.purpose = Purpose::Emergency;
         }
+        let (now, window) = (
+            self.shared.env.clock.wall(),
+            self.shared.settings().login_window,
+        );
+        let admitted = attempt.admit(&self.shared.state.read(), now, window);
+        let permit = match admitted {
+            Ok(permit) => permit,
+            Err(error) => return self.fail_later(ticket, error, ctx),
+        };
         let ResolvedBmc {
             target, endpoint, ..
         } = resolved;
@@ -267,7 +267,7 @@ impl NodeActor {
             call,
             ticket,
             epoch: record.epoch,
-            permit: Permit::of(record, &target),
+            permit,
         };
         let submit = Submit {
             job,
@@ -276,7 +276,7 @@ impl NodeActor {
         };
         if self.shared.pool.try_send(submit).is_err() {
             let message = "the queue of the sync pool is full".into();
-            self.fail_later(ticket, CallError::QueueFull(message), ctx);
+            self.fail_later(ticket, CallError::Postponed(message), ctx);
         }
     }
 

@@ -29,7 +29,6 @@ use baton_model::endpoint::{BmcKey, Endpoint, MachineKey};
 use baton_model::env::Mono;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
-use baton_model::machine::BmcError;
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -334,25 +333,15 @@ impl Handler<BmcReport> for NodeActor {
 }
 
 /// Converts the failure of a job in the sync pool (the scheduler of BMC calls) into an error for
-/// the core. The pool sometimes refuses to make a call. If it refuses because of an earlier error
-/// of the BMC, the core gets that error (`BreakerOpen`). If it refuses because of its own queue,
-/// the BMC is not blamed (`QueueFull`). In both cases the operator sees the pool's message.
+/// the core. The BMC is blamed for a job that has not started only if its last error is the reason.
 fn call_error(failure: Failure) -> CallError {
+    let message = failure.to_string().into();
     match failure {
         Failure::Bmc(error) => CallError::Bmc(error),
-        Failure::Refused(refusal) => match refusal.last_error() {
-            Some(last) => CallError::BreakerOpen {
-                last: last.clone(),
-                message: refusal.to_string().into(),
-            },
-            None => CallError::QueueFull(refusal.to_string().into()),
+        Failure::NotStarted(reason) => match reason.last_error().cloned() {
+            Some(last) => CallError::Blocked { last, message },
+            None => CallError::Postponed(message),
         },
-        Failure::Lost { operation } => CallError::Bmc(BmcError::Unreachable {
-            bmc: "(unknown)".into(),
-            reason: format!(
-                "the outcome of `{operation}` was lost inside the conductor; see its log"
-            )
-            .into(),
-        }),
+        Failure::Lost { .. } => CallError::Lost(message),
     }
 }

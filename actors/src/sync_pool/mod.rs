@@ -148,7 +148,7 @@ impl SyncPoolActor {
                         started: None,
                         finished: self.env.clock.now(),
                         rtt: None,
-                        outcome: Err(Failure::Refused(refusal)),
+                        outcome: Err(Failure::NotStarted(refusal)),
                     };
                     send_report(payload.reply_to, report);
                 }
@@ -240,7 +240,7 @@ impl SyncPoolActor {
             return;
         };
         self.slow_reads.remove(&ended.job.endpoint.bmc);
-        let was_made = !matches!(outcome, Err(Failure::Refused(_)));
+        let was_made = !matches!(outcome, Err(Failure::NotStarted(_)));
         let report = Report {
             node: ended.job.node,
             ticket: ended.job.ticket,

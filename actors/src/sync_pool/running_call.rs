@@ -1,25 +1,24 @@
 //! One call to a BMC, from the last check of the conductor's lease (its time-limited right to
 //! manage nodes) until the outcome is sent to the sync pool, which schedules the calls.
 
-use baton_engine::pool::{Failure, Job, JobId, PoolRefusal, Priority};
+use baton_engine::pool::{Failure, Job, JobId, NotStarted, Priority};
 use baton_model::driver::BmcTarget;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction, PowerReading,
 };
 use baton_model::planted::planted;
 use baton_model::port::lease::LeaseCheck;
-use baton_model::port::machine::Machines;
+use baton_model::port::machine::{LOGIN_WAIT, Machines};
 use futures_util::future::OptionFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
-/// How far a call is allowed to exceed its time budget before it is cancelled. The BMC client must
-/// finish within the budget, or wait at most 15 s for the outcome of a login. So this limit matters
-/// only if the client has a bug. A hung call would otherwise occupy one of the pool's slots for
+/// How far a call is allowed to exceed its time budget before it is cancelled. This limit matters
+/// only if the BMC client has a bug. A hung call would otherwise occupy one of the pool's slots for
 /// concurrent calls forever.
-const OVERTIME: Duration = Duration::from_secs(17);
+const OVERTIME: Duration = LOGIN_WAIT.saturating_add(Duration::from_secs(2));
 
 /// A call that the pool has allowed to start.
 pub(super) struct RunningCall {
@@ -84,7 +83,7 @@ impl RunningCall {
         };
         // The last lease check before the call.
         if !self.lease.may_send(*node, *epoch, call) {
-            guard.finish(Err(PoolRefusal::LeaseOver { operation }.into()));
+            guard.finish(Err(NotStarted::LeaseOver { operation }.into()));
             return;
         }
         let mut call = std::pin::pin!(self.call());
@@ -93,7 +92,7 @@ impl RunningCall {
             biased;
             ended = timeout(self.budget, &mut call) => ended,
             Some(Ok(())) = cancelled => {
-                return guard.finish(Err(PoolRefusal::Cancelled { operation }.into()));
+                return guard.finish(Err(NotStarted::Cancelled { operation }.into()));
             }
         };
         if ended.is_err() {

@@ -4,7 +4,7 @@
 use super::*;
 use crate::testkit::{TestBmc, TestEnv};
 use actix::ActorContext;
-use baton_engine::pool::{Job, PoolRefusal, Priority};
+use baton_engine::pool::{Job, NotStarted, Priority};
 use baton_model::driver::ipmi::{IpmiProtocol, IpmiTarget, Privilege};
 use baton_model::endpoint::{BlockPrefix, Endpoint};
 use baton_model::ids::{Epoch, NodeId, Ticket};
@@ -187,7 +187,7 @@ async fn no_write_leaves_without_the_lease() {
         bench.submit_call(1, send(PowerAction::Off));
         let report = bench.report().await;
         let operation = "power off";
-        let refusal = Failure::Refused(PoolRefusal::LeaseOver { operation });
+        let refusal = Failure::NotStarted(NotStarted::LeaseOver { operation });
         assert_eq!((report.outcome, report.started), (Err(refusal), None));
         assert!(bmc.with("10.0.0.1", |machine| machine.acted.is_empty()));
         // A read needs no lease.
@@ -220,7 +220,7 @@ async fn a_dead_bmc_is_answered_from_memory_and_the_healthy_do_not_notice() {
         let report = bench.report().await;
         assert!(matches!(
             report.outcome,
-            Err(Failure::Refused(PoolRefusal::Silent { .. }))
+            Err(Failure::NotStarted(NotStarted::Silent { .. }))
         ));
         assert_eq!(bench.env.clock.now().since(before), Duration::ZERO);
         for n in 2..200 {
@@ -351,7 +351,7 @@ async fn a_node_that_leaves_gets_its_waiting_jobs_back_and_its_session_ended() {
         let report = bench.report().await;
         assert!(matches!(
             report.outcome,
-            Err(Failure::Refused(PoolRefusal::Forgotten { .. }))
+            Err(Failure::NotStarted(NotStarted::Forgotten { .. }))
         ));
         assert!(bench.report().await.outcome.is_ok());
     })
@@ -505,7 +505,7 @@ async fn an_emergency_cancels_a_read_that_hangs_and_goes_first() {
         let (job, target) = bench.job(1, Call::ReadPower, Priority::Emergency);
         bench.submit(job, target);
         let operation = Call::ReadTasks.operation();
-        let cancelled = Failure::Refused(PoolRefusal::Cancelled { operation });
+        let cancelled = Failure::NotStarted(NotStarted::Cancelled { operation });
         assert_eq!(bench.report().await.outcome, Err(cancelled));
         assert!(matches!(
             bench.report().await.outcome,

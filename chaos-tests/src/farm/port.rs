@@ -6,7 +6,7 @@ use crate::world::net::Host;
 use baton_model::driver::BmcTarget;
 use baton_model::ids::{Epoch, NodeId};
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse as Heard, PowerAction,
+    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse as Heard, Delivery, PowerAction,
     PowerRead, Sensor, SensorKind,
 };
 use baton_model::port::BoxFuture;
@@ -144,6 +144,7 @@ pub(crate) fn silent(address: &str, operation: &'static str, within: Duration) -
         within,
         attempts: 1,
         cause: Default::default(),
+        delivery: Delivery::Unknown,
     }
 }
 

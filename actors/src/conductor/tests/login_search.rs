@@ -3,7 +3,9 @@
 //! password is not kept waiting.
 
 use super::*;
+use crate::console::{Consoles, Copies};
 use crate::testkit::SentPassword;
+use baton_model::node::intent::PasswordWork;
 use std::collections::BTreeSet;
 use tokio::time::sleep;
 
@@ -23,21 +25,33 @@ enum Event {
     AddMistyped,
     /// The BMC refuses the next login, whatever its password.
     StrayRefusal,
-    /// A client requests a power change of the first node.
-    Request,
+    /// From now on, the BMC takes 2 s to refuse a login, as OpenBMC does.
+    SlowRefusals,
+    /// baton gives the BMC a new password.
+    Rotate,
+    /// A client requests a power change of the first node six times.
+    Requests,
+    /// A conductor probes the BMC for the first node.
+    Probe,
+    /// The console of the second node is switched off and on.
+    Console,
     /// The power state of the second node is read.
     Read,
     /// The conductor of the first node is declared down.
     Takeover,
 }
 
-const EVENTS: [Event; 8] = [
+const EVENTS: [Event; 12] = [
     Event::ChangeAtBmc,
     Event::StoreRight,
     Event::Mistype,
     Event::AddMistyped,
     Event::StrayRefusal,
-    Event::Request,
+    Event::SlowRefusals,
+    Event::Rotate,
+    Event::Requests,
+    Event::Probe,
+    Event::Console,
     Event::Read,
     Event::Takeover,
 ];
@@ -46,9 +60,25 @@ struct Site {
     world: World,
     nodes: Vec<NodeId>,
     conductors: Vec<Conductor>,
-    at_bmc: String,
-    /// The password in the record of the first node.
-    stored: String,
+}
+
+fn serve_consoles(conductor: &Conductor) {
+    let (shared, options) = (
+        &conductor.shared,
+        baton_config::sections::ConsoleSection::default(),
+    );
+    let peers = Arc::new(emergency::Others::default());
+    let copies = Copies::new(&options, shared.lease.me(), shared.state.clone(), peers);
+    let all = Consoles::new(
+        options,
+        shared.env.clone(),
+        shared.lease.clone(),
+        shared.host.clone(),
+        conductor.bmc.clone(),
+        Arc::new(copies),
+        Handle::current(),
+    );
+    shared.consoles.get_or_init(|| Arc::new(all));
 }
 
 impl Site {
@@ -59,15 +89,17 @@ impl Site {
             world,
             nodes: Vec::new(),
             conductors: Vec::new(),
-            at_bmc: String::new(),
-            stored: "first".to_owned(),
         };
         site.change_at_bmc("first");
+        site.world
+            .machines
+            .with(BMC, |one| one.takes_passwords = true);
         site.add("first");
         site.add("first");
         site.world.cluster.commit(Command::RaiseLevel(7));
         for number in 1..=conductors {
             let conductor = site.world.conductor(number);
+            serve_consoles(&conductor);
             conductor.is_up().await;
             site.conductors.push(conductor);
         }
@@ -92,6 +124,7 @@ impl Site {
         let id = NodeId(Uuid::from_u128(slot as u128 + 1));
         let mut record = NodeRecord::new(id, "ipmi".into(), WallMs(0));
         record.interfaces.power = "ipmitool".into();
+        record.interfaces.console = "ipmitool-socat".into();
         record.provision_state = ProvisionState::Manageable;
         record.power_state = Some(PowerState::On);
         record.driver_info = Self::driver_info(slot, password);
@@ -101,18 +134,67 @@ impl Site {
         id
     }
 
-    fn store(&self, slot: usize, password: &str) {
+    fn edit(&self, slot: usize, edit: NodeEdit) {
         self.world.cluster.commit(Command::NodeEdit(EditNode {
             node: self.nodes[slot],
             expect: None,
-            edits: vec![NodeEdit::DriverInfo(Self::driver_info(slot, password))],
+            edits: vec![edit],
         }));
     }
 
-    fn change_at_bmc(&mut self, password: &str) {
-        password.clone_into(&mut self.at_bmc);
+    fn store(&self, slot: usize, password: &str) {
+        self.edit(
+            slot,
+            NodeEdit::DriverInfo(Self::driver_info(slot, password)),
+        );
+    }
+
+    /// Returns the password in the record of the first node.
+    fn stored(&self) -> String {
+        let info = self.world.record(self.nodes[0]).driver_info.to_map();
+        info["ipmi_password"].as_str().expect("set").to_owned()
+    }
+
+    fn change_at_bmc(&self, password: &str) {
         let machines = &self.world.machines;
         machines.with(BMC, |machine| machine.password = Some(password.into()));
+    }
+
+    fn at_bmc(&self) -> Box<str> {
+        let machines = &self.world.machines;
+        machines.with(BMC, |one| one.password.clone()).expect("set")
+    }
+
+    /// Takes the steps of `baton password rotate`, which begins with a check of the password.
+    async fn rotate(&self, password: &str) {
+        let (node, work) = (self.nodes[0], |work| NodeRequest::Password(work));
+        // The record and the BMC show the outcomes.
+        drop(
+            self.owner(node)
+                .request(node, work(PasswordWork::Check))
+                .await,
+        );
+        sleep(Duration::from_secs(5)).await;
+        let record = self.world.record(node);
+        if record.is_locked() || record.last_error.is_some() || record.logins.is_some() {
+            return;
+        }
+        self.store(0, password);
+        let stored = self
+            .world
+            .record(node)
+            .previous_password()
+            .expect("kept")
+            .index;
+        drop(
+            self.owner(node)
+                .request(node, work(PasswordWork::Set(stored)))
+                .await,
+        );
+        sleep(PAUSE).await;
+        if *self.at_bmc() == *password {
+            self.store(1, password);
+        }
     }
 
     fn owner(&self, node: NodeId) -> &Conductor {
@@ -142,9 +224,8 @@ impl Site {
         match event {
             Event::ChangeAtBmc => self.change_at_bmc(&fresh),
             Event::StoreRight => {
-                self.stored = self.at_bmc.clone();
-                self.store(0, &self.at_bmc);
-                self.store(1, &self.at_bmc);
+                self.store(0, &self.at_bmc());
+                self.store(1, &self.at_bmc());
             }
             Event::Mistype => self.store(1, &fresh),
             Event::AddMistyped => {
@@ -153,7 +234,27 @@ impl Site {
                 self.read(node).await;
             }
             Event::StrayRefusal => self.world.machines.with(BMC, |one| one.refuses_next = true),
-            Event::Request => self.request(PowerRequest::On, Caller::Operator).await,
+            Event::SlowRefusals => {
+                let machines = &self.world.machines;
+                machines.with(BMC, |one| one.refusal_delay = Duration::from_secs(2));
+            }
+            Event::Rotate => self.rotate(&fresh).await,
+            Event::Requests => {
+                for _ in 0..6 {
+                    self.request(PowerRequest::On, Caller::Operator).await;
+                    sleep(Duration::from_secs(1)).await;
+                }
+            }
+            Event::Probe => {
+                let prober = self.conductors.last().expect("started");
+                crate::probe::run(&prober.shared, self.nodes[0], true).await;
+            }
+            Event::Console => {
+                for is_enabled in [false, true] {
+                    self.edit(1, NodeEdit::ConsoleEnabled(is_enabled));
+                    sleep(Duration::from_secs(1)).await;
+                }
+            }
             Event::Read => self.read(self.nodes[1]).await,
             Event::Takeover => {
                 let session = self.owner(self.nodes[0]).session();
@@ -168,19 +269,21 @@ impl Site {
     }
 
     /// Returns whose power-off of the first node has to work at once, if anybody's. Its password
-    /// must be right, and never refused. If several wrong passwords have used up the budget, only
-    /// an emergency power-off has to work, and only if the password has worked before.
+    /// must be right, and never refused. If it was refused, or if several wrong passwords have used
+    /// up the budget, only an emergency power-off has to work, and only if the password has worked
+    /// at its last login.
     fn entitled_caller(&self) -> Option<Caller> {
-        let (accepted, refused): (Vec<_>, Vec<_>) =
-            self.logins().into_iter().partition(|one| one.is_accepted);
-        let refused: BTreeSet<&str> = refused.iter().map(|login| &*login.password).collect();
-        let is_right = self.stored == self.at_bmc
-            && !self.world.machines.with(BMC, |one| one.refuses_next)
-            && !refused.contains(&*self.stored);
-        let has_worked = accepted.iter().any(|login| *login.password == self.stored);
-        match refused.len() {
-            0 | 1 => is_right.then_some(Caller::Operator),
-            _ => (is_right && has_worked).then_some(Caller::Emergency),
+        let (logins, stored) = (self.logins(), self.stored());
+        let refused = logins.iter().filter(|login| !login.is_accepted);
+        let refused: BTreeSet<&str> = refused.map(|login| &*login.password).collect();
+        let last = logins.iter().rfind(|login| *login.password == stored);
+        if *self.at_bmc() != stored || self.world.machines.with(BMC, |one| one.refuses_next) {
+            None
+        } else if refused.len() <= 1 && !refused.contains(&*stored) {
+            Some(Caller::Operator)
+        } else {
+            last.filter(|login| login.is_accepted)
+                .map(|_| Caller::Emergency)
         }
     }
 

@@ -12,7 +12,7 @@ use baton_flows::requests::{power, verb};
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::RequestId;
 use baton_model::machine::{
-    AgentCall, BmcCommand, BmcError, Call, Flow, ProvisionCall, ProvisionError,
+    AgentCall, BmcCommand, BmcError, Call, Delivery, Flow, ProvisionCall, ProvisionError,
 };
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{Caller, PowerRequest};
@@ -256,6 +256,7 @@ impl Fault {
                 within: Duration::ZERO,
                 attempts: 1,
                 cause: Default::default(),
+                delivery: Delivery::Unknown,
             }),
         };
         Input::Response {

@@ -421,7 +421,7 @@ impl World {
         // node's lock.
         let node = self.node().clone();
         if call.needs_lease() && !node.is_locked() {
-            return Err(CallError::QueueFull("the lock is lost".into()));
+            return Err(CallError::Postponed("the lock is lost".into()));
         }
         if self.machine.account.is_some() && !matches!(call, Call::Provision(_) | Call::Send { .. })
         {

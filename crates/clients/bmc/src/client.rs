@@ -6,12 +6,12 @@
 use crate::console::no_ssh as ssh;
 #[cfg(feature = "ssh")]
 use crate::console::ssh;
-use crate::console::{logins::Logins, viewer, vnc};
+use crate::console::{logins::ConsoleAttempts, viewer, vnc};
 use crate::ipmi::{self, IpmiClient};
 use crate::redfish::{RedfishClient, RedfishConfig};
 use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, DiscardCounts};
+use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, Delivery, DiscardCounts};
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::{EventStream, Machines, Recording, Service};
@@ -25,7 +25,7 @@ pub struct BmcClient {
     redfish: RedfishClient,
     redfish_config: Arc<RedfishConfig>,
     ipmi: Arc<IpmiClient>,
-    logins: Arc<Logins>,
+    logins: Arc<ConsoleAttempts>,
 }
 
 impl BmcClient {
@@ -184,7 +184,7 @@ impl Machines for BmcClient {
         match target {
             ConsoleTarget::Ipmi(target) => Box::pin(self.ipmi.console(target, terminal)),
             ConsoleTarget::Graphical(bmc, _) => Box::pin(async {
-                // `Logins` counts failed logins per `ConsoleTarget`, and the target includes the
+                // Failed logins are counted per `ConsoleTarget`, and the target includes the
                 // VNC settings. Finding the viewer needs only a Redfish login, so use a target
                 // without those settings. Then failures from a wrong VNC password are counted
                 // separately, and do not block the Redfish login.
@@ -235,6 +235,7 @@ impl Machines for BmcClient {
             let ipmi = self.ipmi.another().map_err(|error| BmcError::Unreachable {
                 bmc: target.host().unwrap_or_default().into(),
                 reason: error.to_string().into(),
+                delivery: Delivery::Unknown,
             })?;
             let other = Self::new((*self.redfish_config).clone(), Arc::new(ipmi));
             let result = self.end_session_of(&other, target, budget).await;

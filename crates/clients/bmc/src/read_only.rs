@@ -53,9 +53,9 @@ const fn is_read(call: &Call) -> bool {
     }
 }
 
-/// The state of the login at one BMC. A call keeps it locked.
+/// The sessions and the refused login of one BMC. A call keeps it locked.
 #[derive(Default)]
-struct Login {
+struct Access {
     /// The systems of the BMC for which a session may be open. They all share it.
     targets: Vec<BmcTarget>,
     refusal: Option<BmcError>,
@@ -66,7 +66,7 @@ struct Login {
 pub struct ReadOnly {
     client: BmcClient,
     /// One entry for each BMC of the observed list.
-    logins: Mutex<HashMap<BmcKey, Arc<AsyncMutex<Login>>>>,
+    logins: Mutex<HashMap<BmcKey, Arc<AsyncMutex<Access>>>>,
     running: TaskTracker,
     cancel: CancellationToken,
 }
@@ -85,7 +85,7 @@ impl ReadOnly {
         }
     }
 
-    fn lock(&self, target: &BmcTarget) -> impl Future<Output = OwnedMutexGuard<Login>> + use<> {
+    fn lock(&self, target: &BmcTarget) -> impl Future<Output = OwnedMutexGuard<Access>> + use<> {
         let bmc = Endpoint::of(NodeId::default(), target, BlockPrefix::default()).bmc;
         let mut logins = self.logins.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(logins.entry(bmc).or_default()).lock_owned()
@@ -141,10 +141,9 @@ impl ReadOnly {
 const STOPPING: &str = "baton is logging out";
 
 fn busy(target: &BmcTarget, reason: &str) -> BmcError {
-    BmcError::Busy {
+    BmcError::ClientBusy {
         bmc: target.host().unwrap_or_default().into(),
         reason: reason.into(),
-        retry_after: None,
     }
 }
 

@@ -17,7 +17,8 @@ use baton_model::hardware::Provided;
 use baton_model::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
 use baton_model::level::Feature;
 use baton_model::machine::{
-    BmcError, BmcSession, Call, CallResponse, ErrorClass, Flow, ProvisionError, SensorCounts,
+    BmcError, BmcSession, Call, CallResponse, Delivery, ErrorClass, Flow, ProvisionError,
+    SensorCounts,
 };
 use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::held::HoldReason;
@@ -253,9 +254,10 @@ pub enum CallError {
     /// The BMC, or the connection to it, has failed.
     #[error(transparent)]
     Bmc(#[from] BmcError),
-    /// An open circuit breaker has rejected the call, so nothing was sent.
+    /// An earlier error of the BMC forbids the call: its circuit breaker is open, or it has refused
+    /// the credentials.
     #[error("{message}")]
-    BreakerOpen {
+    Blocked {
         /// The error of the last call that was sent.
         last: BmcError,
         /// The last error as text, with the time of the next attempt.
@@ -264,10 +266,16 @@ pub enum CallError {
     /// The deploy agent, or a service that is called for the deployment, has failed.
     #[error(transparent)]
     Provision(#[from] ProvisionError),
-    /// The sync pool did not accept the call, usually because its queue is full. Nothing was sent,
-    /// so the state of the BMC is unknown.
+    /// The conductor has not made the call, for a reason of its own, such as a full queue. That
+    /// says nothing about the BMC.
     #[error("{0}")]
-    QueueFull(Box<str>),
+    Postponed(Box<str>),
+    /// The BMC has refused a login that will be retried soon.
+    #[error("{0}, although the password has worked before")]
+    AwaitsLoginRetry(Box<str>),
+    /// A fault of the conductor has lost the outcome of the call.
+    #[error("{0}")]
+    Lost(Box<str>),
 }
 
 impl CallError {
@@ -284,33 +292,35 @@ impl CallError {
         }
     }
 
-    /// Returns the BMC's error, from this call or from the one that opened the circuit breaker;
-    /// `None` if the BMC is not the cause.
+    /// Returns the BMC's error, from this call or from the one that blocks it; `None`
+    /// if the BMC is not the cause.
     #[must_use]
     pub const fn bmc(&self) -> Option<&BmcError> {
         match self {
-            Self::Bmc(error) | Self::BreakerOpen { last: error, .. } => Some(error),
-            Self::Provision(_) | Self::QueueFull(_) => None,
+            Self::Bmc(error) | Self::Blocked { last: error, .. } => Some(error),
+            Self::Provision(_) | Self::Postponed(_) | Self::AwaitsLoginRetry(_) | Self::Lost(_) => {
+                None
+            }
         }
     }
 
     /// Whether the error is transient: the BMC is busy, restarts, or did not respond.
     #[must_use]
     pub fn is_transient(&self) -> bool {
-        self.bmc()
-            .is_some_and(|error| matches!(error.class(), ErrorClass::Transient))
+        matches!(self, Self::AwaitsLoginRetry(_) | Self::Lost(_))
+            || self.bmc().map(BmcError::class) == Some(ErrorClass::Transient)
     }
 
-    /// Whether the call certainly had no effect. If so, it is safe to send the command again, even
-    /// if the command is not idempotent.
+    /// Returns whether the command of the call can have had an effect. If not, it is safe to send
+    /// the command again, even if it is not idempotent.
     #[must_use]
-    pub const fn had_no_effect(&self) -> bool {
+    pub const fn delivery(&self) -> Delivery {
         match self {
-            Self::BreakerOpen { .. } | Self::QueueFull(_) => true,
-            Self::Bmc(error) => {
-                matches!(error, BmcError::Busy { .. } | BmcError::SessionOver { .. })
+            Self::Bmc(error) => error.delivery(),
+            Self::Blocked { .. } | Self::Postponed(_) | Self::AwaitsLoginRetry(_) => {
+                Delivery::NotSent
             }
-            Self::Provision(_) => false,
+            Self::Provision(_) | Self::Lost(_) => Delivery::Unknown,
         }
     }
 }

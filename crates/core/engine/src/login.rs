@@ -5,8 +5,8 @@
 //! After the password in `driver_info` has changed, the node record keeps the *previous password*
 //! until the BMC accepts the new one.
 //!
-//! The decisions depend only on the replicated state, so they are the same on all conductors, and
-//! for all nodes that share a BMC.
+//! [`Attempt::admit`] decides for every use of a node's BMC. It reads the replicated state, so it
+//! decides the same on all conductors, and for all nodes that share a BMC.
 
 mod recent;
 
@@ -14,13 +14,14 @@ pub(crate) use recent::RecentRefusals;
 pub use recent::{CredentialsKey, Permit};
 
 use crate::interface::CallError;
-use crate::pool::PoolRefusal;
+use crate::pool::NotStarted;
 use baton_model::driver::{BmcTarget, DriverInfoError};
 use baton_model::endpoint::BmcKey;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
-use baton_model::machine::{BmcError, Call};
-use baton_model::node::logins::{Stage, age, budget_wait};
+use baton_model::machine::BmcError;
+use baton_model::node::login_purpose::Purpose;
+use baton_model::node::logins::{Stage, age};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use std::borrow::Cow;
@@ -82,77 +83,102 @@ pub(crate) fn refusals(node: &NodeRecord) -> &[WallMs] {
     node.logins.as_ref().map_or(&[], |logins| &logins.refused)
 }
 
-/// A BMC call that might have to log in first.
-#[derive(Clone, Copy, Debug)]
+/// A use of a BMC that might have to log in first.
+#[derive(Clone, Debug)]
 pub struct Attempt<'a> {
-    /// The node that the call is made for.
+    /// The node that the BMC is used for.
     pub node: &'a NodeRecord,
-    /// The call.
-    pub call: &'a Call,
-    /// The BMC of the node.
-    pub bmc: BmcKey,
-    /// The address of the BMC, with the credentials that the call uses.
+    /// The address of the BMC, with the credentials to use.
     pub target: &'a BmcTarget,
-    /// The wall clock.
-    pub now: WallMs,
-    /// How long a refused login blocks further logins: the option `auth_breaker_open`.
-    pub window: Duration,
-    /// How long the node's own refusal does: `window`, or less if it is retried early.
-    pub pause: Duration,
-    /// Whether the call belongs to an emergency power-off.
-    pub is_emergency: bool,
-    /// A refusal that does not count against this call: see
-    /// [`NodeCore::repeated_refusal`](crate::node::NodeCore::repeated_refusal).
-    pub repeated: Option<WallMs>,
+    /// The BMC of `target`.
+    pub bmc: BmcKey,
+    /// Why the BMC is used.
+    pub purpose: Purpose,
+    /// The refusals that count for `node`. Its conductor knows them before its record does.
+    pub refused: Vec<WallMs>,
+    /// Whether the attempt logs in afresh, only to learn whether the password still works.
+    pub is_password_check: bool,
 }
 
-impl Attempt<'_> {
-    /// Checks whether the call is allowed. The check is cheap for a BMC without refusals or a
-    /// previous password: one lookup in an index that is usually empty.
+impl<'a> Attempt<'a> {
+    /// Returns an attempt with the refusals that the record of `node` has.
+    #[must_use]
+    pub fn new(node: &'a NodeRecord, target: &'a BmcTarget, bmc: BmcKey, purpose: Purpose) -> Self {
+        Self {
+            node,
+            target,
+            bmc,
+            purpose,
+            refused: refusals(node).to_vec(),
+            is_password_check: false,
+        }
+    }
+
+    /// Checks whether the login is allowed, and returns the permit for the sync pool. `window` is
+    /// the option `auth_breaker_open`. For a BMC without refusals or a previous password, the check
+    /// costs one lookup in an index that is usually empty.
     ///
     /// # Errors
     /// The error to return to the caller instead of making the call.
-    pub fn admit(&self, state: &ClusterState) -> Result<(), CallError> {
+    pub fn admit(
+        &self,
+        state: &ClusterState,
+        now: WallMs,
+        window: Duration,
+    ) -> Result<Permit, CallError> {
+        let permit = Permit {
+            is_emergency: self.purpose == Purpose::Emergency,
+            ..Permit::of(self.node, self.target)
+        };
         let nodes: Vec<&NodeRecord> = state.with_logins(self.bmc).map(AsRef::as_ref).collect();
-        if nodes.is_empty() {
-            return Ok(());
-        }
-        if let Some(error) = nodes.iter().find_map(|other| self.refused_to(other)) {
+        let refusal = |other: &&NodeRecord| self.refused_to(other, now, window);
+        if let Some(error) = nodes.iter().find_map(refusal) {
             return Err(error);
         }
-        // Credentials that the BMC has refused for no node are presumed valid. The record of
-        // another node does not say which password it was refused with, so an emergency ignores it.
-        let is_suspect = |other: &&NodeRecord| {
-            other.previous_password().is_none() && self.has_credentials_of(other)
-        };
-        if self.node.logins.is_none() && (self.is_emergency || !nodes.iter().any(is_suspect)) {
-            return Ok(());
+        if self.is_presumed_valid(&nodes) {
+            return Ok(permit);
         }
-        if nodes.iter().any(|other| self.waits_for(other)) {
+        if nodes.iter().any(|other| self.waits_for(other, now)) {
             let message = "another node of the same BMC tries the new password first";
-            return Err(CallError::QueueFull(message.into()));
+            return Err(CallError::Postponed(message.into()));
         }
-        let refused = nodes.iter().flat_map(|node| refusals(node)).copied();
-        let refused = refused.filter(|at| Some(*at) != self.repeated);
-        let Some(wait) = budget_wait(refused, 0, self.now, self.window) else {
-            return Ok(());
+        let others = nodes.iter().filter(|other| other.id != self.node.id);
+        let refused = others
+            .flat_map(|other| refusals(other))
+            .chain(&self.refused);
+        let Some(wait) = self.purpose.wait(refused.copied(), now, window) else {
+            return Ok(permit);
         };
         let logins = nodes.iter().filter_map(|node| node.logins.as_deref());
         let newest = logins.max_by_key(|one| one.refused.last().copied());
         let last = BmcError::Refused {
             bmc: address(self.target),
             username: credentials(self.target).0.into(),
-            reason: newest.map(|one| one.reason.clone()).unwrap_or_default(),
+            reason: newest.map_or_else(|| "at an earlier login".into(), |one| one.reason.clone()),
         };
         let message = format!(
             "{last}. baton does not log in again for {} s, also with new credentials, so that the BMC \
              does not lock the account",
             wait.as_secs() + 1
         );
-        Err(CallError::BreakerOpen {
+        Err(CallError::Blocked {
             last,
             message: message.into(),
         })
+    }
+
+    /// Whether the BMC has refused the credentials for no node, so that they need no budget. The
+    /// record of another node does not say which password was refused, so an emergency ignores it.
+    fn is_presumed_valid(&self, nodes: &[&NodeRecord]) -> bool {
+        let is_suspect = |other: &&NodeRecord| {
+            other.previous_password().is_none() && self.has_credentials_of(other)
+        };
+        let is_untroubled = self.node.logins.is_none() && self.refused.is_empty();
+        match self.purpose {
+            Purpose::Console { .. } | Purpose::Test => false,
+            Purpose::Emergency => is_untroubled,
+            _ => is_untroubled && !nodes.iter().any(is_suspect),
+        }
     }
 
     fn has_credentials_of(&self, other: &NodeRecord) -> bool {
@@ -163,32 +189,34 @@ impl Attempt<'_> {
     /// login used the same credentials as this attempt. `other` can be the attempt's own node. The
     /// refusal is ignored if the attempt's node has since got a reason to try again
     /// (`login_reason`), such as new credentials.
-    fn refused_to(&self, other: &NodeRecord) -> Option<CallError> {
+    fn refused_to(&self, other: &NodeRecord, now: WallMs, window: Duration) -> Option<CallError> {
         let (refusal, logins) = (other.login_refused.as_ref()?, other.logins.as_ref()?);
-        // Only the node with the newest refusal retries early.
-        let pause = match &self.node.logins {
-            Some(own) if own.refused_index >= logins.refused_index => self.pause,
-            _ => self.window,
+        let own = self.node.logins.as_ref();
+        let is_newest = own.is_some_and(|own| own.refused_index >= logins.refused_index);
+        let pause = match self.purpose {
+            // Only the node with the newest refusal retries early.
+            Purpose::FirstRetry { .. } | Purpose::SecondRetry(_) if !is_newest => window,
+            purpose => purpose.pause(window),
         };
-        let retry_in = pause.saturating_sub(age(*logins.refused.last()?, self.now));
+        let retry_in = pause.saturating_sub(age(*logins.refused.last()?, now));
         let applies = !retry_in.is_zero()
             && self.node.login_reason <= logins.refused_index
             && (other.id == self.node.id || self.has_credentials_of(other));
         applies.then(|| {
             let last = BmcError::from(&**refusal);
-            let refusal = PoolRefusal::AuthBroken {
+            let blocked = NotStarted::LoginBlocked {
                 last: Box::new(last.clone()),
                 retry_in,
             };
-            let message = refusal.to_string().into();
-            CallError::BreakerOpen { last, message }
+            let message = blocked.to_string().into();
+            CallError::Blocked { last, message }
         })
     }
 
     /// Whether this attempt has to wait until the node `other` has tried its login. Nodes that
     /// share a BMC can have different conductors. If the nodes did not take turns, all of them
     /// would log in and be refused before the first refusal is recorded.
-    fn waits_for(&self, other: &NodeRecord) -> bool {
+    fn waits_for(&self, other: &NodeRecord, now: WallMs) -> bool {
         let (Some(mine), Some(theirs)) = (self.node.previous_password(), other.previous_password())
         else {
             return false;
@@ -198,14 +226,14 @@ impl Attempt<'_> {
         };
         let rank = |node: &NodeRecord, index| (refusals(node).is_empty(), index, node.id);
         let last_step = refusals(other).last().copied().unwrap_or_default();
-        let is_recent = age(last_step.max(theirs.since), self.now) < TURN_MAX;
+        let is_recent = age(last_step.max(theirs.since), now) < TURN_MAX;
         if is_trying(self.node, mine.stage) {
             is_trying(other, theirs.stage)
                 && is_recent
                 && rank(other, theirs.index) < rank(self.node, mine.index)
         } else {
             // One node is enough to find out whether the previous password still works.
-            *self.call == Call::LogIn
+            self.is_password_check
                 && !self.node.has_password_lock()
                 && other.login_refused.is_none()
                 && !other.maintenance

@@ -141,7 +141,11 @@ impl Readings {
                     // The BMC did respond, so this does not count as a failure of the whole BMC. In
                     // recorded responses of a Cisco C240, twenty drives in a row are `null`.
                     CallError::Bmc(BmcError::Garbled { .. } | BmcError::Declined { .. }) => 0,
-                    CallError::Bmc(BmcError::Silent { .. } | BmcError::Busy { .. }) => 1,
+                    CallError::Bmc(
+                        BmcError::Silent { .. }
+                        | BmcError::Busy { .. }
+                        | BmcError::ClientBusy { .. },
+                    ) => 1,
                     _ => FAILURES_MAX,
                 };
                 round.problem = Some(error.to_string().into());
@@ -290,6 +294,7 @@ mod tests {
             bmc: bmc.clone(),
             operation,
             reason: "not a JSON object".into(),
+            delivery: baton_model::machine::Delivery::Unknown,
         };
         let silent = BmcError::Silent {
             bmc,
@@ -297,6 +302,7 @@ mod tests {
             within: Duration::from_secs(5),
             attempts: 1,
             cause: Default::default(),
+            delivery: baton_model::machine::Delivery::Unknown,
         };
         for (error, wanted) in [(garbled, 20), (silent, FAILURES_MAX)] {
             let mut readings = Readings::default();

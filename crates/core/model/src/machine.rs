@@ -35,7 +35,7 @@ pub use boot::{BootDevice, BootMode, BootOrder, BootState};
 pub use call::{BmcSession, Call};
 pub use command::{BmcCommand, ClockSetting, NewPassword};
 pub use discard::{Discard, DiscardCounts};
-pub use error::{BmcError, ErrorClass, Silence};
+pub use error::{BmcError, Delivery, ErrorClass, Silence};
 pub use event_log::{LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, LogSource};
 pub use events::{Coverage, EventRequest, EventSource};
 pub use health::Health;

@@ -17,15 +17,15 @@ const UNANSWERED_MAX: usize = 2;
 
 /// The recent logins that have not succeeded. Each console has at most `UNANSWERED_MAX` entries.
 #[derive(Debug, Default)]
-pub(crate) struct Logins(Mutex<Vec<(ConsoleTarget, Instant)>>);
+pub(crate) struct ConsoleAttempts(Mutex<Vec<(ConsoleTarget, Instant)>>);
 
-/// A view of `Logins` for one console target.
+/// A view of `ConsoleAttempts` for one console target.
 #[derive(Clone, Copy)]
-pub(crate) struct Login<'a>(&'a Logins, &'a ConsoleTarget);
+pub(crate) struct Attempts<'a>(&'a ConsoleAttempts, &'a ConsoleTarget);
 
-impl Logins {
-    pub(crate) const fn of<'a>(&'a self, target: &'a ConsoleTarget) -> Login<'a> {
-        Login(self, target)
+impl ConsoleAttempts {
+    pub(crate) const fn of<'a>(&'a self, target: &'a ConsoleTarget) -> Attempts<'a> {
+        Attempts(self, target)
     }
 
     fn recent(&self) -> MutexGuard<'_, Vec<(ConsoleTarget, Instant)>> {
@@ -35,7 +35,7 @@ impl Logins {
     }
 }
 
-impl Login<'_> {
+impl Attempts<'_> {
     fn is_barred(self, all: &[(ConsoleTarget, Instant)]) -> bool {
         all.iter().filter(|(target, _)| target == self.1).count() >= UNANSWERED_MAX
     }
@@ -49,10 +49,9 @@ impl Login<'_> {
         attempt: impl Future<Output = Result<T, BmcError>>,
     ) -> Result<T, BmcError> {
         if self.is_barred(&self.0.recent()) {
-            return Err(BmcError::Busy {
+            return Err(BmcError::ClientBusy {
                 bmc: bmc.into(),
                 reason: "a login to its console has failed; the next one waits 10 minutes, or for a change of driver_info".into(),
-                retry_after: None,
             });
         }
         let outcome = attempt.await;

@@ -1,6 +1,6 @@
 //! Refuses serial consoles over SSH, in a build without the cargo feature `ssh`.
 
-use super::logins::Login;
+use super::logins::Attempts;
 use crate::redfish::RedfishClient;
 use crate::redfish::console::host;
 use baton_model::driver::console::SshTarget;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub(crate) async fn console(
     _: &RedfishClient,
     target: &Arc<SshTarget>,
-    _: Login<'_>,
+    _: Attempts<'_>,
     terminal: &dyn Terminal,
 ) {
     terminal.connected(Err(&BmcError::Unsupported {
@@ -25,7 +25,7 @@ pub(crate) async fn console(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::console::logins::Logins;
+    use crate::console::logins::ConsoleAttempts;
     use crate::redfish::RedfishConfig;
     use baton_model::driver::console::ConsoleTarget;
     use baton_model::driver::redfish::parse;
@@ -70,7 +70,7 @@ mod tests {
             command: None,
             host_keys: None,
         });
-        let (logins, target) = (Logins::default(), ConsoleTarget::Ssh(ssh.clone()));
+        let (logins, target) = (ConsoleAttempts::default(), ConsoleTarget::Ssh(ssh.clone()));
         let (client, problems) = (
             RedfishClient::new(RedfishConfig::default()),
             Problems::default(),

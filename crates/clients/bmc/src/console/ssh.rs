@@ -1,7 +1,7 @@
 //! The serial console over SSH: the connection, the host key and the login.
 
 use super::entry::{entry, uses_shell};
-use super::logins::Login;
+use super::logins::Attempts;
 use super::shell::{Failure, Shell};
 use super::tcp::interactive;
 use crate::reconnect::keep_connected;
@@ -9,7 +9,7 @@ use crate::redfish::RedfishClient;
 use crate::redfish::console::host;
 use baton_model::driver::console::SshTarget;
 use baton_model::driver::redfish::VerifyCa;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Delivery};
 use baton_model::port::console::Terminal;
 use russh::client::{self, AuthResult, Config, Handle, KeyboardInteractiveAuthResponse as Asked};
 use russh::keys::{HashAlg, PublicKeyOrCertificate};
@@ -52,7 +52,7 @@ const KEY_EXCHANGES: &[kex::Name] = &[
 pub(crate) async fn console(
     redfish: &RedfishClient,
     target: &Arc<SshTarget>,
-    login: Login<'_>,
+    login: Attempts<'_>,
     terminal: &dyn Terminal,
 ) {
     let bmc = host(&target.redfish);
@@ -64,6 +64,7 @@ pub(crate) async fn console(
                 Err(other) => BmcError::Unreachable {
                     bmc: bmc.into(),
                     reason: format!("SSH: {other}").into(),
+                    delivery: Delivery::Unknown,
                 },
             })
         })
@@ -74,7 +75,7 @@ pub(crate) async fn console(
 async fn session(
     redfish: &RedfishClient,
     target: &Arc<SshTarget>,
-    login: Login<'_>,
+    login: Attempts<'_>,
     terminal: &dyn Terminal,
 ) -> Result<Infallible, Failure> {
     while !terminal.has_priority() {
@@ -174,7 +175,7 @@ impl client::Handler for HostKey {
 async fn log_in(
     ssh: &mut Handle<HostKey>,
     target: &SshTarget,
-    login: Login<'_>,
+    login: Attempts<'_>,
 ) -> Result<bool, Failure> {
     let (user, password) = (&*target.username, &**target.password.expose());
     let AuthResult::Failure {

@@ -2,7 +2,7 @@
 //! credentials, and nothing from the BMC's responses. The person who opens the URL logs in at the
 //! BMC.
 
-use super::logins::Login;
+use super::logins::Attempts;
 use crate::reconnect::keep_connected;
 use crate::redfish::RedfishClient;
 use crate::redfish::console::host;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub(crate) async fn find(
     redfish: &RedfishClient,
     target: &Arc<RedfishTarget>,
-    login: Login<'_>,
+    login: Attempts<'_>,
     terminal: &dyn Terminal,
 ) {
     keep_connected(terminal, || async {

@@ -2,12 +2,12 @@
 //! server. To the client, baton offers protocol version 3.8 without authentication, which is what
 //! Nova's console proxy asks for. After both handshakes, bytes pass unchanged.
 
-use super::logins::Login;
+use super::logins::Attempts;
 use super::tcp::interactive;
 use crate::redfish::console::host;
 use baton_model::driver::console::VncTarget;
 use baton_model::driver::redfish::RedfishTarget;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Delivery};
 use des::Des;
 use des::cipher::{BlockCipherEncrypt as _, KeyInit as _};
 use std::io;
@@ -29,7 +29,7 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(15);
 pub(crate) async fn relay(
     bmc: &RedfishTarget,
     vnc: &VncTarget,
-    login: Login<'_>,
+    login: Attempts<'_>,
     client: std::net::TcpStream,
 ) -> Result<(), BmcError> {
     let Ok(Ok(mut client)) = timeout(HANDSHAKE_MAX, greet(client)).await else {
@@ -49,6 +49,7 @@ pub(crate) async fn relay(
                 Err(error) => Err(BmcError::Unreachable {
                     bmc: bmc.into(),
                     reason: format!("VNC on port {}: {error}", vnc.port).into(),
+                    delivery: Delivery::Unknown,
                 }),
             }
         })
@@ -77,7 +78,7 @@ async fn greet(client: std::net::TcpStream) -> io::Result<TcpStream> {
 }
 
 /// Connects and logs in to the VNC server. Returns `None` if the password is refused.
-async fn log_in(bmc: &str, vnc: &VncTarget, login: Login<'_>) -> io::Result<Option<TcpStream>> {
+async fn log_in(bmc: &str, vnc: &VncTarget, login: Attempts<'_>) -> io::Result<Option<TcpStream>> {
     let (mut server, mut version) = (
         interactive(TcpStream::connect((bmc, vnc.port)).await?)?,
         [0; 12],

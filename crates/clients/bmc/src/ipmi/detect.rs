@@ -4,7 +4,7 @@ use super::capabilities;
 use super::wire::DATAGRAM_MAX;
 use super::wire::packet::decode;
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::{BmcError, Discard, Silence};
+use baton_model::machine::{BmcError, Delivery, Discard, Silence};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
@@ -22,8 +22,10 @@ pub(crate) async fn detect(target: &IpmiTarget, budget: Duration) -> Result<(), 
         Ok(result) => result.map_err(|error| BmcError::Unreachable {
             bmc,
             reason: error.to_string().into(),
+            delivery: Delivery::Unknown,
         }),
         Err(_) => Err(BmcError::Silent {
+            delivery: Delivery::NotSent,
             bmc,
             operation: "get authentication capabilities",
             within: budget,

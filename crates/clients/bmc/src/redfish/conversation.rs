@@ -60,8 +60,8 @@ pub(super) struct Conversation<'a> {
     pub(super) retries_reads: bool,
     /// The BMC cannot open a session right now, so basic authentication is used for this call only.
     pub(super) basic_this_call: bool,
-    /// Basic authentication had not worked before this call. A response to the service root does
-    /// not change that, because it needs no password.
+    /// Basic authentication was in doubt before this call. A response to the service root does not
+    /// change that, because it needs no password.
     pub(super) tests_basic: bool,
     /// The BMC has refused to open a session during this call.
     pub(super) was_session_refused: bool,

@@ -13,6 +13,7 @@ use super::pool::{RepeatSafety, Reuse};
 use super::stats::Counters;
 use super::stream::{Connector, Stream};
 use baton_model::machine::BmcError;
+use baton_model::port::machine::LOGIN_WAIT;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -35,11 +36,6 @@ const WARM: Duration = Duration::from_secs(2);
 /// request per connection. Sources for such BMCs: `network.rs` in NVIDIA/libredfish (about HPE),
 /// and the sushy release note `disable-conn-pooling`.
 const BREAKS_MAX: u8 = 2;
-
-/// How long to wait for the response to a login, whatever is left of the call. A refusal that is
-/// not seen is not counted, so the password would be sent until the account is locked. OpenBMC
-/// delays a refusal by about 2 s, and this leaves room for a BMC that is five times as slow.
-const LOGIN_WAIT: Duration = Duration::from_secs(15);
 
 impl Conversation<'_> {
     /// Sends one request with these credentials, and returns the response whatever its status.
@@ -114,12 +110,12 @@ impl Conversation<'_> {
         let mut kept = self.link.stream.take().filter(|_| self.may_reuse(safety));
         if let Some(stream) = kept.take_if(|stream| stream.is_usable(Waker::noop())) {
             self.count_attempt_once();
-            self.note_login(method, credentials);
+            self.before_request(method, credentials);
             let request = self.build(method, path, credentials, body);
             match exchange(stream, request, self.body_max).await {
                 Ok((response, stream)) => {
                     self.link.reuse = Reuse::Works;
-                    self.keep(stream);
+                    self.keep(stream, credentials);
                     return Ok(record(response));
                 }
                 // The BMC closed the idle connection while we were writing the request.
@@ -133,27 +129,31 @@ impl Conversation<'_> {
         // `connect` and `exchange` are boxed. A new connection is rarely needed, and without boxing
         // their futures would enlarge the future of every request.
         let stream = Box::pin(self.connect()).await?;
-        self.note_login(method, credentials);
+        self.before_request(method, credentials);
         let request = self.build(method, path, credentials, body);
         match Box::pin(exchange(stream, request, self.body_max)).await {
             Ok((response, stream)) => {
-                self.keep(stream);
+                self.keep(stream, credentials);
                 Ok(record(response))
             }
             Err(error) => Err(self.broken(method, error)),
         }
     }
 
-    /// Extends the call by up to [`LOGIN_WAIT`] if the next request tests the password: it opens a
-    /// session, or uses basic authentication that no earlier call has tested.
-    fn note_login(&self, method: &Method, credentials: &Credentials) {
-        let is_login = match credentials {
-            Some((name, _)) => name == header::AUTHORIZATION && self.tests_basic,
-            None => method == Method::POST && self.target.username.is_some(),
-        };
-        if is_login {
+    /// Notes that the command may have been sent, if the next request changes something. Extends
+    /// the call by up to [`LOGIN_WAIT`] if the request tests the password: it opens a session, or
+    /// uses basic authentication that the BMC may refuse.
+    fn before_request(&mut self, method: &Method, credentials: &Credentials) {
+        let opens_session =
+            credentials.is_none() && method == Method::POST && self.target.username.is_some();
+        let is_basic = matches!(credentials, Some((name, _)) if name == header::AUTHORIZATION);
+        if opens_session || is_basic && self.tests_basic {
             self.scope
                 .set_login_deadline(Some(Instant::now() + LOGIN_WAIT));
+        }
+        self.link.is_basic_unanswered |= is_basic;
+        if method != Method::GET && !opens_session {
+            self.scope.note_change();
         }
     }
 
@@ -188,7 +188,8 @@ impl Conversation<'_> {
 
     /// Keeps a connection for the next request, unless the limit of open connections is exceeded or
     /// this BMC serves only one request per connection.
-    fn keep(&mut self, stream: Option<Stream>) {
+    fn keep(&mut self, stream: Option<Stream>, credentials: &Credentials) {
+        self.link.is_basic_unanswered &= credentials.is_none();
         self.responded_at = Some(Instant::now());
         self.scope.set_login_deadline(None);
         let is_wanted = self.may_reuse(RepeatSafety::Harmless) && !self.shared.pool.is_over();

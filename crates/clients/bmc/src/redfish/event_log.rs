@@ -152,10 +152,9 @@ impl Conversation<'_> {
         let response = self.request(&Method::GET, &path, None).await;
         self.body_max = usual;
         let response = match response {
-            Err(BmcError::Garbled { .. }) if permit.is_err() => Err(BmcError::Busy {
+            Err(BmcError::Garbled { .. }) if permit.is_err() => Err(BmcError::ClientBusy {
                 bmc: self.name(),
                 reason: "the long event logs of other BMCs are being read".into(),
-                retry_after: None,
             }),
             response => response,
         }?;

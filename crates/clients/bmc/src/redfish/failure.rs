@@ -7,7 +7,7 @@ use super::decode;
 use super::exchange::{ExchangeError, HttpResponse};
 use super::stream::Endpoint;
 use crate::vendor::Vendor;
-use baton_model::machine::BmcError;
+use baton_model::machine::{BmcError, Delivery};
 use hyper::header::{self, HeaderMap};
 use hyper::{Method, Uri};
 use std::time::Duration;
@@ -83,6 +83,15 @@ impl Conversation<'_> {
             bmc: self.name(),
             operation: self.scope.operation,
             reason: self.clean(reason),
+            delivery: Delivery::Unknown,
+        }
+    }
+
+    fn unreachable(&self, reason: &str) -> BmcError {
+        BmcError::Unreachable {
+            bmc: self.name(),
+            reason: self.clean(reason),
+            delivery: Delivery::Unknown,
         }
     }
 
@@ -216,12 +225,9 @@ impl Conversation<'_> {
             ""
         };
         match error {
-            ExchangeError::Closed(reason) => BmcError::Unreachable {
-                bmc: self.name(),
-                reason: self.clean(&format!(
-                    "the BMC closed the connection without a response ({reason}){unsure}"
-                )),
-            },
+            ExchangeError::Closed(reason) => self.unreachable(&format!(
+                "the BMC closed the connection without a response ({reason}){unsure}"
+            )),
             ExchangeError::Cut(reason) => {
                 // rustls appends a link to its documentation, which does not help operators.
                 let reason = reason.split(": https://docs.rs").next().unwrap_or_default();
@@ -232,20 +238,14 @@ impl Conversation<'_> {
     }
 
     pub(super) fn unconnected(&self, error: ConnectError) -> BmcError {
-        let bmc = self.name();
         match error {
-            ConnectError::NoDescriptors => BmcError::Unreachable {
-                bmc,
-                reason: "this conductor has no free file descriptors; increase LimitNOFILE".into(),
-            },
+            ConnectError::NoDescriptors => self
+                .unreachable("this conductor has no free file descriptors; increase LimitNOFILE"),
             ConnectError::Unreachable(reason) | ConnectError::Broken(reason) => {
-                BmcError::Unreachable {
-                    bmc,
-                    reason: self.clean(&reason),
-                }
+                self.unreachable(&reason)
             }
             ConnectError::Tls(reason) => BmcError::Tls {
-                bmc,
+                bmc: self.name(),
                 reason: self.clean(&reason),
             },
             ConnectError::Misconfigured(reason) => self.misconfigured(&reason),

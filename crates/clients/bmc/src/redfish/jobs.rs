@@ -64,23 +64,8 @@ impl Conversation<'_> {
             }
             _ => self.prepare(job).await,
         };
-        let start = start.map_err(|error| match error {
-            // Only reads were sent, so the job has certainly not started. Return `Busy`, which
-            // tells the caller that a retry is safe.
-            BmcError::Garbled { bmc, reason, .. } | BmcError::Unreachable { bmc, reason } => {
-                BmcError::Busy {
-                    bmc,
-                    reason,
-                    retry_after: None,
-                }
-            }
-            BmcError::Silent { bmc, .. } => BmcError::Busy {
-                bmc,
-                reason: "it did not respond to a read".into(),
-                retry_after: None,
-            },
-            error => error,
-        })?;
+        // The preparation only reads, although some BMCs want a POST for that.
+        let start = start.map_err(BmcError::not_sent)?;
         let uploads = |task| {
             CallResponse::Receipt(Receipt {
                 task: Some(task),

@@ -96,7 +96,7 @@ use self::stream::Endpoint;
 use self::tls::TlsConfigs;
 use baton_config::resources::FileShares;
 use baton_model::driver::redfish::{RedfishAuth, RedfishTarget};
-use baton_model::machine::{BmcError, Call, CallResponse, PowerReading};
+use baton_model::machine::{BmcError, Call, CallResponse, Delivery, PowerReading};
 use futures_util::StreamExt as _;
 use std::fmt;
 use std::future::Future;
@@ -368,6 +368,8 @@ struct CallScope<'a> {
     login_deadline: Mutex<Option<Instant>>,
     /// Whether the call runs past its deadline, only to learn the outcome of its login.
     is_overdue: AtomicBool,
+    /// Whether a request that changes something may have reached the BMC.
+    has_sent_change: AtomicBool,
 }
 
 impl<'a> CallScope<'a> {
@@ -383,13 +385,14 @@ impl<'a> CallScope<'a> {
             tests_password: false,
             login_deadline: Mutex::new(None),
             is_overdue: AtomicBool::new(false),
+            has_sent_change: AtomicBool::new(false),
         }
     }
 
     fn conversation<'t>(&'t self, shared: &'t Shared, link: &'t mut Link) -> Conversation<'t> {
         Conversation {
             shared,
-            tests_basic: !link.basic_works,
+            tests_basic: !link.basic_works || link.is_basic_unanswered,
             link,
             target: self.target,
             scope: self,
@@ -418,12 +421,24 @@ impl<'a> CallScope<'a> {
         let mut deadline = Some(self.deadline);
         while let Some(at) = deadline {
             if let Ok(result) = tokio::time::timeout_at(at, &mut call).await {
-                return result;
+                return result.map_err(|error| self.with_delivery(error));
             }
             self.is_overdue.store(true, Ordering::Relaxed);
             deadline = self.set_login_deadline(None);
         }
-        Err(self.overdue())
+        Err(self.with_delivery(self.overdue()))
+    }
+
+    fn note_change(&self) {
+        self.has_sent_change.store(true, Ordering::Relaxed);
+    }
+
+    fn with_delivery(&self, error: BmcError) -> BmcError {
+        if self.has_sent_change.load(Ordering::Relaxed) {
+            error
+        } else {
+            error.not_sent()
+        }
     }
 
     /// Returns the previous value.
@@ -444,10 +459,9 @@ impl<'a> CallScope<'a> {
         if self.attempts.load(Ordering::Relaxed) > 0 {
             return self.silent(self.budget);
         }
-        BmcError::Busy {
+        BmcError::ClientBusy {
             bmc: Endpoint::of(self.target).authority.into(),
             reason: "a previous call to this BMC has not finished".into(),
-            retry_after: None,
         }
     }
 
@@ -459,6 +473,7 @@ impl<'a> CallScope<'a> {
             within,
             attempts: self.attempts.load(Ordering::Relaxed),
             cause: Default::default(),
+            delivery: Delivery::Unknown,
         }
     }
 }

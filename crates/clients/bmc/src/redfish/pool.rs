@@ -87,6 +87,8 @@ pub(super) struct Link {
     pub(super) login: LoginMethod,
     /// The last response showed that the BMC accepts our basic credentials.
     pub(super) basic_works: bool,
+    /// The last request with basic authentication got no response, which may be a slow refusal.
+    pub(super) is_basic_unanswered: bool,
     pub(super) session: Option<Arc<RedfishSession>>,
     /// `Links.Sessions` of the service root.
     pub(super) sessions: Option<Uri>,
@@ -151,6 +153,7 @@ impl Link {
             basic: None,
             login: LoginMethod::Unknown,
             basic_works: false,
+            is_basic_unanswered: false,
             session: None,
             sessions: None,
             systems: None,

@@ -190,6 +190,7 @@ impl Conversation<'_> {
         let Some(transfer) = upload.and_then(|upload| upload.transfer) else {
             return Ok(None);
         };
+        self.scope.note_change();
         if transfer.gate.send(()).is_err() {
             return Ok(None);
         }

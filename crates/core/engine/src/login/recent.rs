@@ -48,7 +48,7 @@ pub struct Permit {
     /// The log index of the last sign of a repair, such as a user's request. Each such sign allows
     /// one login with refused credentials.
     pub reason: LogIndex,
-    /// Whether the call belongs to an emergency power-off that cannot store a `reason`.
+    /// Whether the call belongs to an emergency power-off, which needs no `reason`.
     pub is_emergency: bool,
 }
 

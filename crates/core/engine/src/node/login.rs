@@ -46,7 +46,7 @@ impl NodeCore {
                 }
             }
             // Other results say nothing new about the login: a success can come from the deploy
-            // agent instead of the BMC, and an open circuit breaker only repeats a known error.
+            // agent instead of the BMC, and a blocked call only repeats a known error.
             Ok(_) | Err(_) => {}
         }
     }

@@ -1,25 +1,25 @@
-//! Decides who may spend the budget of refused logins: an early retry, a user's request, or a
-//! console (ADR 42). [`crate::login`] enforces the budget for each call.
-//!
-//! All times are fractions of the option `auth_breaker_open`. The comments give their defaults.
+//! Chooses the [`Purpose`] of a node's next login, and retries a refused one (ADR 42).
+//! [`Attempt::admit`] decides whether that login is allowed.
 
 use super::NodeCore;
 use crate::interface::{CallError, Context, Effect};
-use crate::login::refusals;
+use crate::login::{Attempt, refusals};
+use baton_model::driver::BmcTarget;
 use baton_model::endpoint::BmcKey;
 use baton_model::env::Mono;
 use baton_model::ids::{Ticket, WallMs};
 use baton_model::level::Feature;
 use baton_model::machine::{BmcError, BmcSession, CallResponse};
 use baton_model::node::jobs;
-use baton_model::node::logins::{Stage, age, budget_wait};
+use baton_model::node::login_purpose::Purpose;
+use baton_model::node::logins::{Stage, age};
 use baton_model::node::provision::ProvisionState;
 use baton_model::state::ClusterState;
 use std::time::Duration;
 
 /// What only the owner knows about the refusals since the last successful login.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct Retries {
     /// The BMC had worked, and did not respond just before it refused. Some BMCs refuse the right
     /// password while they start.
     follow_restart: bool,
@@ -35,7 +35,7 @@ impl NodeCore {
     /// Notes whether the refusal that has just arrived follows a restart of the BMC.
     pub(super) fn note_restart(&mut self) {
         if self.confirmed.is_some() && self.bmc_error.is_some() && self.is_bmc_silent {
-            self.refusals.get_or_insert_default().follow_restart = true;
+            self.login_retries.get_or_insert_default().follow_restart = true;
         }
     }
 
@@ -45,17 +45,24 @@ impl NodeCore {
             && self.password_stage().is_none()
             && !self.may_be_mistyped()
         {
-            self.refusals.get_or_insert_default().repeated = Some(first);
+            self.login_retries.get_or_insert_default().repeated = Some(first);
         }
     }
 
-    /// Returns the refusal that does not count against the first try of a new password, because
-    /// the only other refusal was a retry with the same, replaced password.
+    /// Returns the attempt for a call of this node.
     #[must_use]
-    pub fn repeated_refusal(&self) -> Option<WallMs> {
-        let first = self.refusals.as_ref()?.repeated?;
+    pub fn login_attempt<'a>(&'a self, target: &'a BmcTarget, bmc: BmcKey) -> Attempt<'a> {
+        let mut refused = self.logins().refused;
+        // A password and its retry count as one refusal against the first try of a new password.
+        let repeated = self.login_retries.as_ref().and_then(|all| all.repeated);
         let is_new = self.password_stage().is_some() && !self.uses_previous_password();
-        (is_new && matches!(self.logins().refused[..], [at, _] if at == first)).then_some(first)
+        if is_new && matches!(refused[..], [first, _] if Some(first) == repeated) {
+            refused.remove(0);
+        }
+        Attempt {
+            refused,
+            ..Attempt::new(&self.record, target, bmc, self.login_purpose())
+        }
     }
 
     /// Work does not wait for such credentials, and leaves the next login for their correction.
@@ -64,7 +71,9 @@ impl NodeCore {
     }
 
     fn has_bmc_restarted(&self) -> bool {
-        self.refusals.as_ref().is_some_and(|all| all.follow_restart)
+        self.login_retries
+            .as_ref()
+            .is_some_and(|all| all.follow_restart)
     }
 
     fn is_retried(&self, refusal: WallMs) -> bool {
@@ -72,19 +81,17 @@ impl NodeCore {
     }
 
     fn ticket_before_retry(&self, refusal: WallMs) -> Option<Ticket> {
-        let (retried, ticket) = self.refusals.as_ref()?.retried?;
+        let (retried, ticket) = self.login_retries.as_ref()?.retried?;
         (retried == refusal).then_some(ticket)
     }
 
     fn console_refusal(&self) -> Option<&(WallMs, Option<BmcSession>)> {
-        self.refusals.as_ref()?.console.as_ref()
+        self.login_retries.as_ref()?.console.as_ref()
     }
 
-    /// Returns how long after its last refusal the node logs in again. A password that has worked
-    /// is retried after 75 s, or after 10 s if work waits. The last login of the budget is reserved
-    /// for new credentials, unless the BMC restarts: then it follows within 5 minutes.
-    #[must_use]
-    pub fn login_pause(&self, window: Duration) -> Duration {
+    /// Returns whether the next login is a retry. The last login of the budget is reserved for new
+    /// credentials, unless the BMC restarts.
+    fn login_purpose(&self) -> Purpose {
         let node = &self.record;
         let has_job = || node.has_provision_lock() && jobs::may_be_running(node);
         let is_verified = !matches!(
@@ -97,19 +104,20 @@ impl NodeCore {
         let mut refused = self.logins().refused;
         // A login has worked, and running work stores that only with its next proposal.
         if refused.is_empty() && !refusals(node).is_empty() {
-            return Duration::ZERO;
+            return Purpose::Test;
         }
         refused.retain(|at| {
             self.console_refusal()
                 .is_none_or(|(console, _)| console != at)
         });
         match refused[..] {
-            [_] if has_worked && is_awaited && !has_job() => window / 90,
-            [_] if has_worked || has_job() => window / 12,
+            [_] if has_worked || has_job() => Purpose::FirstRetry {
+                is_awaited: is_awaited && !has_job(),
+            },
             [first, second] if has_worked && self.has_bmc_restarted() || has_job() => {
-                (age(first, second) * 4).clamp(window / 12, window / 3)
+                Purpose::SecondRetry(age(first, second))
             }
-            _ => window,
+            _ => Purpose::Routine,
         }
     }
 
@@ -117,7 +125,7 @@ impl NodeCore {
     pub(super) fn login_retry_due(&self, context: Context<'_>) -> Option<Mono> {
         let last = *self.logins().refused.last()?;
         let window = context.settings.login_window;
-        let pause = self.login_pause(window);
+        let pause = self.login_purpose().pause(window);
         (context.is_owner && pause < window && !self.is_retried(last))
             .then(|| context.now + pause.saturating_sub(age(last, context.wall)))
     }
@@ -130,7 +138,7 @@ impl NodeCore {
             .is_some_and(|at| at <= context.now)
         {
             let retried = self.logins().refused.pop().zip(Some(self.contact.ticket()));
-            self.refusals.get_or_insert_default().retried = retried;
+            self.login_retries.get_or_insert_default().retried = retried;
             out.push(Effect::ForgetBmc);
             self.contact.forget();
             self.rotation.wants_read = true;
@@ -145,7 +153,7 @@ impl NodeCore {
         ticket: Ticket,
         error: CallError,
     ) -> CallError {
-        let (Some(refusal @ BmcError::Refused { bmc, reason, .. }), Some(last)) =
+        let (Some(refusal @ BmcError::Refused { .. }), Some(last)) =
             (error.bmc(), self.logins().refused.pop())
         else {
             return error;
@@ -155,23 +163,16 @@ impl NodeCore {
         if !is_retried_later || self.may_be_mistyped() {
             return error;
         }
-        CallError::BreakerOpen {
-            last: BmcError::Busy {
-                bmc: bmc.clone(),
-                reason: reason.clone(),
-                retry_after: None,
-            },
-            message: format!("{refusal}, although the password has worked before").into(),
-        }
+        CallError::AwaitsLoginRetry(refusal.to_string().into())
     }
 
-    /// Whether a user's request may retry a refused login. It leaves `reserve` logins.
-    pub(super) fn has_login_to_spare(&self, context: Context<'_>, reserve: usize) -> bool {
+    /// Whether a user's request counts as a sign of a repair, which allows one more login.
+    pub(super) fn has_login_to_spare(&self, context: Context<'_>, purpose: Purpose) -> bool {
         let (refused, window) = (self.logins().refused, context.settings.login_window);
         match refused[..] {
             // Calls may log in already.
             [.., last] if self.is_retried(last) => false,
-            _ => budget_wait(refused, reserve, context.wall, window).is_none(),
+            _ => purpose.wait(refused, context.wall, window).is_none(),
         }
     }
 
@@ -182,7 +183,7 @@ impl NodeCore {
             report.count(context.wall, reason);
             self.set_logins(report);
             let session = self.contact.last_session();
-            self.refusals.get_or_insert_default().console = Some((context.wall, session));
+            self.login_retries.get_or_insert_default().console = Some((context.wall, session));
         }
     }
 
@@ -196,38 +197,31 @@ impl NodeCore {
         })
     }
 
-    /// Checks that the console may log in. Tenants can cause such logins, so a console never takes
-    /// the last one of the budget, and after a refusal it needs new credentials or a reset.
+    /// Checks that the console may log in. After a refusal, it needs new credentials or a reset.
     ///
     /// # Errors
     /// The reason why it has to wait.
     pub fn admit_console(
         &self,
         state: &ClusterState,
-        bmc: BmcKey,
+        (target, bmc): (&BmcTarget, BmcKey),
         now: WallMs,
         window: Duration,
     ) -> Result<(), String> {
-        let (node, own) = (&self.record, self.logins());
-        if own.stage.is_some_and(|stage| stage != Stage::InUse) && !node.maintenance {
+        let (node, stage) = (&self.record, self.password_stage());
+        if stage.is_some_and(|stage| stage != Stage::InUse) && !node.maintenance {
             return Err("baton tries the new password of the BMC first".to_owned());
         }
-        let others = state.with_logins(bmc).filter(|other| other.id != node.id);
-        let all = others.flat_map(|other| refusals(other)).chain(&own.refused);
-        let is_repaired = node
-            .logins
-            .as_ref()
-            .is_some_and(|one| node.login_reason > one.refused_index);
-        let reserve = if own.refused.is_empty() || is_repaired {
-            1
-        } else {
-            2
-        };
-        budget_wait(all.copied(), reserve, now, window).map_or(Ok(()), |_| {
-            Err(format!(
+        let mut attempt = self.login_attempt(target, bmc);
+        let logins = node.logins.as_ref();
+        let is_repaired = logins.is_some_and(|one| node.login_reason > one.refused_index);
+        let was_refused = !attempt.refused.is_empty() && !is_repaired;
+        attempt.purpose = Purpose::Console { was_refused };
+        attempt.admit(state, now, window).map(drop).map_err(|_| {
+            format!(
                 "the BMC has refused a login; the console waits for up to {} s, so that the BMC does not lock the account",
                 window.as_secs()
-            ))
+            )
         })
     }
 }

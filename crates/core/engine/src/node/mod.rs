@@ -64,7 +64,7 @@ use baton_model::port::node::NodeLive;
 use baton_model::timeline::{Entry, EntryKind};
 use events::Events;
 use login::LoginStatus;
-use login_budget::Refusals;
+use login_budget::Retries;
 use queue::QueuedRequest;
 use rotation::Rotation;
 use second_opinion::{Failback, Outage};
@@ -219,7 +219,7 @@ pub struct NodeCore {
     login: LoginStatus,
     /// Which password is used, and the refused logins.
     rotation: Rotation,
-    refusals: Option<Box<Refusals>>,
+    login_retries: Option<Box<Retries>>,
     /// Set while the BMC does not respond to this conductor.
     outage: Option<Box<Outage>>,
     /// Set while the node record lists conductors that could not reach the BMC, and that therefore
@@ -281,7 +281,7 @@ impl NodeCore {
         Self {
             rotation: Rotation::of(&record, context.now),
             side_reads: SideReads::new(&record, context.now),
-            refusals: None,
+            login_retries: None,
             outage: None,
             failback: None,
             events: None,

@@ -61,7 +61,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
 pub(super) fn response(result: Result<CallResponse, CallError>) -> Result<NodeResponse, NodeError> {
     match result {
         Ok(data) => Ok(NodeResponse::Machine(Box::new(data))),
-        Err(CallError::QueueFull(reason)) => Err(NodeError::unavailable(reason)),
+        Err(CallError::Postponed(reason)) => Err(NodeError::unavailable(reason)),
         Err(error) => Err(Refused::new(error.status(), error.to_string()).into()),
     }
 }

@@ -19,6 +19,7 @@ use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
+use baton_model::node::login_purpose::Purpose;
 use baton_model::node::power::Caller;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
@@ -251,13 +252,16 @@ impl NodeCore {
         waiting: QueuedRequest,
         out: &mut Vec<Effect>,
     ) {
-        // An emergency power-off may use the login that is otherwise kept for new credentials.
-        let reserve = usize::from(!waiting.is_emergency());
+        let purpose = if waiting.is_emergency() {
+            Purpose::Emergency
+        } else {
+            Purpose::Request
+        };
         let (caller, id, request) = (waiting.caller, waiting.id, waiting.request);
         self.lock_requested_at = waiting.since;
         if waiting.retries_login
             && self.record.login_refused.is_some()
-            && self.has_login_to_spare(context, reserve)
+            && self.has_login_to_spare(context, purpose)
         {
             self.login = LoginStatus::RetryAllowed;
         }

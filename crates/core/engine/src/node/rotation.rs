@@ -30,9 +30,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// each login.
 const CHECK_OFTEN_FOR: Duration = Duration::from_secs(600);
 
-/// After the core has switched between the two passwords, the BMC's circuit breaker can still be
-/// open because the other password was refused. If the breaker rejects a call within this time
-/// after the switch, that earlier refusal is assumed to be the cause.
+/// After the core has switched between the two passwords, calls with the other password can still
+/// be queued. If such a call is blocked within this time after the switch, it is repeated.
 const SWITCH_TAKES: Duration = Duration::from_secs(2);
 
 /// The in-memory state of a password rotation.
@@ -171,7 +170,7 @@ impl NodeCore {
             Err(CallError::Bmc(BmcError::Refused { reason, .. })) => {
                 self.on_login_refused(context, reason, is_current, out)
             }
-            Err(CallError::BreakerOpen {
+            Err(CallError::Blocked {
                 last: BmcError::Refused { .. },
                 ..
             }) => {
@@ -186,7 +185,7 @@ impl NodeCore {
                 return None;
             }
             let message = "the BMC has refused one password; baton tries the other one";
-            result = Err(CallError::QueueFull(message.into()));
+            result = Err(CallError::Postponed(message.into()));
         } else if result.is_err() {
             // Record a refusal even if nothing waits for this call.
             self.update_login_status(&result);
@@ -209,7 +208,7 @@ impl NodeCore {
 
     /// Records that the BMC has accepted the password in use.
     fn on_login_accepted(&mut self, context: Context<'_>, is_expired: bool, out: &mut Vec<Effect>) {
-        (self.refusals, self.rotation.has_worked) = (None, Some(true));
+        (self.login_retries, self.rotation.has_worked) = (None, Some(true));
         if self.record.logins.is_none() && self.rotation.report.is_none() && !is_expired {
             return;
         }

@@ -352,7 +352,7 @@ impl NodeCore {
             }
             (Topic::Firmware, _) if !is_current => reads.schedule_firmware(),
             (Topic::Firmware, Err(error))
-                if error.is_transient() || matches!(error, CallError::QueueFull(_)) =>
+                if error.is_transient() || matches!(error, CallError::Postponed(_)) =>
             {
                 reads.schedule_firmware()
             }
@@ -379,7 +379,7 @@ impl NodeCore {
             {
                 reads.registry = Some(found.clone().into());
             }
-            (Topic::Registry, Ok(CallResponse::Running(_)) | Err(CallError::QueueFull(_)))
+            (Topic::Registry, Ok(CallResponse::Running(_)) | Err(CallError::Postponed(_)))
                 if wants_registry =>
             {
                 reads.registry_due = context.now + REGISTRY_RETRY;

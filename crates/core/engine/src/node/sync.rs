@@ -138,7 +138,7 @@ impl NodeCore {
         self.phase = Phase::Idle;
         let (is_extra, due) = (self.is_extra_read(), self.due);
         match result {
-            Err(CallError::QueueFull(_)) => self.back_off(context),
+            Err(CallError::Postponed(_)) => self.back_off(context),
             // The node has changed while the read was in flight, so discard the result and run the
             // schedule again.
             _ if !self.purpose_applies(context, purpose) => self.due = context.now,

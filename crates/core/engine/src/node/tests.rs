@@ -178,6 +178,7 @@ fn dead() -> Result<PowerReading, CallError> {
         within: Duration::from_secs(2),
         attempts: 3,
         cause: Default::default(),
+        delivery: baton_model::machine::Delivery::Unknown,
     }))
 }
 
@@ -255,7 +256,7 @@ impl World {
             end_session_result: Ok(()),
             command_results: VecDeque::new(),
             read_error: None,
-            outage: (Mono(0), CallError::QueueFull("".into())),
+            outage: (Mono(0), CallError::Postponed("".into())),
             findings: Findings::default(),
             registry: CallResponse::BiosRegistry(None),
             findings_later: None,
@@ -1250,7 +1251,7 @@ fn assert_stabilizes(events: Vec<Event>) {
                     0 => dead(),
                     1 => Ok(PowerReading::Off),
                     2 => Ok(PowerReading::PoweringOn),
-                    3 => Err(CallError::QueueFull("full".into())),
+                    3 => Err(CallError::Postponed("full".into())),
                     _ => Ok(PowerReading::On),
                 };
             }
@@ -1267,7 +1268,7 @@ fn assert_stabilizes(events: Vec<Event>) {
             Event::EndSessionResult(kind) => {
                 world.end_session_result = match kind {
                     0 => Err(declined()),
-                    1 => Err(CallError::QueueFull("full".into())),
+                    1 => Err(CallError::Postponed("full".into())),
                     2 => dead().map(drop),
                     _ => Ok(()),
                 }

@@ -8,7 +8,7 @@
 //! failing BMC has a `Box`. Invariant: `in_flight` is the only running call to this BMC.
 
 use super::concurrency_limit::QUICK;
-use super::job::{Class, Job, JobId, Lane, PoolRefusal, Priority};
+use super::job::{Class, Job, JobId, Lane, NotStarted, Priority};
 use crate::login::{Permit, RecentRefusals};
 use baton_model::duration::millis;
 use baton_model::endpoint::{BlockKey, Endpoint, Protocol};
@@ -78,7 +78,7 @@ pub(super) enum BmcFailureKind {
 pub(super) enum Gate {
     Open(Lane),
     Later(Mono),
-    Shut(PoolRefusal),
+    Shut(NotStarted),
 }
 
 /// After this many starts of more urgent jobs at one BMC, a less urgent job goes first, so that it
@@ -166,7 +166,7 @@ impl BmcState {
         settings: &PoolSettings,
     ) -> Gate {
         if let Some(refusal) = self.refusals.against(job.permit, now) {
-            return Gate::Shut(PoolRefusal::AuthBroken {
+            return Gate::Shut(NotStarted::LoginBlocked {
                 last: Box::new(refusal.error.clone()),
                 retry_in: refusal.until.since(now),
             });
@@ -195,7 +195,7 @@ impl BmcState {
                     let is_open =
                         failures >= settings.open_after || job.priority == Priority::Sensors;
                     if is_open && now < opens {
-                        return Gate::Shut(PoolRefusal::Silent {
+                        return Gate::Shut(NotStarted::Silent {
                             last: Box::new(last.clone()),
                             failures,
                             retry_in: opens.since(now),
@@ -204,7 +204,7 @@ impl BmcState {
                 }
                 BmcFailureKind::Busy { until } if now < until => {
                     if until > job.start_by(settings) {
-                        return Gate::Shut(PoolRefusal::Busy {
+                        return Gate::Shut(NotStarted::Busy {
                             last: Box::new(last.clone()),
                             retry_in: until.since(now),
                         });
@@ -218,7 +218,7 @@ impl BmcState {
         if free_at <= now {
             Gate::Open(lane)
         } else if free_at > job.start_by(settings) {
-            Gate::Shut(PoolRefusal::Late {
+            Gate::Shut(NotStarted::Late {
                 operation: job.call.operation(),
                 waited: now.since(submitted),
                 reason: "the BMC is given [ipmi]min_command_interval between two commands",

@@ -27,7 +27,7 @@ mod statistics;
 
 use super::bmc_state::BmcState;
 use super::concurrency_limit::AdaptiveLimit;
-use super::job::{CLASSES, Class, Failure, Job, JobId, LANES, Lane, PoolRefusal, Priority};
+use super::job::{CLASSES, Class, Failure, Job, JobId, LANES, Lane, NotStarted, Priority};
 use super::pace::TokenBucket;
 use super::precedence::Precedence;
 use super::stats::Counters;
@@ -67,7 +67,7 @@ pub enum Effect<T> {
         /// The payload that was submitted with the job.
         payload: T,
         /// The reason for the rejection.
-        refusal: PoolRefusal,
+        refusal: NotStarted,
     },
 }
 
@@ -93,8 +93,8 @@ impl<'a> Outcome<'a> {
         match result {
             Ok(_) => Self::Answered,
             Err(Failure::Bmc(error)) => Self::Failed(error),
-            Err(Failure::Refused(PoolRefusal::Cancelled { .. })) => Self::Cancelled,
-            Err(Failure::Refused(_)) => Self::NotMade,
+            Err(Failure::NotStarted(NotStarted::Cancelled { .. })) => Self::Cancelled,
+            Err(Failure::NotStarted(_)) => Self::NotMade,
             Err(Failure::Lost { .. }) => Self::Lost,
         }
     }
@@ -340,7 +340,7 @@ impl<T> SyncPool<T> {
                 .filter(|e| of_node(e))
                 .map(|e| e.job.call.operation())
             {
-                self.reject(id, PoolRefusal::Forgotten { operation }, out);
+                self.reject(id, NotStarted::Forgotten { operation }, out);
             }
         }
         self.offer(now, bmc, out);
@@ -429,8 +429,8 @@ impl<T> SyncPool<T> {
 
     // --- Admission -------------------------------------------------------------------------------
 
-    fn admit(&self, now: Mono, job: &Job) -> Result<(), PoolRefusal> {
-        let full = |waiting, scope| PoolRefusal::PoolFull {
+    fn admit(&self, now: Mono, job: &Job) -> Result<(), NotStarted> {
+        let full = |waiting, scope| NotStarted::PoolFull {
             operation: job.call.operation(),
             waiting,
             scope,
@@ -454,7 +454,7 @@ impl<T> SyncPool<T> {
             None if self.bmcs.len() >= self.settings.bmcs_max => {
                 Err(full(self.bmcs.len(), "for as many BMCs in this conductor"))
             }
-            Some(_) | None if now >= job.start_by(&self.settings) => Err(PoolRefusal::Late {
+            Some(_) | None if now >= job.start_by(&self.settings) => Err(NotStarted::Late {
                 operation: job.call.operation(),
                 waited: Duration::ZERO,
                 reason: "too little time was left before its deadline",

@@ -96,7 +96,7 @@ pub enum Failure {
     Bmc(#[from] BmcError),
     /// The call was never made, or was a read that was cancelled.
     #[error(transparent)]
-    Refused(#[from] PoolRefusal),
+    NotStarted(#[from] NotStarted),
     /// The call was made, but an internal fault of baton lost its outcome. If the call was a write,
     /// it is unknown whether it took effect.
     #[error("the outcome of `{operation}` was lost inside the conductor; see its log")]
@@ -112,7 +112,7 @@ impl Failure {
     pub const fn class(&self) -> ErrorClass {
         match self {
             Self::Bmc(error) => error.class(),
-            Self::Refused(refusal) => refusal.class(),
+            Self::NotStarted(reason) => reason.class(),
             Self::Lost { .. } => ErrorClass::Transient,
         }
     }
@@ -120,7 +120,7 @@ impl Failure {
 
 /// The reason why the pool did not start a job.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum PoolRefusal {
+pub enum NotStarted {
     /// The circuit breaker of this BMC is open, because the BMC failed to respond several times in
     /// a row.
     #[error("{last} ({failures} failures in a row; baton tries again within {} s)", ceil_secs(.retry_in))]
@@ -138,7 +138,7 @@ pub enum PoolRefusal {
          driver_info, the end of the maintenance or a later request allow a login earlier, within a limit",
         ceil_secs(.retry_in)
     )]
-    AuthBroken {
+    LoginBlocked {
         /// The refusal of the BMC.
         last: Box<BmcError>,
         /// The time until one login is attempted even without new credentials.
@@ -194,12 +194,12 @@ pub enum PoolRefusal {
     },
 }
 
-impl PoolRefusal {
+impl NotStarted {
     /// Returns the error class, which decides whether the job is retried and who is notified.
     #[must_use]
     pub const fn class(&self) -> ErrorClass {
         match self {
-            Self::AuthBroken { .. } => ErrorClass::NeedsOperator,
+            Self::LoginBlocked { .. } => ErrorClass::NeedsOperator,
             Self::Silent { .. }
             | Self::Busy { .. }
             | Self::Late { .. }
@@ -210,12 +210,12 @@ impl PoolRefusal {
         }
     }
 
-    /// Returns the delay after which a retry may succeed; `None` if the refusal has no known end.
+    /// Returns the delay after which a retry may succeed; `None` if that is not known.
     #[must_use]
     pub const fn retry_in(&self) -> Option<Duration> {
         match self {
             Self::Silent { retry_in, .. }
-            | Self::AuthBroken { retry_in, .. }
+            | Self::LoginBlocked { retry_in, .. }
             | Self::Busy { retry_in, .. } => Some(*retry_in),
             Self::Late { .. }
             | Self::PoolFull { .. }
@@ -225,15 +225,15 @@ impl PoolRefusal {
         }
     }
 
-    /// Returns the BMC's last error if the job was refused because of that error. The caller then
-    /// handles the refusal like the error itself. Returns `None` for refusals that are unrelated to
-    /// the BMC, such as a full queue.
+    /// Returns the BMC's last error if that error is the reason. The caller then handles the
+    /// reason like the error itself. Returns `None` for reasons that are unrelated to the
+    /// BMC, such as a full queue.
     #[must_use]
     pub const fn last_error(&self) -> Option<&BmcError> {
         match self {
-            Self::Silent { last, .. } | Self::AuthBroken { last, .. } | Self::Busy { last, .. } => {
-                Some(last)
-            }
+            Self::Silent { last, .. }
+            | Self::LoginBlocked { last, .. }
+            | Self::Busy { last, .. } => Some(last),
             Self::Late { .. }
             | Self::PoolFull { .. }
             | Self::LeaseOver { .. }

@@ -18,8 +18,8 @@ mod stats;
 
 pub use self::core::{Effect, Ended, Outcome, SyncPool};
 pub use histogram::Histogram;
-pub use job::{Failure, Job, JobId, PoolRefusal, Priority, Report};
-pub use stats::{AUTH_BROKEN_MAX, AuthBroken, Counters, PoolStats, SLOWEST_MAX, SlowBmc};
+pub use job::{Failure, Job, JobId, NotStarted, Priority, Report};
+pub use stats::{BLOCKED_LOGINS_MAX, BlockedLogin, Counters, PoolStats, SLOWEST_MAX, SlowBmc};
 
 #[cfg(test)]
 mod tests;

@@ -1,12 +1,11 @@
 //! The counters and statistics of the sync pool (the scheduler of BMC calls), for the admin
 //! endpoint and the metrics.
 //!
-//! An open *auth breaker* blocks calls to a BMC that has refused the credentials. The *suspect
-//! lane* is a separate concurrency limit for calls to failing BMCs, and for calls that take much
-//! longer than usual.
+//! The *suspect lane* is a separate concurrency limit for calls to failing BMCs, and for calls that
+//! take much longer than usual.
 
 use super::histogram::Histogram;
-use super::job::{PoolRefusal, Priority};
+use super::job::{NotStarted, Priority};
 use baton_model::duration::millis;
 use baton_model::endpoint::BmcKey;
 use baton_model::ids::NodeId;
@@ -17,7 +16,7 @@ use std::time::Duration;
 pub const SLOWEST_MAX: usize = 20;
 /// The maximum number of BMCs in the list of those that refused their credentials. A failed
 /// password rotation affects thousands of BMCs in the same way, so a hundred examples suffice.
-pub const AUTH_BROKEN_MAX: usize = 100;
+pub const BLOCKED_LOGINS_MAX: usize = 100;
 
 /// Counts since the start of the process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,7 +35,7 @@ pub struct Counters {
     pub failed: u64,
     /// Jobs rejected by an open circuit breaker.
     pub refused_silent: u64,
-    /// Jobs rejected by an open auth breaker.
+    /// Jobs that did not start because the BMC has refused their credentials.
     pub refused_auth: u64,
     /// Jobs rejected because the BMC had asked for a pause.
     pub refused_busy: u64,
@@ -64,15 +63,15 @@ impl Counters {
         self.waited[priority.index()].record(waited);
     }
 
-    pub(super) const fn refused(&mut self, refusal: &PoolRefusal) {
+    pub(super) const fn refused(&mut self, refusal: &NotStarted) {
         let count = match refusal {
-            PoolRefusal::Silent { .. } => &mut self.refused_silent,
-            PoolRefusal::AuthBroken { .. } => &mut self.refused_auth,
-            PoolRefusal::Busy { .. } => &mut self.refused_busy,
-            PoolRefusal::Late { .. } => &mut self.refused_late,
-            PoolRefusal::PoolFull { .. } => &mut self.refused_full,
-            PoolRefusal::LeaseOver { .. } => &mut self.refused_lease,
-            PoolRefusal::Forgotten { .. } | PoolRefusal::Cancelled { .. } => {
+            NotStarted::Silent { .. } => &mut self.refused_silent,
+            NotStarted::LoginBlocked { .. } => &mut self.refused_auth,
+            NotStarted::Busy { .. } => &mut self.refused_busy,
+            NotStarted::Late { .. } => &mut self.refused_late,
+            NotStarted::PoolFull { .. } => &mut self.refused_full,
+            NotStarted::LeaseOver { .. } => &mut self.refused_lease,
+            NotStarted::Forgotten { .. } | NotStarted::Cancelled { .. } => {
                 &mut self.refused_forgotten
             }
         };
@@ -97,10 +96,10 @@ pub struct PoolStats {
     pub silent: usize,
     /// Open circuit breakers.
     pub breakers_open: usize,
-    /// The total number of open auth breakers.
-    pub auth_broken_total: usize,
-    /// The BMCs with an open auth breaker, at most [`AUTH_BROKEN_MAX`].
-    pub auth_broken: Vec<AuthBroken>,
+    /// The number of BMCs that have refused credentials, which are not tried now.
+    pub blocked_logins_total: usize,
+    /// Those BMCs, at most [`BLOCKED_LOGINS_MAX`].
+    pub blocked_logins: Vec<BlockedLogin>,
     /// The slowest BMCs, slowest first, at most [`SLOWEST_MAX`].
     pub slowest: Vec<SlowBmc>,
     /// Counts since the start.
@@ -109,7 +108,7 @@ pub struct PoolStats {
 
 /// A BMC that refused its credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuthBroken {
+pub struct BlockedLogin {
     /// The BMC.
     pub bmc: BmcKey,
     /// The node that submitted the last job.
@@ -143,9 +142,9 @@ impl From<PoolStats> for PoolReport {
             bmcs: count(stats.bmcs),
             silent: count(stats.silent),
             breakers_open: count(stats.breakers_open),
-            auth_broken_total: count(stats.auth_broken_total),
-            auth_broken: stats
-                .auth_broken
+            blocked_logins_total: count(stats.blocked_logins_total),
+            blocked_logins: stats
+                .blocked_logins
                 .into_iter()
                 .map(|broken| RefusedBmc {
                     node: broken.node,

@@ -12,7 +12,7 @@ use crate::login::{CredentialsKey, Permit};
 use baton_model::endpoint::{BlockKey, BmcKey, Endpoint, Protocol};
 use baton_model::env::Mono;
 use baton_model::ids::{Epoch, LogIndex, NodeId, Ticket};
-use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, PowerAction};
+use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, Delivery, PowerAction};
 use baton_model::settings::PoolSettings;
 use std::time::Duration;
 use uuid::Uuid;
@@ -77,6 +77,7 @@ fn silent() -> BmcError {
         within: secs(2),
         attempts: 4,
         cause: Default::default(),
+        delivery: Delivery::Unknown,
     }
 }
 
@@ -134,7 +135,7 @@ impl PoolFixture {
         started.into_iter().filter_map(id).collect()
     }
 
-    fn rejected(&mut self) -> Vec<PoolRefusal> {
+    fn rejected(&mut self) -> Vec<NotStarted> {
         let (rejected, rest) = std::mem::take(&mut self.out)
             .into_iter()
             .partition::<Vec<_>, _>(|effect| matches!(effect, Effect::Reject { .. }));
@@ -154,7 +155,7 @@ impl PoolFixture {
     }
 
     /// Submits and expects a refusal at once.
-    fn refusal(&mut self, job: Job) -> PoolRefusal {
+    fn refusal(&mut self, job: Job) -> NotStarted {
         self.submit(job);
         assert_eq!(self.started(), []);
         self.rejected().pop().expect("a refusal")

@@ -144,8 +144,8 @@ impl WorkKind for OneCommand {
         view.context.settings.change_timeout
     }
 
-    fn min_retry_delay(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Option<Duration> {
-        refusal.boot_retry_delay(view)
+    fn min_retry_delay(&self, view: NodeView<'_>, failure: CommandFailure<'_>) -> Option<Duration> {
+        failure.boot_retry_delay(view)
     }
 
     fn failure_message(&self, _: &NodeRecord, error: &str, _: bool) -> String {

@@ -17,6 +17,7 @@ mod boot_watch;
 mod checks;
 mod clean_up;
 mod command;
+mod command_failure;
 mod connect;
 mod contact;
 pub(crate) mod detectors;
@@ -27,7 +28,6 @@ mod inspect;
 mod password;
 mod plan;
 mod power;
-mod refusal;
 mod rescue;
 mod runner;
 pub(crate) mod safety;
@@ -40,8 +40,8 @@ pub(crate) use agent::WORK_LIMIT;
 use baton_model::node::error_info::ErrorInfo;
 pub(crate) use boot_watch::BootWatch;
 pub(crate) use clean_up::CleanUp;
+use command_failure::{CommandFailure, Remedy};
 pub(crate) use contact::Contact;
-use refusal::{CommandFailure, Remedy};
 pub use runner::can_be_handed_over;
 pub(crate) use runner::{RETRY_AFTER, Transition, Work, WorkContext, WorkEvent};
 
@@ -135,8 +135,8 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     }
 
     /// Decides how to continue after a command has failed and is not retried.
-    fn on_command_failure(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
-        refusal
+    fn on_command_failure(&self, view: NodeView<'_>, failure: CommandFailure<'_>) -> Remedy {
+        failure
             .for_one_boot(view)
             .map_or(Remedy::None, Remedy::Instead)
     }

@@ -316,12 +316,12 @@ impl WorkKind for Power {
         )
     }
 
-    fn min_retry_delay(&self, view: NodeView<'_>, refusal: CommandFailure<'_>) -> Option<Duration> {
-        refusal.boot_retry_delay(view)
+    fn min_retry_delay(&self, view: NodeView<'_>, failure: CommandFailure<'_>) -> Option<Duration> {
+        failure.boot_retry_delay(view)
     }
 
-    fn on_command_failure(&self, _: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
-        if refusal.is_in_doubt() {
+    fn on_command_failure(&self, _: NodeView<'_>, failure: CommandFailure<'_>) -> Remedy {
+        if failure.is_in_doubt() {
             Remedy::Recheck
         } else {
             Remedy::None

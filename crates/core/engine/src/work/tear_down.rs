@@ -110,8 +110,8 @@ impl WorkKind for TearDown {
     }
 
     /// A BMC without virtual drives has nothing to eject.
-    fn on_command_failure(&self, _: NodeView<'_>, refusal: CommandFailure<'_>) -> Remedy {
-        match (refusal.command, refusal.error.bmc()) {
+    fn on_command_failure(&self, _: NodeView<'_>, failure: CommandFailure<'_>) -> Remedy {
+        match (failure.command, failure.error.bmc()) {
             (BmcCommand::EjectMedia(_), Some(BmcError::Unsupported { .. })) => Remedy::Continue,
             _ => Remedy::None,
         }

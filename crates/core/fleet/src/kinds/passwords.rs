@@ -17,7 +17,7 @@ use baton_model::ids::NodeId;
 use baton_model::node::edit::check_editable;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::record::NodeRecord;
-use plan::{Credentials, Login, Member};
+use plan::{AccountUse, Credentials, Member};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -180,7 +180,7 @@ fn check_accepted(node: &NodeRecord, wanted: &Credentials) -> Result<(), String>
 }
 
 fn check_stored(node: &NodeRecord, wanted: &Credentials) -> Result<(), String> {
-    if Login::of(node)?.password == wanted.password {
+    if AccountUse::of(node)?.password == wanted.password {
         return Ok(());
     }
     Err("somebody else has changed the password in driver_info".to_owned())
@@ -190,7 +190,9 @@ fn check_stored(node: &NodeRecord, wanted: &Credentials) -> Result<(), String> {
 fn check_target(planned: &NodeRecord, node: &NodeRecord) -> Result<(), String> {
     let (before, now) = (planned.driver_info.to_map(), node.driver_info.to_map());
     let is_same = |key: &&str| is_same_target(key, &before, &now);
-    if Login::of(planned)?.account == Login::of(node)?.account && LOGIN_KEYS.iter().all(is_same) {
+    if AccountUse::of(planned)?.account == AccountUse::of(node)?.account
+        && LOGIN_KEYS.iter().all(is_same)
+    {
         return Ok(());
     }
     Err("somebody else has changed the BMC or its user in driver_info".to_owned())
@@ -324,7 +326,7 @@ impl Change {
         let planned = &sender.node;
         let sender = self.current(planned.id).await?;
         check_target(planned, &sender)?;
-        let (username, password) = (None, Login::of(&sender)?.password);
+        let (username, password) = (None, AccountUse::of(&sender)?.password);
         if password != wanted.password && sender.previous_password().is_none() {
             let previous = Credentials { username, password };
             for member in others {

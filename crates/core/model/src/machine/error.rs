@@ -14,6 +14,17 @@ pub enum ErrorClass {
     Declined,
 }
 
+/// What is known about the command of a failed call; see [`BmcError::delivery`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// The command has not left the conductor.
+    NotSent,
+    /// The BMC has responded that it does not carry the command out.
+    Rejected,
+    /// The BMC may have carried the command out.
+    Unknown,
+}
+
 /// What is known about a missing response. The text continues the message of [`BmcError::Silent`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, thiserror::Error)]
 pub enum Silence {
@@ -50,14 +61,18 @@ pub enum BmcError {
         attempts: u32,
         /// What else is known.
         cause: Silence,
+        /// Whether the command was sent.
+        delivery: Delivery,
     },
-    /// The connection could not be made.
+    /// The connection could not be made, or was closed without a response.
     #[error("BMC {bmc} is unreachable: {reason}; check its address and the network")]
     Unreachable {
         /// Address and port.
         bmc: Box<str>,
         /// The error message of the operating system.
         reason: Box<str>,
+        /// Whether the command was sent.
+        delivery: Delivery,
     },
     /// The BMC refused the credentials. baton then stops logging in to this BMC for a while, so
     /// that the account is not locked.
@@ -80,7 +95,7 @@ pub enum BmcError {
         /// The BMC session in which the password can be changed.
         session: BmcSession,
     },
-    /// The BMC has no free session, or asks the client to retry later.
+    /// The BMC has no free session, asks the client to retry later, or shows that it is not ready.
     #[error("BMC {bmc} is busy: {reason}")]
     Busy {
         /// Address and port.
@@ -89,6 +104,14 @@ pub enum BmcError {
         reason: Box<str>,
         /// The delay before a retry, if the BMC sent one (`Retry-After`).
         retry_after: Option<Duration>,
+    },
+    /// A limit of baton's own client stops the call. That says nothing about the BMC.
+    #[error("the call to BMC {bmc} has to wait: {reason}")]
+    ClientBusy {
+        /// Address and port.
+        bmc: Box<str>,
+        /// The limit.
+        reason: Box<str>,
     },
     /// The TLS handshake failed or the certificate was not accepted.
     #[error("BMC {bmc} failed the TLS check: {reason}")]
@@ -107,6 +130,8 @@ pub enum BmcError {
         operation: &'static str,
         /// What is wrong with the response.
         reason: Box<str>,
+        /// Whether the command was sent.
+        delivery: Delivery,
     },
     /// The BMC declined the command.
     #[error("BMC {bmc} rejected `{operation}`: {reason}")]
@@ -174,6 +199,7 @@ impl BmcError {
             Self::Silent { .. }
             | Self::Unreachable { .. }
             | Self::Busy { .. }
+            | Self::ClientBusy { .. }
             | Self::Garbled { .. }
             | Self::SessionOver { .. } => ErrorClass::Transient,
             Self::Refused { .. } | Self::Tls { .. } | Self::Misconfigured { .. } => {
@@ -185,5 +211,38 @@ impl BmcError {
             | Self::BootDeviceNotShown { .. }
             | Self::PasswordChangeRequired { .. } => ErrorClass::Declined,
         }
+    }
+
+    /// Returns whether the command of the failed call can have had an effect.
+    #[must_use]
+    pub const fn delivery(&self) -> Delivery {
+        match self {
+            Self::Silent { delivery, .. }
+            | Self::Unreachable { delivery, .. }
+            | Self::Garbled { delivery, .. } => *delivery,
+            Self::ClientBusy { .. } | Self::Tls { .. } | Self::OtherMachine { .. } => {
+                Delivery::NotSent
+            }
+            Self::Refused { .. }
+            | Self::PasswordChangeRequired { .. }
+            | Self::Busy { .. }
+            | Self::Declined { .. }
+            | Self::Unsupported { .. }
+            | Self::SessionOver { .. } => Delivery::Rejected,
+            Self::BootDeviceNotShown { .. } | Self::Misconfigured { .. } => Delivery::Unknown,
+        }
+    }
+
+    /// Marks the error of a call that has failed before its command, such as at the connection or
+    /// at a read. Only the client that sends the command can know that.
+    #[must_use]
+    pub const fn not_sent(mut self) -> Self {
+        if let Self::Silent { delivery, .. }
+        | Self::Unreachable { delivery, .. }
+        | Self::Garbled { delivery, .. } = &mut self
+        {
+            *delivery = Delivery::NotSent;
+        }
+        self
     }
 }

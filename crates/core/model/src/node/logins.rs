@@ -122,8 +122,7 @@ pub const fn age(at: WallMs, now: WallMs) -> Duration {
 /// Returns how long to wait before the next login attempt; `None` if it may be made now. An attempt
 /// may be made when `BUDGET` has room for its refusal and for `reserve` further refusals. `refused`
 /// has the times of past refusals, and `window` is the option `auth_breaker_open`.
-#[must_use]
-pub fn budget_wait(
+pub(super) fn budget_wait(
     refused: impl IntoIterator<Item = WallMs>,
     reserve: usize,
     now: WallMs,

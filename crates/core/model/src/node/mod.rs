@@ -21,6 +21,7 @@ pub mod kept;
 pub mod keys;
 mod last_error;
 pub mod live;
+pub mod login_purpose;
 pub mod logins;
 mod onsets;
 pub mod possible_stop;

@@ -11,6 +11,11 @@ use crate::machine::{BmcError, Call, CallResponse, DiscardCounts};
 use std::net::TcpStream;
 use std::time::Duration;
 
+/// How long a client waits for the response to a login, whatever is left of the call. A refusal
+/// that is not seen is not counted, so the password would be sent until the account is locked.
+/// OpenBMC delays a refusal by about 2 s, and this leaves room for a BMC five times as slow.
+pub const LOGIN_WAIT: Duration = Duration::from_secs(15);
+
 /// What an IPMI or Redfish service shows without a login.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Service {
@@ -53,7 +58,7 @@ pub trait Recording: Send + Sync {
 /// sessions at once.
 pub trait Machines: Send + Sync {
     /// Makes one call. It ends within `budget`, including all retransmissions, handshakes and
-    /// re-logins; dropping the future abandons it.
+    /// re-logins, or up to [`LOGIN_WAIT`] later; dropping the future abandons it.
     ///
     /// A command is sent only in the BMC session that [`Call::Send`] names.
     /// [`BmcError::SessionOver`] means that this BMC session is known to have ended and that the

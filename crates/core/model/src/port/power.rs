@@ -90,9 +90,9 @@ pub struct PoolReport {
     /// The number of open circuit breakers.
     pub breakers_open: u64,
     /// The number of BMCs that are not called at present because they refused the login.
-    pub auth_broken_total: u64,
-    /// The first few of the BMCs that `auth_broken_total` counts.
-    pub auth_broken: Vec<RefusedBmc>,
+    pub blocked_logins_total: u64,
+    /// The first few of the BMCs that `blocked_logins_total` counts.
+    pub blocked_logins: Vec<RefusedBmc>,
     /// The slowest BMCs, slowest first.
     pub slowest: Vec<SlowNode>,
 }

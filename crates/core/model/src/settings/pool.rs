@@ -8,7 +8,6 @@
 //! - An *address block* is a subnet of BMCs, which probably share a switch.
 //! - After repeated timeouts, a BMC's *circuit breaker* opens. The BMC then gets only occasional
 //!   calls, called *probes*.
-//! - A BMC's *auth breaker* opens when it refuses the login, and stops further logins.
 //! - In a *takeover*, the conductor gets the nodes of a failed conductor and has to read them all
 //!   at once.
 
@@ -121,7 +120,7 @@ pub struct PoolSettings {
     /// While a circuit breaker is open, a user's job can be let through as a probe. This is the
     /// minimum time between two such probes.
     pub user_probe_interval: Duration,
-    /// How long an auth breaker stays open without new credentials. Common BMC lockouts last 5 to
+    /// How long refused credentials are not tried again. Common BMC lockouts last 5 to
     /// 10 minutes, and every login attempt restarts that period.
     pub auth_backoff: Duration,
     /// The pause after a "busy" response without `Retry-After`.

@@ -13,7 +13,8 @@ use baton_model::hardware::{HardwareType, Slot, bmc_target};
 use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::machine::{BmcError, Call, CallResponse};
-use baton_model::node::logins::{age, budget_wait};
+use baton_model::node::login_purpose::Purpose;
+use baton_model::node::logins::age;
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::power::{PoolReport, RefusedBmc, SlowNode};
@@ -46,7 +47,7 @@ const fn counts(pool: &PoolReport) -> wire::PoolCounts {
         bmcs: pool.bmcs,
         silent: pool.silent,
         breakers_open: pool.breakers_open,
-        refusing_login: pool.auth_broken_total,
+        refusing_login: pool.blocked_logins_total,
     }
 }
 
@@ -65,7 +66,7 @@ pub(super) async fn report(State(admin): AdminState) -> JsonReply<wire::Bmcs> {
     slowest.truncate(ROWS_MAX);
     let mut refused: Vec<(ConductorId, &RefusedBmc)> = pool_reports
         .iter()
-        .flat_map(|(id, pool)| pool.auth_broken.iter().map(|broken| (*id, broken)))
+        .flat_map(|(id, pool)| pool.blocked_logins.iter().map(|broken| (*id, broken)))
         .collect();
     refused.sort_by_key(|(_, broken)| (std::cmp::Reverse(broken.since_ms), broken.node));
     refused.truncate(ROWS_MAX);
@@ -133,7 +134,7 @@ fn check_budget(admin: &Admin, bmc: BmcKey) -> Result<(), AdminError> {
     tests.retain(|(_, at)| age(*at, now) < window);
     refused.extend(tests.iter().filter(|(of, _)| *of == bmc).map(|(_, at)| *at));
     drop(tests);
-    budget_wait(refused, 0, now, window).map_or(Ok(()), |wait| {
+    Purpose::Test.wait(refused, now, window).map_or(Ok(()), |wait| {
         let text = format!(
             "The BMC has refused the last logins. baton does not log in again for {} s, so that the BMC does not lock the account.",
             wait.as_secs() + 1

@@ -2,7 +2,7 @@
 //! handshakes are sent over loopback, and some are truncated at a random byte.
 
 use super::*;
-use crate::console::logins::Logins;
+use crate::console::logins::ConsoleAttempts;
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::driver::redfish;
 use baton_model::ids::NodeId;
@@ -43,7 +43,7 @@ async fn log_in_at(script: &[u8], password: &str) -> (bool, Vec<u8>) {
     let info = json!({"redfish_address": "https://127.0.0.1"});
     let bmc = redfish::parse(NodeId(uuid::Uuid::nil()), info.as_object().unwrap()).unwrap();
     let (logins, target) = (
-        Logins::default(),
+        ConsoleAttempts::default(),
         ConsoleTarget::Graphical(Arc::new(bmc), None),
     );
     tokio::join!(

@@ -31,13 +31,14 @@ impl IpmiClient {
             self.run(target, Job::Users(raw, session), remaining)
         };
         let errors = ErrorBuilder::new(target, Job::Users(user::get_access(), session));
-        let highest = user::highest_id(&send(user::get_access()).await?);
-        let highest = highest.ok_or_else(|| errors.garbled("the response is cut short"))?;
+        let access = send(user::get_access()).await.map_err(BmcError::not_sent)?;
+        let highest = user::highest_id(&access)
+            .ok_or_else(|| errors.garbled("the response is cut short").not_sent())?;
         for id in 1..=highest {
             let name = match send(user::get_name(id)).await {
                 // Some BMCs reject the id of a free slot.
                 Err(BmcError::Declined { .. } | BmcError::Unsupported { .. }) => continue,
-                result => result?,
+                result => result.map_err(BmcError::not_sent)?,
             };
             if user::name(&name) != target.username.as_bytes() {
                 continue;

@@ -429,7 +429,7 @@ impl IpmiClient {
         let errors = ErrorBuilder::new(target, job);
         let stopped = || errors.unreachable("the IPMI client has stopped");
         if self.closing.load(Ordering::Acquire) {
-            return Err(stopped());
+            return Err(stopped().not_sent());
         }
         if target.protocol == IpmiProtocol::V1_5 {
             return Err(errors.unsupported(
@@ -437,10 +437,11 @@ impl IpmiClient {
             ));
         }
         let mut budget = budget;
-        let address = self.address(target, errors, &mut budget).await?;
+        let address = self.address(target, errors, &mut budget).await;
+        let address = address.map_err(BmcError::not_sent)?;
         let shard = self
             .shard(address)
-            .ok_or_else(|| errors.unreachable("this machine has no IPv6"))?;
+            .ok_or_else(|| errors.unreachable("this machine has no IPv6").not_sent())?;
         shard
             .call(address, target, job, budget)
             .await

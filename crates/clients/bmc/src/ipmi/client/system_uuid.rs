@@ -129,7 +129,14 @@ mod tests {
         let (mut known, now) = (KnownUuid::default(), Instant::now());
         for is_asked in [true, false] {
             let (bmc, reason) = ("bmc".into(), "no route".into());
-            known.on_failure(BmcError::Unreachable { bmc, reason }, now);
+            known.on_failure(
+                BmcError::Unreachable {
+                    bmc,
+                    reason,
+                    delivery: baton_model::machine::Delivery::Unknown,
+                },
+                now,
+            );
             assert!(!known.may_read(true, now));
             assert_eq!(known.may_read(false, now + RETRY_AFTER), is_asked);
         }

@@ -203,7 +203,7 @@ impl Table {
         fx: &mut Effects,
     ) -> Option<CallId> {
         let Some(slot) = self.slot_of(address, target, fx) else {
-            let error = ErrorBuilder::new(target, job).busy("too many open IPMI sessions");
+            let error = ErrorBuilder::new(target, job).client_busy("too many open IPMI sessions");
             fx.done.push((caller, Err(error)));
             return None;
         };
@@ -225,7 +225,7 @@ impl Table {
             let due = peer.due;
             self.arm(slot, due);
         } else {
-            let error = ErrorBuilder::new(target, job).busy(format!(
+            let error = ErrorBuilder::new(target, job).client_busy(format!(
                 "{WAITING_MAX} calls to this BMC are already waiting"
             ));
             fx.done.push((call.caller, Err(error)));
@@ -529,7 +529,7 @@ impl Table {
                 continue;
             }
             let waited = call.deadline.since(call.submitted);
-            let error = ErrorBuilder::new(&call.target, call.job).busy(format!(
+            let error = ErrorBuilder::new(&call.target, call.job).client_busy(format!(
                 "other calls to this BMC took longer than {} ms",
                 waited.as_millis()
             ));

@@ -63,6 +63,7 @@ impl Conversation {
 
     pub(super) fn send_stage(&mut self, now: Mono, io: &mut Io<'_>) -> Progress {
         if let (Phase::Open(link), Some(running)) = (&mut self.phase, &mut self.running) {
+            running.command_sends += u32::from(running.stage == JobStage::Command);
             if let Some(frozen) = &running.frozen {
                 io.out.extend_from_slice(frozen);
             } else {

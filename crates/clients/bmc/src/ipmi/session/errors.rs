@@ -4,7 +4,7 @@
 use super::job::Job;
 use crate::ipmi::wire::code::{CompletionCode, RmcpStatus};
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::{BmcError, Silence};
+use baton_model::machine::{BmcError, Delivery, Silence};
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -54,6 +54,7 @@ impl<'a> ErrorBuilder<'a> {
             within,
             attempts,
             cause,
+            delivery: Delivery::Unknown,
         }
     }
 
@@ -68,6 +69,7 @@ impl<'a> ErrorBuilder<'a> {
         BmcError::Unreachable {
             bmc: self.bmc(),
             reason: reason.to_string().into(),
+            delivery: Delivery::Unknown,
         }
     }
 
@@ -87,11 +89,19 @@ impl<'a> ErrorBuilder<'a> {
         }
     }
 
+    pub(crate) fn client_busy(&self, reason: impl Display) -> BmcError {
+        BmcError::ClientBusy {
+            bmc: self.bmc(),
+            reason: reason.to_string().into(),
+        }
+    }
+
     pub(crate) fn garbled(&self, reason: impl Display) -> BmcError {
         BmcError::Garbled {
             bmc: self.bmc(),
             operation: self.operation,
             reason: reason.to_string().into(),
+            delivery: Delivery::Unknown,
         }
     }
 

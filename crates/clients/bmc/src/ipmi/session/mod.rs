@@ -112,6 +112,8 @@ struct Running {
     sends: u32,
     /// Datagrams sent for the message that is currently waiting for its response.
     sends_here: u32,
+    /// Datagrams sent with the job's own command.
+    command_sends: u32,
     /// Logins that were begun.
     logins: u32,
     /// Logins that ended with `Advance::Lost`.
@@ -236,6 +238,7 @@ impl Conversation {
             discarded: None,
             sends: 0,
             sends_here: 0,
+            command_sends: 0,
             logins: 0,
             lost: 0,
             first_sent_at: now,
@@ -407,26 +410,37 @@ impl Conversation {
     /// Schedules another attempt at `at` to send the last datagram, which the kernel could not
     /// accept.
     pub fn postpone(&mut self, at: Mono) -> Progress {
-        if let Some(running) = &mut self.running {
+        if let Some(running) = self.uncount_send() {
             running.repeat_at = at;
-            running.sends_here = running.sends_here.saturating_sub(1);
-            running.sends = running.sends.saturating_sub(1);
         }
         self.waiting()
     }
 
+    /// Takes the last datagram out of the counts, because it has not left this host.
+    fn uncount_send(&mut self) -> Option<&mut Running> {
+        let running = self.running.as_mut()?;
+        running.sends_here = running.sends_here.saturating_sub(1);
+        running.sends = running.sends.saturating_sub(1);
+        if running.stage == JobStage::Command && matches!(self.phase, Phase::Open(_)) {
+            running.command_sends = running.command_sends.saturating_sub(1);
+        }
+        Some(running)
+    }
+
     /// Fails the job with the operating system's error, because the datagram cannot be sent.
     pub fn fail_to_send(&mut self, reason: &std::io::Error) -> Progress {
-        let Some(running) = &self.running else {
+        let Some(job) = self.uncount_send().map(|running| running.job) else {
             return Progress::Waiting(Mono(u64::MAX));
         };
-        let error = ErrorBuilder::new(&self.target, running.job).unreachable(reason);
+        let error = ErrorBuilder::new(&self.target, job).unreachable(reason);
         self.fail(error)
     }
 
     fn finish(&mut self, result: Result<Reply, BmcError>) -> Progress {
-        self.running = None;
-        Progress::Done(result)
+        Progress::Done(match self.running.take() {
+            Some(running) if running.command_sends == 0 => result.map_err(BmcError::not_sent),
+            _ => result,
+        })
     }
 
     fn waiting(&self) -> Progress {

@@ -17,6 +17,7 @@ use crate::ipmi::wire::rakp::{
 use crate::ipmi::wire::raw::RawCommand;
 use crate::ipmi::wire::window::SequenceWindow;
 use baton_model::driver::ipmi::{IPMI_PORT, IpmiProtocol, Privilege};
+use baton_model::machine::Delivery;
 use baton_model::machine::PowerReading;
 use baton_model::secret::Secret;
 use proptest::prelude::*;
@@ -646,8 +647,19 @@ fn a_reset_whose_answers_are_lost_runs_once_and_is_reported_unknown() {
     });
     let result = world.run(Job::Control(ControlAction::HardReset));
     assert!(matches!(result, Err(BmcError::Silent { .. })), "{result:?}");
+    assert_eq!(result.unwrap_err().delivery(), Delivery::Unknown);
     assert_eq!(world.bmc.resets, 1);
     assert!(world.bmc.received > 9, "it was said more than once");
+}
+
+#[test]
+fn a_reset_whose_session_gets_no_response_before_it_is_not_sent() {
+    let mut world = World::new(target());
+    world.run(Job::Open).unwrap();
+    let session = world.conversation.session_ids().expect("a session").bmc;
+    world.lose = Box::new(|| true);
+    let result = world.run(Job::ControlIn(ControlAction::HardReset, session));
+    assert_eq!(result.unwrap_err().delivery(), Delivery::NotSent);
 }
 
 #[test]

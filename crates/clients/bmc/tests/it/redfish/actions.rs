@@ -4,7 +4,7 @@ use super::Calls as _;
 use super::fake::{FakeBmc, error, error_body};
 use super::server::{Reply, Server};
 use super::{BUDGET, PASSWORD, client, target};
-use baton_model::machine::{BmcError, PowerAction, PowerReading};
+use baton_model::machine::{BmcError, Delivery, PowerAction, PowerReading};
 use serde_json::json;
 
 /// Runs one power action against a BMC. Returns the outcome, and the `ResetType` values that the
@@ -31,6 +31,33 @@ async fn every_action_asks_for_its_reset() {
         let (result, resets) = run(&FakeBmc::new(), action).await;
         assert_eq!(result, Ok(()), "{action}");
         assert_eq!(resets, [word], "{action}");
+    }
+}
+
+#[tokio::test]
+async fn an_error_says_whether_the_command_was_sent() {
+    let closed: fn() -> Reply = || Reply::Last(Vec::new());
+    for (path_end, fault, delivery) in [
+        ("/Sessions", closed, Delivery::NotSent),
+        ("/Systems/1", closed, Delivery::NotSent),
+        ("/Systems/1", || Reply::Hang, Delivery::NotSent),
+        ("/Systems/1", || error(500, "", ""), Delivery::NotSent),
+        (".Reset", || error(503, "", ""), Delivery::Rejected),
+        (".Reset", || error(500, "", ""), Delivery::Unknown),
+        (".Reset", closed, Delivery::Unknown),
+        (".Reset", || Reply::Hang, Delivery::Unknown),
+    ] {
+        let handler = FakeBmc::new().handler();
+        let server = Server::plain(move |seen| match seen.path.ends_with(path_end) {
+            true => fault(),
+            false => handler(seen),
+        })
+        .await;
+        let (client, target) = (client(), target(&server.origin, json!({})));
+        let budget = std::time::Duration::from_secs(2);
+        let result = client.power_action(&target, PowerAction::Reset, budget);
+        let error = result.await.expect_err(path_end);
+        assert_eq!(error.delivery(), delivery, "{path_end}: {error}");
     }
 }
 

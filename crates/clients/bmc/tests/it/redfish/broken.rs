@@ -155,7 +155,13 @@ async fn a_closed_port_and_an_unknown_name_are_unreachable() {
             .power_state(&target(&origin, json!({})), BUDGET)
             .await;
         assert!(
-            matches!(result, Err(BmcError::Unreachable { .. })),
+            matches!(
+                result,
+                Err(BmcError::Unreachable {
+                    delivery: baton_model::machine::Delivery::NotSent,
+                    ..
+                })
+            ),
             "{result:?}"
         );
     }

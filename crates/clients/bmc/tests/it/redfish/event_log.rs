@@ -238,7 +238,7 @@ async fn while_many_logs_are_read_a_short_one_is_read_too_and_a_long_one_later()
     }
     assert_eq!(read_page(&client, page(1000)).await, Ok(()));
     let long = read_page(&client, page(300_000)).await;
-    assert!(matches!(long, Err(BmcError::Busy { .. })), "{long:?}");
+    assert!(matches!(long, Err(BmcError::ClientBusy { .. })), "{long:?}");
     stalled.shutdown().await;
     assert_eq!(read_page(&client, page(300_000)).await, Ok(()));
 }

@@ -73,6 +73,25 @@ async fn a_slow_refusal_is_awaited_past_the_deadline() {
 }
 
 #[tokio::test]
+async fn a_basic_password_that_got_no_response_is_awaited_the_next_time() {
+    let (handler, is_changed) = (FakeBmc::new().handler(), Arc::new(AtomicBool::new(false)));
+    let refuses = Arc::clone(&is_changed);
+    let server = Server::plain(move |seen| match refuses.load(Ordering::Relaxed) {
+        true => Reply::Late(SHORT * 2, Box::new(error(401, "", ""))),
+        false => handler(seen),
+    })
+    .await;
+    let info = json!({"redfish_auth_type": "basic"});
+    let (client, target) = (client(), target(&server.origin, info));
+    assert!(client.power_state(&target, BUDGET).await.is_ok());
+    is_changed.store(true, Ordering::Relaxed);
+    let first = client.power_state(&target, SHORT).await;
+    assert!(matches!(first, Err(BmcError::Silent { .. })), "{first:?}");
+    let next = client.power_state(&target, SHORT).await;
+    assert!(matches!(next, Err(BmcError::Refused { .. })), "{next:?}");
+}
+
+#[tokio::test]
 async fn a_login_that_ends_past_the_deadline_keeps_its_session_and_sends_nothing_more() {
     let server = slow_to_log_in(&FakeBmc::new()).await;
     let (client, target) = (client(), target(&server.origin, json!({})));

@@ -234,7 +234,10 @@ async fn a_call_behind_a_stuck_one_is_told_so_and_a_dropped_call_frees_the_bmc()
         matches!(first, Err(BmcError::Silent { attempts: 1, .. })),
         "{first:?}"
     );
-    assert!(matches!(second, Err(BmcError::Busy { .. })), "{second:?}");
+    assert!(
+        matches!(second, Err(BmcError::ClientBusy { .. })),
+        "{second:?}"
+    );
     stuck.store(false, Ordering::SeqCst);
     assert_eq!(
         client.power_state(&target, BUDGET).await,

@@ -62,7 +62,7 @@ impl World {
 fn settings_are_read_again_after_a_takeover_and_after_a_passing_error() {
     let mut world = World::new(redfish);
     world.findings = findings("True");
-    world.read_error = Some(CallError::QueueFull("busy".into()));
+    world.read_error = Some(CallError::Postponed("busy".into()));
     world.core.on_missing_bios();
     world.advance(Duration::from_secs(300));
     assert_eq!(world.bios_settings(), json!({}));

@@ -222,7 +222,7 @@ fn a_new_owner_sets_the_device_that_the_former_one_was_asked_for() {
     let mut world = World::new(redfish);
     world
         .command_results
-        .push_back(Err(CallError::QueueFull("full".into())));
+        .push_back(Err(CallError::Postponed("full".into())));
     world.request(1, DISK);
     assert!(world.record().intent.is_some());
     world.commands.clear();

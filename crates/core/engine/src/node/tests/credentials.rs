@@ -17,7 +17,7 @@ pub(super) fn refused() -> BmcError {
 
 /// Returns the error that a BMC call gets while the circuit breaker is open after a refused login.
 fn breaker_open() -> Result<PowerReading, CallError> {
-    Err(CallError::BreakerOpen {
+    Err(CallError::Blocked {
         last: refused(),
         message: "BMC 10.0.0.1:623 refused user `admin`; baton asks no more".into(),
     })
@@ -283,7 +283,7 @@ fn a_refused_console_counts_until_a_new_session_and_blocks_no_power_request() {
         let (now, window) = (world.context().wall, world.settings.login_window);
         world
             .core
-            .admit_console(&world.state, bmc, now, window)
+            .admit_console(&world.state, (&BmcTarget::Fake, bmc), now, window)
             .is_ok()
     };
     assert!(is_admitted(&world));

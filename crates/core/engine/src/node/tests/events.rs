@@ -18,7 +18,7 @@ impl Service {
     pub(super) fn respond(&mut self, request: &EventRequest) -> Result<CallResponse, CallError> {
         self.calls += 1;
         if self.is_pool_full {
-            return Err(CallError::QueueFull("full".into()));
+            return Err(CallError::Postponed("full".into()));
         }
         Ok(CallResponse::Events(
             if self.has_stream && request.wants_stream {

@@ -2,7 +2,7 @@
 //! logins during any of these.
 
 use super::*;
-use baton_model::machine::BootMode;
+use baton_model::machine::{BootMode, Delivery};
 use baton_model::node::provision::Verb;
 use baton_model::object::ObjectCommand;
 use serde_json::{Value, json};
@@ -240,6 +240,7 @@ fn a_raw_command_without_a_response_is_not_sent_again() {
         within: Duration::from_secs(2),
         attempts: 3,
         cause: Default::default(),
+        delivery: Delivery::Unknown,
     });
     let raw = NodeRequest::Command(BmcCommand::SendRaw("0x06 0x01".into()));
     world.command_results.push_back(Err(silent));

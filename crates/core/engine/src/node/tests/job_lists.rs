@@ -216,7 +216,7 @@ fn a_login_that_is_refused_during_an_update_is_retried_after_a_pause() {
     };
     world.read_error = Some(CallError::Bmc(last.clone()));
     world.advance(Duration::from_secs(1));
-    world.read_error = Some(CallError::BreakerOpen {
+    world.read_error = Some(CallError::Blocked {
         last,
         message: "refused".into(),
     });

@@ -53,7 +53,7 @@ fn work_waits_for_the_retry_of_one_refused_login_and_fails_at_the_second() {
         let mut world = running_with_redfish();
         world.bmc = Err(refused().into());
         world.request(1, NodeRequest::SyncNow);
-        let open = CallError::BreakerOpen {
+        let open = CallError::Blocked {
             last: refused(),
             message: "refused user".into(),
         };

@@ -26,7 +26,7 @@ fn breaker_open() -> CallError {
         panic!("it is the BMC's")
     };
     let message = format!("{last} (3 failures in a row)").into();
-    CallError::BreakerOpen { last, message }
+    CallError::Blocked { last, message }
 }
 
 fn declined(operation: &'static str) -> CallError {
@@ -124,9 +124,10 @@ fn after_a_reset_without_an_answer_the_machine_is_looked_at() {
         }
         assert_eq!(world.machine(), Ok(PowerReading::On));
     }
-    // A BMC that responds with busy has not executed the command, so it can be retried.
+    // A command that was rejected or not sent can be retried.
     let mut world = World::new(|node| node.disable_power_off = true);
-    world.command_results.extend([Err(busy()), Err(busy())]);
+    let not_sent = silent().bmc().cloned().unwrap().not_sent().into();
+    world.command_results.extend([Err(busy()), Err(not_sent)]);
     world.power(1, PowerRequest::Reboot);
     world.advance(seconds(40));
     assert_eq!(world.commands, [RESET, RESET, RESET]);

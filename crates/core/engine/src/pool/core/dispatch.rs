@@ -5,7 +5,7 @@
 //! lane.
 
 use super::{
-    BlockKey, Class, Effect, Flight, JobId, Lane, Mono, PoolRefusal, Priority, RECOVERY_FIRST,
+    BlockKey, Class, Effect, Flight, JobId, Lane, Mono, NotStarted, Priority, RECOVERY_FIRST,
     STRICT, SYNC_FIRST, SyncPool,
 };
 
@@ -215,7 +215,7 @@ impl<T> SyncPool<T> {
             Some(state) if state.hold.is_some() => "the circuit breaker of the BMC is open",
             Some(_) | None => "the concurrency limit was reached",
         };
-        let refusal = PoolRefusal::Late {
+        let refusal = NotStarted::Late {
             operation: entry.job.call.operation(),
             waited: now.since(entry.submitted),
             reason,

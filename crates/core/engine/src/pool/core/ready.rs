@@ -10,7 +10,7 @@
 
 use super::super::bmc_state::Gate;
 use super::{
-    Block, BlockKey, BmcKey, Class, Effect, Entry, JobId, LANES, Lane, Mono, PoolRefusal, Priority,
+    Block, BlockKey, BmcKey, Class, Effect, Entry, JobId, LANES, Lane, Mono, NotStarted, Priority,
     SyncPool,
 };
 use baton_model::settings::PoolSettings;
@@ -125,7 +125,7 @@ impl<T> SyncPool<T> {
     }
 
     /// Removes a waiting job from every set and reports the refusal to its caller.
-    pub(super) fn reject(&mut self, id: JobId, refusal: PoolRefusal, out: &mut Vec<Effect<T>>) {
+    pub(super) fn reject(&mut self, id: JobId, refusal: NotStarted, out: &mut Vec<Effect<T>>) {
         self.counters.refused(&refusal);
         let Some(Entry { job, payload, .. }) = self.jobs.remove(&id) else {
             return;

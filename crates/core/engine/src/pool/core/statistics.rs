@@ -1,6 +1,6 @@
 //! The statistics of the sync pool (the scheduler of BMC calls), for operators.
 
-use super::super::stats::{AUTH_BROKEN_MAX, AuthBroken, PoolStats, SLOWEST_MAX, SlowBmc};
+use super::super::stats::{BLOCKED_LOGINS_MAX, BlockedLogin, PoolStats, SLOWEST_MAX, SlowBmc};
 use super::SyncPool;
 use baton_model::env::Mono;
 use std::time::Duration;
@@ -18,8 +18,8 @@ impl<T> SyncPool<T> {
             bmcs: self.bmcs.len(),
             silent: 0,
             breakers_open: 0,
-            auth_broken_total: 0,
-            auth_broken: Vec::new(),
+            blocked_logins_total: 0,
+            blocked_logins: Vec::new(),
             slowest: Vec::with_capacity(SLOWEST_MAX + 1),
             counters: self.counters.clone(),
         };
@@ -28,9 +28,9 @@ impl<T> SyncPool<T> {
                 stats.silent += 1;
                 stats.breakers_open += usize::from(state.is_open(&self.settings));
             } else if let Some(refusal) = state.refusals.newest() {
-                stats.auth_broken_total += 1;
-                if stats.auth_broken.len() < AUTH_BROKEN_MAX {
-                    stats.auth_broken.push(AuthBroken {
+                stats.blocked_logins_total += 1;
+                if stats.blocked_logins.len() < BLOCKED_LOGINS_MAX {
+                    stats.blocked_logins.push(BlockedLogin {
                         bmc: *key,
                         node: refusal.node,
                         since: now.since(refusal.since),

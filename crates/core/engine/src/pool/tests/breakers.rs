@@ -33,7 +33,7 @@ fn broken() -> PoolFixture {
 fn three_silences_open_the_breaker_and_it_answers_with_the_last_error() {
     let mut fixture = broken();
     let refusal = fixture.refusal(job(fixture.now, 1, Priority::Sync));
-    let PoolRefusal::Silent {
+    let NotStarted::Silent {
         last,
         failures,
         retry_in,
@@ -232,7 +232,7 @@ fn one_refused_login_stops_everything_until_the_credentials_change() {
     );
     for priority in Priority::ALL {
         let refusal = fixture.refusal(job(fixture.now, 1, priority));
-        assert!(matches!(refusal, PoolRefusal::AuthBroken { .. }));
+        assert!(matches!(refusal, NotStarted::LoginBlocked { .. }));
         let text = refusal.to_string();
         assert!(
             text.contains("New credentials in driver_info, the end of the maintenance or"),
@@ -240,7 +240,10 @@ fn one_refused_login_stops_everything_until_the_credentials_change() {
         );
     }
     let stats = fixture.pool.stats(fixture.now);
-    assert_eq!((stats.auth_broken_total, stats.auth_broken.len()), (1, 1));
+    assert_eq!(
+        (stats.blocked_logins_total, stats.blocked_logins.len()),
+        (1, 1)
+    );
     fixture.credentials_changed(1);
     fixture.pass(ms(1));
     fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
@@ -262,7 +265,7 @@ fn one_attempt_is_made_after_the_long_pause() {
     fixture.end(probe, Outcome::Failed(&refused()));
     assert!(matches!(
         fixture.rejected()[..],
-        [PoolRefusal::AuthBroken { .. }]
+        [NotStarted::LoginBlocked { .. }]
     ));
 }
 
@@ -282,7 +285,7 @@ fn a_refusal_after_its_node_has_left_does_not_bar_its_return() {
             .pool
             .forget(fixture.now, BmcKey(1), leaving, &mut fixture.out);
         fixture.end(late, Outcome::Failed(&refused()));
-        assert_eq!(fixture.pool.stats(fixture.now).auth_broken_total, barred);
+        assert_eq!(fixture.pool.stats(fixture.now).blocked_logins_total, barred);
     }
 }
 
@@ -308,7 +311,7 @@ fn a_refusal_of_the_old_credentials_does_not_bar_the_new_ones() {
     fixture.pass(ms(10));
     fixture.end(late, Outcome::Failed(&refused()));
     fixture.run_job(job_with(fixture.now, 1, "new"), Outcome::Answered);
-    assert_eq!(fixture.pool.stats(fixture.now).auth_broken_total, 0);
+    assert_eq!(fixture.pool.stats(fixture.now).blocked_logins_total, 0);
 }
 
 #[test]
@@ -322,7 +325,7 @@ fn a_refusal_bars_the_nodes_with_the_same_credentials_and_no_others() {
         assert_eq!(refusal.last_error(), Some(&refused()), "{refusal}");
     }
     let stats = fixture.pool.stats(fixture.now);
-    assert_eq!(stats.auth_broken[0].node, NodeId(Uuid::from_u128(2)));
+    assert_eq!(stats.blocked_logins[0].node, NodeId(Uuid::from_u128(2)));
 }
 
 #[test]
@@ -349,7 +352,7 @@ fn a_refusal_of_the_new_credentials_bars_the_bmc_even_if_they_left_in_the_same_m
     fixture.end(patient, Outcome::Failed(&refused()));
     let refusal = fixture.refusal(job(fixture.now, 1, Priority::Sync));
     assert!(
-        matches!(refusal, PoolRefusal::AuthBroken { .. }),
+        matches!(refusal, NotStarted::LoginBlocked { .. }),
         "{refusal}"
     );
 }
@@ -431,7 +434,7 @@ fn a_login_that_was_refused_elsewhere_is_not_tried_here() {
     // reports.
     bar(&mut fixture);
     fixture.run_job(job(fixture.now, 1, Priority::Sync), Outcome::Answered);
-    assert_eq!(fixture.pool.stats(fixture.now).auth_broken_total, 0);
+    assert_eq!(fixture.pool.stats(fixture.now).blocked_logins_total, 0);
 }
 
 #[test]

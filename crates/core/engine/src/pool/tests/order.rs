@@ -178,7 +178,7 @@ fn forgetting_a_node_rejects_its_jobs_and_keeps_those_of_the_neighbour() {
         .forget(fixture.now, BmcKey(1), own.node, &mut fixture.out);
     assert!(matches!(
         fixture.rejected()[..],
-        [PoolRefusal::Forgotten { .. }]
+        [NotStarted::Forgotten { .. }]
     ));
     fixture.end(flying, Outcome::Answered);
     assert_eq!(fixture.started(), [kept]);

@@ -235,7 +235,7 @@ impl Work {
                 ..
             } => match result {
                 Ok(response) => self.evaluate_response(response, ctx),
-                Err(CallError::QueueFull(_)) => {
+                Err(CallError::Postponed(_)) => {
                     poll.next = PollNext::At(now + RETRY_AFTER);
                     Transition::Wait
                 }
@@ -280,7 +280,7 @@ impl Work {
         let is_off = matches!(reading, Some(PowerReading::Off | PowerReading::PoweringOff));
         self.is_rebooting &= state == PowerState::Off || is_off || reading.is_none();
         self.repeat_start_at
-            .take_if(|_| !is_off && !matches!(result, Err(CallError::QueueFull(_))));
+            .take_if(|_| !is_off && !matches!(result, Err(CallError::Postponed(_))));
         if self
             .repeat_start_at
             .take_if(|at| *at <= now && reading == Some(PowerReading::Off))

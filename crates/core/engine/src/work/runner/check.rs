@@ -89,7 +89,7 @@ impl Work {
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
         match (&result, on_failure) {
-            (Err(CallError::QueueFull(_)), _) => {
+            (Err(CallError::Postponed(_)), _) => {
                 return self.send_at(ctx.now() + RETRY_AFTER, pending);
             }
             (Err(error), OnFailure::RetryThenFail) => {
@@ -250,12 +250,12 @@ impl Work {
 fn retry_pause(error: &CallError, failures: u8) -> Option<Duration> {
     /// What a busy BMC gets, whatever it asks for.
     const BUSY_PAUSE: std::ops::Range<Duration> = Duration::from_secs(2)..Duration::from_secs(30);
-    match error.bmc() {
-        Some(BmcError::Busy { retry_after, .. }) => (failures < BUSY_ATTEMPTS_MAX).then(|| {
-            retry_after
-                .unwrap_or_default()
-                .clamp(BUSY_PAUSE.start, BUSY_PAUSE.end)
-        }),
-        _ => (failures < ATTEMPTS_MAX).then_some(RETRY_AFTER),
-    }
+    let requested = match (error, error.bmc()) {
+        (_, Some(BmcError::Busy { retry_after, .. })) => retry_after.unwrap_or_default(),
+        (CallError::AwaitsLoginRetry(_), _) | (_, Some(BmcError::ClientBusy { .. })) => {
+            Duration::ZERO
+        }
+        _ => return (failures < ATTEMPTS_MAX).then_some(RETRY_AFTER),
+    };
+    (failures < BUSY_ATTEMPTS_MAX).then(|| requested.clamp(BUSY_PAUSE.start, BUSY_PAUSE.end))
 }

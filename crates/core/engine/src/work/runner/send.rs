@@ -14,7 +14,7 @@ use crate::work::{CommandFailure, Next, Remedy, safety};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcCommand, BmcError, Call, PowerAction};
+use baton_model::machine::{BmcCommand, BmcError, Call, Delivery, PowerAction};
 use baton_model::node::boot;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::possible_stop;
@@ -202,7 +202,7 @@ impl Work {
             return Transition::Save(vec![NodeChange::WriteAccepted(self.intent)]);
         };
         match &error {
-            CallError::QueueFull(_) => self.send_at(ctx.now() + RETRY_AFTER, pending),
+            CallError::Postponed(_) => self.send_at(ctx.now() + RETRY_AFTER, pending),
             // The command had no effect.
             CallError::Bmc(BmcError::SessionOver { .. }) => self.on_session_lost(pending, ctx),
             // Some BMCs lose the first command. Others show it late or never, and their machines
@@ -234,17 +234,18 @@ impl Work {
         let Some(kind) = self.kind.clone() else {
             return self.fail(&error.to_string(), false, ctx);
         };
-        let refusal = CommandFailure {
+        let failure = CommandFailure {
             command: &pending.command,
             error,
             tries: pending.tries,
         };
-        let had_no_effect = error.had_no_effect();
-        if error.is_transient() && (had_no_effect || pending.command.is_repeatable()) {
-            let min_delay = kind.min_retry_delay(ctx.view(self.taken_over), refusal);
+        if error.is_transient() && !failure.is_in_doubt() {
+            let min_delay = kind.min_retry_delay(ctx.view(self.taken_over), failure);
             let pause = min_delay.and_then(|delay| Some(delay.max(self.retry_delay(error, ctx)?)));
             if let Some(pause) = pause {
-                if !had_no_effect {
+                if matches!(error, CallError::Bmc(_) | CallError::Lost(_))
+                    && error.delivery() != Delivery::Rejected
+                {
                     // The BMC may have restarted and lost the session, and would then ignore the
                     // packets of that session. So open a new session for the retry.
                     ctx.contact.forget();
@@ -252,7 +253,7 @@ impl Work {
                 return self.send_at(ctx.now() + pause, pending);
             }
         }
-        match kind.on_command_failure(ctx.view(self.taken_over), refusal) {
+        match kind.on_command_failure(ctx.view(self.taken_over), failure) {
             Remedy::Instead(command) => {
                 let pending = PendingCommand {
                     emulates_persistence: true,

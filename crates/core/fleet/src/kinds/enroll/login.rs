@@ -63,7 +63,7 @@ pub(super) struct Found {
 }
 
 /// How a node is to log in.
-pub(super) struct Login {
+pub(super) struct BmcAccess {
     pub(super) protocol: Protocol,
     /// The whole `driver_info`.
     pub(super) info: Info,
@@ -74,7 +74,7 @@ pub(super) struct Login {
     pub(super) has_no_fallback: bool,
 }
 
-impl Login {
+impl BmcAccess {
     pub(super) async fn new(
         detector: &Detector,
         wanted: &Wanted,

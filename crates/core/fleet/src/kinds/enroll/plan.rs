@@ -2,7 +2,7 @@
 //! result, and the kind carries it out.
 
 use super::fields::{self, RAID, add, differs, pointer};
-use super::login::{Detector, Found, Login, Trust};
+use super::login::{BmcAccess, Detector, Found, Trust};
 use super::matching::{Entry, is_verified};
 use super::row::{Wanted, protocol_of, word};
 use super::{address, ports};
@@ -52,7 +52,7 @@ pub struct Planner {
 
 /// What has to be done for a row before its node is verified and inspected.
 pub(super) struct Plan {
-    pub(super) login: Login,
+    pub(super) login: BmcAccess,
     pub(super) node: Node,
     pub(super) edits: Vec<Request>,
     /// Whether baton has chosen Redfish, and the row has not.
@@ -87,7 +87,7 @@ impl Planner {
                 "{address} is the address of the node's system; add a column for the BMC"
             ));
         }
-        let login = Login::new(&self.detector, wanted, node, &self.trust, found).await?;
+        let login = BmcAccess::new(&self.detector, wanted, node, &self.trust, found).await?;
         let repeated = node.filter(|node| node.driver_info.to_map() == login.info);
         if let Some(error) = repeated.filter(|_| !self.retries_logins).and_then(refusal) {
             return Err(error);
@@ -237,12 +237,12 @@ fn additions(wanted: &Wanted, node: Option<&NodeRecord>) -> impl Iterator<Item =
 }
 
 /// Returns the driver for a node: that of the file, such as `idrac`, or that of the protocol.
-fn driver<'a>(wanted: &'a Wanted, login: &Login) -> &'a str {
+fn driver<'a>(wanted: &'a Wanted, login: &BmcAccess) -> &'a str {
     let named = wanted.field("driver").as_str();
     named.unwrap_or(word(login.protocol))
 }
 
-fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &Login) -> Value {
+fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &BmcAccess) -> Value {
     let mut body = wanted.fields.expose().clone();
     if let Some(fields) = body.as_object_mut() {
         fields.remove("traits");
@@ -286,7 +286,7 @@ fn patch(
     node: &NodeRecord,
     name: &str,
     wanted: &Wanted,
-    login: &Login,
+    login: &BmcAccess,
     has_new_hardware: bool,
 ) -> Result<Option<Request>, String> {
     let path_of = |key: &str| pointer("/driver_info", key);

@@ -53,7 +53,7 @@ pub(super) struct Account {
 }
 
 /// How a node logs in.
-pub(super) struct Login {
+pub(super) struct AccountUse {
     pub(super) account: Account,
     pub(super) password: Secret<Box<str>>,
     /// The prefix of the keys in `driver_info`.
@@ -61,7 +61,7 @@ pub(super) struct Login {
     system: Option<Box<str>>,
 }
 
-impl Login {
+impl AccountUse {
     pub(super) fn of(node: &NodeRecord) -> Result<Self, String> {
         match bmc_target(node).map_err(|error| error.to_string())? {
             BmcTarget::Ipmi(target) => Ok(Self::of_ipmi(&target)),
@@ -110,9 +110,9 @@ impl Credentials {
     /// Returns the entries of `driver_info` that have to change. If the node has the same user and
     /// password for both protocols of one host, that is one account, and both change.
     pub(super) fn changes(&self, node: &NodeRecord) -> Result<Map<String, Value>, String> {
-        let (own, mut info) = (Login::of(node)?, node.driver_info.to_map());
-        let ipmi = ipmi::parse(node.id, &info).map(|target| Login::of_ipmi(&target));
-        let redfish = redfish::parse(node.id, &info).map(|target| Login::of_redfish(&target));
+        let (own, mut info) = (AccountUse::of(node)?, node.driver_info.to_map());
+        let ipmi = ipmi::parse(node.id, &info).map(|target| AccountUse::of_ipmi(&target));
+        let redfish = redfish::parse(node.id, &info).map(|target| AccountUse::of_redfish(&target));
         let logins = [ipmi, redfish].into_iter().flatten().filter(|login| {
             login.account.address.0 == own.account.address.0
                 && login.account.username == own.account.username
@@ -121,7 +121,7 @@ impl Credentials {
         let username = self.username.as_deref();
         let username = username.filter(|username| *username != own.account.username);
         let mut changes = Map::new();
-        for Login { protocol, .. } in logins {
+        for AccountUse { protocol, .. } in logins {
             changes.extend(username.map(|name| (format!("{protocol}_username"), name.into())));
             // The API drops the password of another user, unless the request sets it too.
             if username.is_some() || self.password != own.password {
@@ -130,7 +130,7 @@ impl Credentials {
             }
         }
         info.extend(changes.clone());
-        Login::of(&NodeRecord {
+        AccountUse::of(&NodeRecord {
             driver_info: info.into(),
             ..node.clone()
         })?;
@@ -158,7 +158,7 @@ impl Member {
     }
 
     /// Checks that the BMC can be given the password without the risk of losing the present one.
-    fn check_rotation(&self, login: &Login, has_file: bool) -> Result<(), &'static str> {
+    fn check_rotation(&self, login: &AccountUse, has_file: bool) -> Result<(), &'static str> {
         if self.node.provision_state == ProvisionState::Enroll
             && self.node.required_change().is_none()
         {
@@ -197,13 +197,13 @@ pub struct Plan {
 }
 
 /// All nodes that have a BMC, by its address.
-struct Bmcs(HashMap<Address, Vec<(Login, Arc<NodeRecord>)>>);
+struct Bmcs(HashMap<Address, Vec<(AccountUse, Arc<NodeRecord>)>>);
 
 impl Bmcs {
     fn new(state: &ClusterState) -> Self {
         let mut all = HashMap::<_, Vec<_>>::new();
         for node in state.nodes() {
-            if let Ok(login) = Login::of(node) {
+            if let Ok(login) = AccountUse::of(node) {
                 let nodes = all.entry(login.account.address.clone()).or_default();
                 nodes.push((login, Arc::clone(node)));
             }
@@ -211,7 +211,7 @@ impl Bmcs {
         Self(all)
     }
 
-    fn at(&self, address: &Address) -> impl Iterator<Item = &(Login, Arc<NodeRecord>)> {
+    fn at(&self, address: &Address) -> impl Iterator<Item = &(AccountUse, Arc<NodeRecord>)> {
         self.0.get(address).into_iter().flatten()
     }
 
@@ -228,13 +228,15 @@ impl Bmcs {
             node.cloned()
         });
         match (named, &machine.bmc) {
-            (Some(node), Some(bmc)) if Login::of(&node)?.account.address.0 != address(bmc).0 => {
+            (Some(node), Some(bmc))
+                if AccountUse::of(&node)?.account.address.0 != address(bmc).0 =>
+            {
                 Err("the row has another BMC than the node".to_owned())
             }
             (Some(node), _) => Ok(vec![node]),
             (None, None) => Err("no node has this name".to_owned()),
             (None, Some(bmc)) => {
-                let is_system = |login: &Login| match (&bmc.system_id, &login.system) {
+                let is_system = |login: &AccountUse| match (&bmc.system_id, &login.system) {
                     (Some(row), Some(own)) => {
                         row.trim_end_matches('/') == own.trim_end_matches('/')
                     }
@@ -249,7 +251,7 @@ impl Bmcs {
                 }
                 let mut nodes: Vec<_> = self.at(&address).filter(|one| is_system(&one.0)).collect();
                 let is_user =
-                    |login: &Login| Some(&login.account.username) == machine.username.as_ref();
+                    |login: &AccountUse| Some(&login.account.username) == machine.username.as_ref();
                 if nodes.iter().any(|one| is_user(&one.0)) {
                     nodes.retain(|one| is_user(&one.0));
                 }
@@ -326,8 +328,12 @@ impl Plan {
         }
     }
 
-    fn add(&mut self, member: Member, check: impl Fn(&Member, &Login) -> Result<(), &'static str>) {
-        let account = Login::of(&member.node).and_then(|login| {
+    fn add(
+        &mut self,
+        member: Member,
+        check: impl Fn(&Member, &AccountUse) -> Result<(), &'static str>,
+    ) {
+        let account = AccountUse::of(&member.node).and_then(|login| {
             check(&member, &login)?;
             if let Some(wanted) = &member.wanted {
                 wanted.changes(&member.node)?;

@@ -4,7 +4,7 @@
 use super::{Action, NodeView};
 use crate::interface::CallError;
 use baton_model::hardware::PowerDriver;
-use baton_model::machine::{BmcCommand, BmcError};
+use baton_model::machine::{BmcCommand, BmcError, Delivery};
 use std::time::Duration;
 
 /// A command that the BMC has not accepted, with its error.
@@ -19,7 +19,9 @@ pub(crate) struct CommandFailure<'a> {
 impl CommandFailure<'_> {
     /// Whether the command may or may not have been executed, and is also unsafe to repeat.
     pub(super) fn is_in_doubt(&self) -> bool {
-        !self.command.is_repeatable() && self.error.is_transient() && !self.error.had_no_effect()
+        !self.command.is_repeatable()
+            && self.error.is_transient()
+            && self.error.delivery() == Delivery::Unknown
     }
 
     /// If a busy BMC has rejected a boot device, returns the retry delay from the configuration
