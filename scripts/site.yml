@@ -98,6 +98,7 @@ nav:
       - docs/reference/bad-bmcs.md
       - docs/reference/vendors.md
       - docs/reference/capacity.md
+      - docs/reference/measurements.md
       - docs/reference/compatibility.md
       - docs/reference/admin-api.md
       - docs/reference/stability.md
