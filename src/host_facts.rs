@@ -6,6 +6,7 @@
     expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
 )]
 
+use crate::host_network;
 use baton_cluster::Cluster;
 use baton_config::{Config, Raw};
 use baton_model::level::Feature;
@@ -63,10 +64,20 @@ pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>
         let now_s = crate::clocks::env().clock.wall().0 / 1000;
         // An older conductor could not read the newer facts.
         let has_level = cluster.state().read().has(Feature::Revocations);
+        let has_plans = cluster.state().read().has(Feature::DeployPlans);
         let round = tokio::task::spawn_blocking(move || {
             let (expiry, checksums) = &mut kept;
             let backups = config.cluster.backup_directory.as_deref();
+            let network = || {
+                (
+                    host_network::addresses(),
+                    host_network::macs("/sys/class/net".as_ref()),
+                )
+            };
+            let (addresses, macs) = has_plans.then(network).unwrap_or_default();
             let facts = HostFacts {
+                addresses,
+                macs,
                 group: digest(&config.get("conductor", "conductor_group").to_string()),
                 options: options(&config),
                 agent: agent(&config, checksums),

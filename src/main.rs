@@ -16,6 +16,7 @@ mod directory_watch;
 mod examples;
 mod help;
 mod host_facts;
+mod host_network;
 mod log_queue;
 mod logging;
 mod observe;

@@ -323,6 +323,8 @@ pub struct TestBmc {
     /// This client's BMC session at each address.
     own: Mutex<BTreeMap<Box<str>, u32>>,
     writes_held: watch::Sender<bool>,
+    /// Whether the reads of this client get no response.
+    pub is_cut_off: std::sync::atomic::AtomicBool,
 }
 
 impl TestBmc {
@@ -396,7 +398,7 @@ impl TestBmc {
             machine.reads += 1;
             (machine.silent, machine.power)
         });
-        if silent {
+        if silent || self.is_cut_off.load(std::sync::atomic::Ordering::Relaxed) {
             tokio::time::sleep(budget).await;
             return Err(Self::silent(address, "power status", budget));
         }

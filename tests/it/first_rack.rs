@@ -2,6 +2,8 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
+mod mistakes;
+
 use crate::manual::{Example, page};
 use crate::rack::Endpoint;
 use crate::support::{BATON, Running, Timers, eventually, exchange, get, start_conductors};

@@ -114,7 +114,7 @@ with sync_playwright() as playwright:
     expect(question).to_contain_text(re.compile("3 machines: n0, n1, n2.*disks of these machines are erased"))
     plans = question.locator("tbody tr")
     expect(plans).to_have_text([re.compile(one) for one in (r"^n0the smallest.*192\.0\.2\.7/24$", "^n1", "^n2.*DHCP$")])
-    expect(plans.nth(1).locator("td")).to_have_text(["n1", f"model={MARKUP}", "the ramdisk finds it", "DHCP"])
+    expect(plans.nth(1).locator("td")).to_have_text(["n1", f"model={MARKUP}: unknown", "the ramdisk finds it", "DHCP"])
     expect(question).to_contain_text(re.compile("has no gateway.*1 machine: n0"))
     page.get_by_label("User data").fill(USER_DATA)
     page.get_by_label("Image", exact=True).fill(image)

@@ -34,6 +34,9 @@ pub(super) async fn switch_off(
                 (shared.settings().change_timeout, node.logins.is_none());
             let check = |uuid| match records.identify(node, uuid) {
                 Some(Identity::Other(found)) => Err(node.other_machine_error(found).to_string()),
+                Some(Identity::Twin(other, found)) => {
+                    Err(node.twin_error(other, found).to_string())
+                }
                 _ => Ok(()),
             };
             let result = until_off(&bmc, check, limit, has_login_to_spare).await;

@@ -2,7 +2,7 @@
 //! disk. The test then checks that the installed operating system responds. There are two variants:
 //! BIOS with virtual media, and UEFI with iPXE. The iPXE variant uses the dnsmasq configuration
 //! from `docs/how-to/deployment.md`. A further test boots the same operating system from a volume
-//! of a real iSCSI target. Three more use what `baton setup` writes; one logs in over SSH.
+//! of a real iSCSI target. Four more use what `baton setup` writes; two log in over SSH.
 //!
 //! `tests/machine/build` builds the kernel, ramdisk and disk image from packages. A simulated
 //! Redfish BMC controls the virtual machine.
@@ -485,6 +485,14 @@ impl Rack {
         until("the conductor", || self.fetch("127.0.0.1:6386/readyz"));
     }
 
+    fn ssh(&self, address: &str, line: &str) -> String {
+        let options = "-q -F none -i key -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null";
+        succeeds(
+            self.command("ssh", &format!("{options} debian@{address}"))
+                .arg(line),
+        )
+    }
+
     fn fetch(&self, url: &str) -> Option<String> {
         let mut curl = self.command("curl", &format!("-sf -m 5 --noproxy * http://{url}"));
         let (is_success, body) = outcome(&mut curl);
@@ -575,16 +583,118 @@ fn three_commands_lead_to_an_ssh_login_with_secure_boot_and_a_dark_first_port() 
     let (_, rest) = printed.split_once("up at ").expect("an address");
     let address = rest.split_whitespace().next().unwrap();
 
-    let options = "-q -F none -i key -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null";
-    let mut ssh = rack.command("ssh", &format!("{options} debian@{address}"));
-    let shown = succeeds(
-        ssh.arg("hostname; cat /etc/greeting; sudo dmesg; ls /sys/class/net/*/device/vendor"),
+    let shown = rack.ssh(
+        address,
+        "hostname; cat /etc/greeting; sudo dmesg; ls /sys/class/net/*/device/vendor",
     );
     assert!(
         shown.starts_with("vm\nhello") && shown.contains("Secure boot enabled"),
         "{shown}"
     );
     assert_eq!(shown.matches("/device/vendor").count(), 2, "{shown}");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_running_system_has_the_disk_the_bond_and_the_address_of_the_plan() {
+    const ADDRESS: &str = "192.168.78.7";
+    let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129"));
+    build(&rack.tools, "build-cloud-image");
+    rack.namespace.ip(&[
+        "tuntap add second mode tap",
+        "link set second master rack up",
+        "tuntap add trunk mode tap",
+        "link set trunk master rack up",
+        "tuntap add access mode tap",
+        "address add 192.168.78.1/24 dev access",
+        "link set access up",
+    ]);
+    let vlan = Path::new(BOOT).with_file_name("vlan");
+    rack.start(rack.command(vlan.to_str().unwrap(), "trunk access 120"));
+    rack.start_conductor();
+    rack.enroll(&[("SECOND_TAP", "second"), ("DISKS", "DATA ROOT")]);
+    let baton =
+        |line: &str| succeeds(&mut rack.command(BATON, &format!("{line} --config c1/baton.toml")));
+    let api = |line: &str| serde_json::from_str::<Value>(&baton(&format!("api {line}"))).unwrap();
+
+    // The BMC is simulated, so the agent has to find the disks.
+    baton("edit vm --set inspect_interface=agent");
+    baton("api -X PUT /v1/nodes/vm/states/provision -f target=inspect");
+    let state = || api("/v1/nodes/vm")["provision_state"].take();
+    until("the inspection", || (state() == "manageable").then_some(()));
+    let address =
+        json!({"address": format!("{ADDRESS}/24"), "gateway": "192.168.78.1", "vlan": 120});
+    baton(&format!(
+        r#"edit vm --set properties/root_device:={{"serial":"root"}} --set extra/static_address:={address}"#
+    ));
+    let node = api("/v1/nodes/vm")["uuid"].take();
+    let group = api(&format!(
+        "-X POST /v1/portgroups -f node_uuid:={node} -f mode=active-backup"
+    ));
+    for mac in ["02:5a:00:00:00:01", "02:5a:00:00:00:02"] {
+        let port = api(&format!("/v1/ports?address={mac}"))["ports"][0]["uuid"].take();
+        let patch = json!([{"op": "add", "path": "/portgroup_uuid", "value": group["uuid"]}]);
+        rack.write("patch.json", &patch.to_string());
+        api(&format!(
+            "-X PATCH /v1/ports/{} --input patch.json",
+            port.as_str().unwrap()
+        ));
+    }
+    std::fs::copy(
+        rack.tools.join("cloud.raw"),
+        rack.dir.path().join("c1/images/cloud.raw"),
+    )
+    .unwrap();
+    rack.write(
+        "user-data",
+        "#cloud-config\nwrite_files: [{path: /etc/greeting, content: hello}]\n",
+    );
+    let deploy = "deploy vm --image c1/images/cloud.raw --ssh-key key.pub --user-data user-data";
+    let preview = baton(&format!("{deploy} --dry-run"));
+    let row = preview
+        .lines()
+        .nth(1)
+        .unwrap()
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    assert_eq!(
+        row,
+        format!("vm serial=root: 6 GB the bond {ADDRESS}/24 in VLAN 120")
+    );
+    assert!(baton(&format!("{deploy} --wait=8")).contains(&format!("up at {ADDRESS}")));
+
+    let show = |line: &str| rack.ssh(ADDRESS, line).trim().to_owned();
+    assert_eq!(show("hostname; cat /etc/greeting"), "vm\nhello");
+    assert_eq!(show("lsblk -sno SERIAL $(findmnt -no SOURCE /)"), "ROOT");
+    let links: Vec<Value> = serde_json::from_str(&show("ip -details -json address")).unwrap();
+    let tagged = links
+        .iter()
+        .find(|link| link["addr_info"][0]["local"] == ADDRESS)
+        .unwrap();
+    assert_eq!(
+        (
+            &tagged["linkinfo"]["info_data"]["id"],
+            &tagged["addr_info"][0]["prefixlen"]
+        ),
+        (&json!(120), &json!(24))
+    );
+    let bond = links
+        .iter()
+        .find(|link| link["ifname"] == tagged["link"])
+        .unwrap();
+    let options = &bond["linkinfo"]["info_data"];
+    assert_eq!(
+        (&options["mode"], &options["miimon"]),
+        (&json!("active-backup"), &json!(100))
+    );
+    assert_eq!(
+        links
+            .iter()
+            .filter(|link| link["master"] == bond["ifname"])
+            .count(),
+        2
+    );
 }
 
 #[test]

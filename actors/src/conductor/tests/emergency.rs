@@ -9,20 +9,16 @@ use baton_model::port::power::{PowerReport, PowerReportResult};
 use std::sync::Mutex;
 
 /// Whether conductors 2 and 3 have pending power-offs; `None` while one does not respond.
-#[derive(Default)]
-pub(super) struct Others(Mutex<[Option<bool>; 2]>);
+struct Others(Mutex<[Option<bool>; 2]>);
 
 impl Peers for Others {
     fn forward(
         &self,
         _: ConductorId,
-        forwarded: Forwarded,
+        _: Forwarded,
         _: Duration,
     ) -> BoxFuture<'_, Result<Result<NodeResponse, NodeError>, PeerCallError>> {
-        // Only the copy of a console goes to a conductor that does not manage the node.
-        assert!(matches!(forwarded.request, NodeRequest::Console(_)));
-        let reason = "it is down".into();
-        Box::pin(async { Err(PeerCallError::NotSent { reason }) })
+        unreachable!("conductor 1 manages the only node")
     }
 
     fn power_report(

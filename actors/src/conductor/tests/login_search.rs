@@ -6,7 +6,13 @@ use super::*;
 use crate::console::{Consoles, Copies};
 use crate::testkit::SentPassword;
 use baton_model::node::intent::PasswordWork;
+use baton_model::port::BoxFuture;
+use baton_model::port::emergency::PendingOff;
+use baton_model::port::node::ProbeResult;
+use baton_model::port::peer::{Forwarded, PeerCallError, PeerHandler, Peers};
+use baton_model::port::power::PowerReportResult;
 use std::collections::BTreeSet;
+use std::sync::{Mutex, Weak};
 use tokio::time::sleep;
 
 const BMC: &str = "10.0.0.1";
@@ -31,7 +37,7 @@ enum Event {
     Rotate,
     /// A client requests a power change of the first node six times.
     Requests,
-    /// A conductor probes the BMC for the first node.
+    /// The conductor of the first node cannot reach the BMC for a while, and has others probe it.
     Probe,
     /// The console of the second node is switched off and on.
     Console,
@@ -62,12 +68,64 @@ struct Site {
     conductors: Vec<Conductor>,
 }
 
-fn serve_consoles(conductor: &Conductor) {
+/// Passes probes to the conductors, and loses all other messages.
+#[derive(Default)]
+struct Probers(Mutex<Vec<Weak<Shared>>>);
+
+fn lost<'a, T: Send + 'a>() -> BoxFuture<'a, Result<T, PeerCallError>> {
+    let reason = "it is lost".into();
+    Box::pin(async { Err(PeerCallError::NotSent { reason }) })
+}
+
+impl Peers for Probers {
+    fn forward(
+        &self,
+        to: ConductorId,
+        forwarded: Forwarded,
+        _: Duration,
+    ) -> BoxFuture<'_, Result<Result<NodeResponse, NodeError>, PeerCallError>> {
+        let all = self.0.lock().unwrap();
+        let prober = all
+            .iter()
+            .filter_map(Weak::upgrade)
+            .find(|one| one.lease.me() == to);
+        let (Some(prober), NodeRequest::Probe(is_urgent)) = (prober, forwarded.request) else {
+            return lost();
+        };
+        Box::pin(async move {
+            let reach = crate::probe::run(&prober, forwarded.node, is_urgent).await;
+            Ok(Ok(NodeResponse::Probed(
+                reach.unwrap_or(ProbeResult::Unknown),
+            )))
+        })
+    }
+
+    fn power_report(
+        &self,
+        _: ConductorId,
+        _: u32,
+        _: Duration,
+    ) -> BoxFuture<'_, Result<PowerReportResult, PeerCallError>> {
+        lost()
+    }
+
+    fn add_pending_offs(
+        &self,
+        _: ConductorId,
+        _: Vec<PendingOff>,
+        _: Duration,
+    ) -> BoxFuture<'_, Result<(), PeerCallError>> {
+        lost()
+    }
+
+    fn set_handler(&self, _: Arc<dyn PeerHandler>) {}
+}
+
+fn serve_consoles(conductor: &Conductor, peers: Arc<dyn Peers>) {
     let (shared, options) = (
         &conductor.shared,
         baton_config::sections::ConsoleSection::default(),
     );
-    let peers = Arc::new(emergency::Others::default());
     let copies = Copies::new(&options, shared.lease.me(), shared.state.clone(), peers);
     let all = Consoles::new(
         options,
@@ -97,9 +155,16 @@ impl Site {
         site.add("first");
         site.add("first");
         site.world.cluster.commit(Command::RaiseLevel(7));
+        let peers = Arc::new(Probers::default());
         for number in 1..=conductors {
             let conductor = site.world.conductor(number);
-            serve_consoles(&conductor);
+            peers
+                .0
+                .lock()
+                .unwrap()
+                .push(Arc::downgrade(&conductor.shared));
+            conductor.shared.peers.get_or_init(|| peers.clone());
+            serve_consoles(&conductor, peers.clone());
             conductor.is_up().await;
             site.conductors.push(conductor);
         }
@@ -246,8 +311,13 @@ impl Site {
                 }
             }
             Event::Probe => {
-                let prober = self.conductors.last().expect("started");
-                crate::probe::run(&prober.shared, self.nodes[0], true).await;
+                let bmc = &self.owner(self.nodes[0]).bmc;
+                bmc.is_cut_off.store(true, Ordering::Relaxed);
+                for _ in 0..2 {
+                    self.read(self.nodes[0]).await;
+                    sleep(PAUSE).await;
+                }
+                bmc.is_cut_off.store(false, Ordering::Relaxed);
             }
             Event::Console => {
                 for is_enabled in [false, true] {
@@ -314,7 +384,12 @@ fn lockout(logins: &[SentPassword]) -> Option<String> {
             earlier.count() >= 2
         };
         let (_, third) = refused.iter().enumerate().find(is_third)?;
-        Some(format!("{} locks the account", third.password))
+        let times = refused.iter().map(|login| login.at - refused[0].at);
+        Some(format!(
+            "{} locks the account, after {:?}",
+            third.password,
+            Vec::from_iter(times)
+        ))
     })
 }
 

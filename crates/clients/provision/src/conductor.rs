@@ -4,6 +4,7 @@
 //! The service keeps no state per machine, so a conductor that takes over a node can continue from
 //! the node's record.
 
+mod booted_machine;
 mod connect;
 mod dhcp_hosts;
 mod document;
@@ -461,6 +462,7 @@ impl Inner {
                 let found = report.inventory().ok_or_else(|| {
                     ProvisionError::transient("the deploy agent sent no inventory")
                 })?;
+                self.check_machine(node, &found).await?;
                 Ok(CallResponse::Inventory(Box::new(found)))
             }
             AgentCall::Rescue => {

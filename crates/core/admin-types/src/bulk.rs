@@ -41,11 +41,27 @@ pub struct DeployPreview {
     pub raid: Vec<Box<str>>,
 }
 
+/// The text of `user_data`, to be checked before a deployment. Since 0.7.0.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct UserData {
+    pub user_data: String,
+}
+
+/// What cloud-init would drop or misread.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct UserDataWarnings {
+    pub warnings: Vec<String>,
+}
+
 /// Where the system of a machine will be, in words for people.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct DeployPlan {
     pub node: Box<str>,
     pub disk: String,
+    /// The disk if `raid` replaces the volumes. Since 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_with_raid: Option<String>,
     pub port: String,
     pub address: String,
 }

@@ -130,7 +130,9 @@ impl<'a> Attempt<'a> {
             is_emergency: self.purpose == Purpose::Emergency,
             ..Permit::of(self.node, self.target)
         };
-        let nodes: Vec<&NodeRecord> = state.with_logins(self.bmc).map(AsRef::as_ref).collect();
+        let mut nodes: Vec<&NodeRecord> = state.with_logins(self.bmc).map(AsRef::as_ref).collect();
+        // The record of another node does not say which password was refused.
+        nodes.retain(|other| !permit.is_emergency || other.id == self.node.id);
         let refusal = |other: &&NodeRecord| self.refused_to(other, now, window);
         if let Some(error) = nodes.iter().find_map(refusal) {
             return Err(error);
@@ -167,18 +169,15 @@ impl<'a> Attempt<'a> {
         })
     }
 
-    /// Whether the BMC has refused the credentials for no node, so that they need no budget. The
-    /// record of another node does not say which password was refused, so an emergency ignores it.
+    /// Whether the BMC has refused the credentials for no node, so that they need no budget.
     fn is_presumed_valid(&self, nodes: &[&NodeRecord]) -> bool {
         let is_suspect = |other: &&NodeRecord| {
             other.previous_password().is_none() && self.has_credentials_of(other)
         };
-        let is_untroubled = self.node.logins.is_none() && self.refused.is_empty();
-        match self.purpose {
-            Purpose::Console { .. } | Purpose::Test => false,
-            Purpose::Emergency => is_untroubled,
-            _ => is_untroubled && !nodes.iter().any(is_suspect),
-        }
+        !matches!(self.purpose, Purpose::Console { .. } | Purpose::Test)
+            && self.node.logins.is_none()
+            && self.refused.is_empty()
+            && !nodes.iter().any(is_suspect)
     }
 
     fn has_credentials_of(&self, other: &NodeRecord) -> bool {

@@ -2,7 +2,7 @@
 
 use crate::address::{self, Cause};
 use crate::machine::{Bmc, Machine, Protocol, StaticAddress};
-use baton_model::hardware::root_device::check_hints;
+use baton_model::hardware::root_device::{check_hints, choice::hint_for_device};
 use baton_model::hardware::{Slot, general_interface, known_interface};
 use baton_model::secret::Secret;
 use baton_model::text::is_printable;
@@ -143,9 +143,8 @@ impl Draft {
                 self.vlan = Some(id.ok_or("not a VLAN ID from 1 to 4094")?);
             }
             Field::RootDevice if text.starts_with("/dev/") => {
-                let is_path = text.starts_with("/dev/disk/by-path/");
-                let hint = if is_path { "by_path" } else { "name" };
-                self.add_hint(hint, text.into())?;
+                let (hint, value) = hint_for_device(text);
+                self.add_hint(hint, value.into())?;
             }
             Field::RootDevice => return Err("not a device such as /dev/sda"),
             Field::RootHint("size") => {

@@ -20,6 +20,7 @@ mod metal3;
 mod table;
 mod title;
 mod tree;
+pub mod user_data;
 mod xlsx;
 
 pub use delimited::write_csv;

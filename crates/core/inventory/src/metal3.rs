@@ -7,6 +7,7 @@ use crate::list::{FileError, Inventory, List, joined};
 use crate::machine::{Machine, Place};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use baton_model::hardware::root_device::choice::hint_for_device;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -263,11 +264,11 @@ pub(crate) fn root_device(hints: Value) -> Result<Object, String> {
             ("minSizeGigabytes", Value::Number(size), _) => ("size", json!(format!(">= {size}"))),
             (_, Value::String(hint), Some(_)) if hint.is_empty() => continue,
             (_, Value::String(hint), Some((_, name, operator))) => {
-                let is_path = hint.starts_with("/dev/disk/by-path/");
-                (
-                    if is_path { "by_path" } else { *name },
-                    json!(format!("{operator} {hint}")),
-                )
+                let (name, hint) = match hint_for_device(hint) {
+                    ("name", _) => (*name, hint.as_str()),
+                    other => other,
+                };
+                (name, json!(format!("{operator} {hint}")))
             }
             (_, _, Some(_)) => return Err(format!("`{key}`: not text: put the value in quotes")),
             _ => return Err("`rootDeviceHints`: a hint is unknown, or has the wrong type".into()),

@@ -16,4 +16,7 @@ pub struct ImageFacts {
     /// Whether the loader in `EFI/BOOT` has a signature. The signature is not verified, and the
     /// image can have other loaders.
     pub has_signed_loader: Option<bool>,
+    /// The size of the disk that the image fills.
+    #[serde(default, with = "crate::level::Since::<7>")]
+    pub bytes: Option<u64>,
 }

@@ -252,6 +252,8 @@ features! {
         RepeatedStops,
         /// A fence is a caller of its own.
         FenceCaller,
+        /// A rollout stores the size of its image, and conductors report their hosts' addresses.
+        DeployPlans,
     }
 }
 

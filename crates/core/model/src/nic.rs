@@ -86,6 +86,24 @@ pub fn was_any_found(state: &ClusterState, node: NodeId) -> bool {
     interfaces(&inventory).any(|one| !is_host_interface(one))
 }
 
+/// Returns the MAC addresses that the last inspection has seen, without links to the BMC.
+#[must_use]
+pub fn inspected_macs(state: &ClusterState, node: NodeId) -> Vec<String> {
+    let inventory = stored_inventory(state, node).unwrap_or_default();
+    let cards = interfaces(&inventory).filter(|one| !is_host_interface(one));
+    cards.filter_map(mac_of).collect()
+}
+
+/// Whether the ramdisk of an inspection had addresses, and all of them were IPv6.
+#[must_use]
+pub fn has_only_ipv6(inventory: &Value) -> bool {
+    let mut all = interfaces(inventory)
+        .filter(|one| !is_host_interface(one))
+        .flat_map(addresses)
+        .peekable();
+    all.peek().is_some() && all.all(|address| address.is_ipv6())
+}
+
 /// Returns `extra` of a node.
 #[must_use]
 pub fn extra(node: &NodeRecord) -> Value {

@@ -3,15 +3,14 @@
 
 use super::args::{Output, names};
 use super::batch::describe;
-use super::list;
 use super::status::columns;
 use super::{AdminClient, ClientError, with_query};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
+use baton_inventory::user_data;
 use baton_model::text::without_byte_order_mark;
 use clap_complete::engine::ArgValueCompleter;
-use serde_json::Value;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
@@ -135,21 +134,6 @@ fn read_user_data(path: &Path) -> Result<String, ClientError> {
     Ok(data)
 }
 
-/// Whether cloud-init would create no default user, who is the one that gets the SSH keys.
-fn drops_default_user(user_data: &str) -> bool {
-    let config: Value = serde_saphyr::from_str(user_data).unwrap_or_default();
-    let names_default = |one: &Value| {
-        let names = one.as_str().or(one["name"].as_str()).unwrap_or_default();
-        names.split(',').any(|name| name.trim() == "default") || one.get("default").is_some()
-    };
-    // With `user`, cloud-init adds the default user to the list.
-    user_data.starts_with("#cloud-config")
-        && config["user"].is_null()
-        && config
-            .get("users")
-            .is_some_and(|users| !names_default(users) && !list(users).iter().any(names_default))
-}
-
 /// Returns the text of a file with public keys. A private key does not leave this process.
 fn read_keys(path: &Path) -> Result<String, ClientError> {
     let name = path.display();
@@ -178,10 +162,17 @@ fn image_warning(image: &str) -> Option<&'static str> {
 }
 
 /// Returns the table of the disks, ports and addresses that the machines will get.
-fn table(plans: &[wire::DeployPlan], all: usize) -> String {
+fn table(plans: &[wire::DeployPlan], all: usize, with_raid: bool) -> String {
     let mut rows = vec![["NAME", "DISK", "PORT", "ADDRESS"].map(str::to_owned)];
     let row = |one: &wire::DeployPlan| {
-        [&*one.node, &one.disk, &one.port, &one.address].map(str::to_owned)
+        let disk = one.disk_with_raid.as_ref().filter(|_| with_raid);
+        [
+            &*one.node,
+            disk.unwrap_or(&one.disk),
+            &one.port,
+            &one.address,
+        ]
+        .map(str::to_owned)
     };
     rows.extend(plans.iter().map(row));
     let rest = all.saturating_sub(plans.len());
@@ -219,10 +210,12 @@ impl AdminClient {
         let keys = args.ssh_key.iter().map(|path| read_keys(path));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
         let user_data = args.user_data.as_deref().map(read_user_data).transpose()?;
-        if !args.ssh_key.is_empty() && user_data.as_deref().is_some_and(drops_default_user) {
-            warn(
-                "`users` in the user data lacks `default`, so no user gets the keys of --ssh-key; add `- default` to that list",
-            );
+        for warning in user_data
+            .as_deref()
+            .map(user_data::warnings)
+            .unwrap_or_default()
+        {
+            warn(&warning);
         }
         let image = match Path::new(&args.image).canonicalize() {
             Ok(path) if path.is_file() => format!("file://{}", path.display()),
@@ -259,7 +252,7 @@ impl AdminClient {
         let waits = args.wait.is_some() || is_terminal && is_level_4 && !args.no_wait;
         if let Some(deploy) = &preview.deploy {
             if is_terminal || args.dry_run {
-                print(&table(&deploy.machines, preview.matching));
+                print(&table(&deploy.machines, preview.matching, args.raid));
             }
             for warning in &deploy.warnings {
                 warn(describe(warning).trim_start());
@@ -330,25 +323,6 @@ mod tests {
             question(&preview, false)
                 .contains("Running: 2. With an instance, which is not overwritten: 2.")
         );
-    }
-
-    #[test]
-    fn a_list_of_users_must_keep_the_default_user() {
-        for (text, expected) in [
-            ("users:\r\n  - name: ops", true),
-            ("users: []", true),
-            ("users: [default, {name: ops}]", false),
-            ("users: ops, default", false),
-            ("user: ops\nusers: [web]", false),
-            ("packages: [vim]", false),
-            ("[", false),
-        ] {
-            assert_eq!(
-                drops_default_user(&format!("#cloud-config\n{text}")),
-                expected,
-                "{text}"
-            );
-        }
     }
 
     #[test]

@@ -20,6 +20,8 @@ const SECTOR: usize = 2048;
 pub(crate) struct Disk {
     /// The number of images that were written completely.
     writes: u32,
+    /// The disk that got the last of them.
+    device: Option<Box<str>>,
     /// As the agent downloaded it: base64 of a compressed file system. Empty if it was too large.
     config_drive: Option<Bytes>,
     /// Whether it has an image that was not erased since.
@@ -29,8 +31,9 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    /// Records that an image was written, with this config drive.
-    pub(crate) fn write(&mut self, config_drive: Option<&[u8]>) {
+    /// Records that an image was written to `device`, with this config drive.
+    pub(crate) fn write(&mut self, device: &str, config_drive: Option<&[u8]>) {
+        self.device = Some(device.into());
         self.writes += 1;
         self.has_system = true;
         self.config_drive = config_drive.map(|drive| {
@@ -49,7 +52,7 @@ impl Disk {
         let unreadable = "it is larger than 1 MiB, or no ISO 9660 with Joliet names";
         let drive = self.config_drive.as_deref();
         let drive = drive.map(|drive| files(drive).map_or(unreadable.into(), Value::Object));
-        json!({"writes": self.writes, "config_drive": drive})
+        json!({"writes": self.writes, "device": self.device, "config_drive": drive})
     }
 }
 
@@ -113,7 +116,10 @@ mod tests {
         let mut packing = GzEncoder::new(Vec::new(), flate2::Compression::fast());
         packing.write_all(iso).unwrap();
         let mut disk = Disk::default();
-        disk.write(Some(STANDARD.encode(packing.finish().unwrap()).as_bytes()));
+        disk.write(
+            "/dev/sda",
+            Some(STANDARD.encode(packing.finish().unwrap()).as_bytes()),
+        );
         disk.to_json()
     }
 
@@ -131,7 +137,7 @@ mod tests {
             .output()
             .expect("xorriso is missing: run scripts/setup");
         let files = json!({"meta_data.json": {"hostname": "a"}, "user_data": "#cloud-config\n"});
-        let wanted = json!({"writes": 1, "config_drive": files});
+        let wanted = json!({"writes": 1, "device": "/dev/sda", "config_drive": files});
         assert_eq!(shown(&made.stdout), wanted);
     }
 

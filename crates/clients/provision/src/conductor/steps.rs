@@ -15,9 +15,10 @@ use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
 use baton_model::large::Unreadable;
 use baton_model::level::Feature;
-use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, ProvisionError, SystemPort};
+use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
 use baton_model::nic;
 use baton_model::node::boot::wanted_mode;
+use baton_model::node::ramdisk::BootMethod;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, name, name_of};
 use baton_model::node::system;
@@ -188,6 +189,22 @@ fn has_software_raid(node: &NodeRecord) -> bool {
     volumes.any(|volume| volume["controller"] == "software")
 }
 
+/// Whether the conductor has to choose the network port for `baton deploy`.
+fn needs_port(node: &NodeRecord, flow: Flow) -> bool {
+    if flow != Flow::Deploy || node.system.is_some() || !node.has_marked_drive() {
+        return false;
+    }
+    // If the drive is damaged, the step that writes it fails.
+    node.load_config_drive()
+        .ok()
+        .flatten()
+        .is_some_and(|drive| {
+            // The operator's `network_data` names its ports itself.
+            let placeholder = &drive["meta_data"][system::MARKER][system::PLACEHOLDER];
+            drive["network_data"].is_null() || !placeholder.is_null()
+        })
+}
+
 impl Inner {
     pub(super) async fn list(
         &self,
@@ -195,8 +212,20 @@ impl Inner {
         flow: Flow,
     ) -> Result<AgentSteps, ProvisionError> {
         let agent = agent(node)?;
-        // This comes first, because `StepDecision` expects the list to be the last command.
-        let port = self.system_port(node, flow, &agent).await.map(Box::new);
+        let (needs_port, mut found) = (needs_port(node, flow), None);
+        // This comes first, because `StepDecision` expects the list to be the last command. A
+        // virtual medium has the token of its node, and cannot boot another machine.
+        if needs_port || BootMethod::of(node) != Some(BootMethod::Media) {
+            found = self.inventory(node, &agent).await;
+        }
+        if let Some(found) = &found {
+            self.check_machine(node, found).await?;
+        }
+        let port = needs_port.then(|| {
+            let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
+            nic::for_system(&self.records.state.copy(), node, &inventory, &agent.url)
+        });
+        let port = port.flatten().map(Box::new);
         let command = Command::GetSteps {
             kind: flow,
             document: self.records.document(node),
@@ -206,34 +235,15 @@ impl Inner {
         steps.ok_or_else(|| ProvisionError::transient("the deploy agent sent no list of steps"))
     }
 
-    /// Asks the agent for its network ports if `baton deploy` needs them, and chooses one.
-    async fn system_port(
-        &self,
-        node: &NodeRecord,
-        flow: Flow,
-        agent: &Agent,
-    ) -> Option<SystemPort> {
-        if flow != Flow::Deploy || node.system.is_some() || !node.has_marked_drive() {
-            return None;
-        }
-        // If the drive is damaged, the step that writes it fails.
-        let drive = node.load_config_drive().ok()??;
-        // The operator's `network_data` names its ports itself.
-        let placeholder = &drive["meta_data"][system::MARKER][system::PLACEHOLDER];
-        if !drive["network_data"].is_null() && placeholder.is_null() {
-            return None;
-        }
-        let found = match self.client.run(agent, &Command::GetHardwareInfo).await {
+    async fn inventory(&self, node: &NodeRecord, agent: &Agent) -> Option<Inventory> {
+        match self.client.run(agent, &Command::GetHardwareInfo).await {
             Ok(report) => report.inventory(),
             // If the agent is unreachable, the request for its steps fails too, and is retried.
             Err(error) => {
-                tracing::warn!(node = %node.id, %error, "could not ask the deploy agent for its network ports");
+                tracing::warn!(node = %node.id, %error, "could not ask the deploy agent for its hardware");
                 None
             }
-        };
-        let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
-        let state = self.records.state.copy();
-        nic::for_system(&state, node, &inventory, &agent.url)
+        }
     }
 
     /// Starts the step with this `number` in the agent unless it was already started, and returns

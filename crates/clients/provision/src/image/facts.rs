@@ -49,13 +49,16 @@ type ReadAt<'a> = &'a mut dyn FnMut(u64, u64) -> Option<Vec<u8>>;
 /// Examines a stored image of a whole disk. It blocks. The error completes "The image is ...".
 pub(super) fn of_stored(stored: &Arc<Stored>) -> Result<ImageFacts, &'static str> {
     let file = || Arc::clone(stored).reader(0);
+    let with_size = |bytes| move |facts| ImageFacts { bytes, ..facts };
     if stored.label().coding == Coding::Plain {
         let mut disk = Qcow2::open(file(), u64::MAX).ok();
-        return examine(&mut |offset, bytes| {
+        let size = disk.as_ref().map(Qcow2::size);
+        let facts = examine(&mut |offset, bytes| {
             let disk = disk.as_mut()?;
             disk.set_position(offset);
             read(disk, bytes)
         });
+        return facts.map(with_size(size));
     }
     let (mut disk, mut position) = (GzDecoder::new(file()), 0);
     examine(&mut |offset, bytes| {
@@ -68,6 +71,7 @@ pub(super) fn of_stored(stored: &Arc<Stored>) -> Result<ImageFacts, &'static str
         position += found.len() as u64;
         Some(found)
     })
+    .map(with_size(Some(stored.label().bytes)))
 }
 
 fn read(from: impl Read, bytes: u64) -> Option<Vec<u8>> {
@@ -91,7 +95,9 @@ fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
     let Some(head) = disk(0, HEAD_BYTES as u64) else {
         return Ok(ImageFacts::default());
     };
-    let is_cd = format::detect(&head, ImageType::WholeDisk)? == Format::Iso;
+    if format::detect(&head, ImageType::WholeDisk)? == Format::Iso {
+        return Err("an ISO file, such as an installer; take an image of an installed system");
+    }
     let has_code = head.iter().take(440).any(|byte| *byte != 0);
     let mut facts = ImageFacts::default();
     let has_header = |at: &u16| {
@@ -128,7 +134,7 @@ fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
         esps = found.map(|(_, start)| start * 512).collect();
     }
     match esps[..] {
-        [] if !has_fat && !is_cd => facts.boots_with_uefi = Some(false),
+        [] if !has_fat => facts.boots_with_uefi = Some(false),
         [esp] => drop(examine_esp(disk, esp, &mut facts)),
         _ => {}
     }
@@ -247,6 +253,7 @@ mod tests {
             boots_with_bios: Some(false),
             architecture: Some("aarch64".into()),
             sector_size: Some(512),
+            bytes: None,
             has_signed_loader: Some(true),
         };
         assert_eq!(facts(&disk()), Ok(expected));

@@ -285,14 +285,14 @@ impl Images {
     /// Examines the partitions of a prepared image.
     ///
     /// # Errors
-    /// It has no partition table. Only for qcow2 is this not known after [`Images::prepare`].
+    /// It is an ISO file, or a qcow2 file without a partition table.
     pub async fn facts(&self, image: &Image) -> Result<ImageFacts, ImageError> {
         if image.layout.is_some() {
             return Ok(ImageFacts::default());
         }
         let stored = image.stored();
         let refused = |reason: &str| ImageError::Refused {
-            image: "The content of the qcow2 file".into(),
+            image: "The content of the image".into(),
             reason: reason.into(),
         };
         self.blocking(move |_| facts::of_stored(&stored).map_err(refused))

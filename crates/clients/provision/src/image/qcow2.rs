@@ -120,6 +120,10 @@ impl<R: Read + Seek> Qcow2<R> {
         Ok(qcow2)
     }
 
+    pub(super) const fn size(&self) -> u64 {
+        self.header.size
+    }
+
     /// Continues to read at this position of the disk.
     pub(super) fn set_position(&mut self, position: u64) {
         self.position = position.min(self.header.size);

@@ -455,7 +455,10 @@ async fn the_facts_of_a_disk_are_the_same_in_each_format() {
         let image = images
             .prepare(&node(&json!({ "image_source": source })))
             .await?;
-        images.facts(&image).await
+        let mut facts = images.facts(&image).await?;
+        let disk = std::fs::metadata(rig.dir.path().join("raw")).unwrap();
+        assert_eq!(facts.bytes.take(), Some(disk.len()), "{name}");
+        Ok::<_, baton_provision::image::ImageError>(facts)
     };
     let uefi = |architecture: Option<&str>, sector_size| ImageFacts {
         boots_with_uefi: Some(true),
@@ -463,6 +466,7 @@ async fn the_facts_of_a_disk_are_the_same_in_each_format() {
         architecture: architecture.map(Into::into),
         sector_size,
         has_signed_loader: architecture.map(|_| false),
+        bytes: None,
     };
     let without_esp = ImageFacts {
         boots_with_uefi: Some(false),
@@ -514,6 +518,12 @@ async fn the_facts_of_a_disk_are_the_same_in_each_format() {
         let error = facts("blank").await.unwrap_err().to_string();
         assert!(error.contains("no partition table"), "{error}");
     }
+    // Like the installer of a distribution, it boots from a CD and from a USB stick.
+    let script = "mkdir cd && cp /usr/lib/ISOLINUX/isolinux.bin cd/ && xorriso -as mkisofs -o iso -b isolinux.bin \
+        -no-emul-boot -boot-info-table -isohybrid-mbr /usr/lib/ISOLINUX/isohdpfx.bin cd";
+    sh(rig.dir.path(), script);
+    let error = facts("iso").await.unwrap_err().to_string();
+    assert!(error.contains("such as an installer"), "{error}");
 }
 
 #[tokio::test]

@@ -3,7 +3,6 @@
 //! A *round* is a series of BMC calls that reads all sensors and then the event log. Rounds run
 //! periodically, or on demand when a user views the machine's sensors.
 
-use super::login::LoginStatus;
 use super::{NodeCore, millis};
 use crate::event_log::EventLog;
 use crate::interface::{CallError, Context, Effect};
@@ -14,7 +13,7 @@ use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::level::Feature;
 use baton_model::machine::{
-    Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorKind, SensorPart,
+    BmcError, Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorKind, SensorPart,
     SensorReport, SensorSnapshot,
 };
 use baton_model::node::edit::NodeEdit;
@@ -46,6 +45,9 @@ pub(super) struct SensorState {
     last_response_at: Option<Mono>,
     /// When the next periodic round begins.
     pub(super) next_round: Option<Mono>,
+    /// Whether the BMC has refused the login. Only a power state read retries the login, because
+    /// BMCs lock accounts.
+    is_refused: bool,
 }
 
 impl NodeCore {
@@ -87,8 +89,8 @@ impl NodeCore {
 
     /// Returns the reason why the sensors cannot be read now, if there is one.
     fn sensor_pause_reason(&self) -> Option<&'static str> {
-        // Only a power state read retries the login, because BMCs lock accounts.
-        if matches!(self.login, LoginStatus::Refused(_)) || self.record.login_refused.is_some() {
+        let sensing = self.side_reads.sensors.as_ref();
+        if sensing.is_some_and(|one| one.is_refused) || self.record.login_refused.is_some() {
             Some("the BMC has refused the login")
         } else if self.record.provision_state == ProvisionState::Enroll {
             Some("sensors are read once the node is manageable")
@@ -154,6 +156,15 @@ impl NodeCore {
             None => now + Duration::from_millis(context.randomness[0] % millis(interval).max(1)),
         });
         may_call.then(|| sensing.call())?
+    }
+
+    /// Stores the health that came with a successful power state read. That read also shows that
+    /// the login works, so sensor reads are allowed again.
+    pub(super) fn set_health(&mut self, health: Option<Health>) {
+        self.health = health;
+        if let Some(sensing) = &mut self.side_reads.sensors {
+            sensing.is_refused = false;
+        }
     }
 
     /// Whether sensors are read periodically, and the readings are missing or being renewed.
@@ -256,6 +267,7 @@ impl SensorState {
     }
 
     pub(super) fn on_record(&mut self, old: &NodeRecord, node: &NodeRecord) {
+        self.is_refused &= old.login_reason == node.login_reason;
         // A change of health can change the list of sensors: over Redfish, memory modules are
         // listed only while one of them is unhealthy. The sensor records of IPMI do not depend on
         // health.
@@ -274,6 +286,7 @@ impl SensorState {
         out: &mut Vec<Effect>,
     ) {
         self.last_response_at = Some(context.now);
+        self.is_refused = matches!(result, Err(CallError::Bmc(BmcError::Refused { .. })));
         let mut counts = SensorCounts::default();
         if self.readings.source().is_some() {
             let sensor_part = result.map(|response| match response {

@@ -48,6 +48,10 @@ impl NodeCore {
             Identity::Own(_) | Identity::First(_) => return result,
             Identity::InDoubt(found) => Some(found),
             Identity::Other(found) => found,
+            Identity::Twin(other, found) => {
+                self.contact.forget();
+                return Err(self.record.twin_error(other, found).into());
+            }
         };
         self.contact.forget();
         match &self.phase {

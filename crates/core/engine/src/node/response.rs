@@ -81,7 +81,7 @@ impl NodeCore {
             Ok(CallResponse::Power(read)) => {
                 self.rtt = Some(rtt);
                 self.contact.record_read(context, read);
-                self.health = read.health;
+                self.set_health(read.health);
                 let is_new = read.layout.0 != self.record.layout && context.has(Feature::Layouts);
                 self.new_layout = read.layout.0.as_ref().filter(|_| is_new).cloned();
                 self.allow_event_call(context);

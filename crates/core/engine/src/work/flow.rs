@@ -11,6 +11,7 @@ use super::{
 };
 use baton_model::command::{LimitedWork, NodeChange};
 use baton_model::driver::python::is_truthy;
+use baton_model::hardware::root_device::choice::{hints_in, impossible};
 use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
 use baton_model::level::{self, Feature};
@@ -352,6 +353,15 @@ impl WorkKind for FlowWork {
             }
             if matches!(verb, Verb::Deploy | Verb::Rebuild) && node.system.is_some() {
                 changes.push(NodeChange::Edit(NodeEdit::System(None)));
+            }
+            if matches!(verb, Verb::Deploy | Verb::Rebuild)
+                && view.context.has(Feature::Protections)
+            {
+                let hints = hints_in(&node.instance_info.summary_map(), &node.properties.to_map());
+                let doubt = hints.as_ref().and_then(impossible);
+                let doubt =
+                    doubt.map(|cause| format!("The deployment will probably fail: {cause}"));
+                changes.extend(doubt.map(|text| NodeChange::Warning(text.into())));
             }
             changes.extend(steps::request_changes(&node, *verb, &arguments));
             level = steps::required_level(&node, *verb, &arguments);

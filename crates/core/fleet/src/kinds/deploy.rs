@@ -4,13 +4,22 @@
 //! `instance_info` has a digest of what was asked for. It tells a deployment of this operation from
 //! the instance of somebody else.
 
+mod disk;
+mod finding;
 mod first_boot;
 mod fit;
 mod network;
+mod network_checks;
+mod plan;
+mod port_group;
 mod preview;
 mod raid;
+mod site;
+#[cfg(test)]
+mod tests;
 
-pub use preview::preview;
+pub use preview::{conflicts, preview};
+pub use site::ConductorHosts;
 
 use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View, check_in_service, skip_unless_allowed};
@@ -21,7 +30,6 @@ use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
 use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
 use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
-use baton_model::nic::stored_inventory;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
@@ -31,7 +39,7 @@ use baton_model::rollout::DeployStage::{
 };
 use baton_model::rollout::{Deployment, Stage, Unbootable};
 use data_encoding::HEXLOWER;
-use network::Network;
+use plan::Plan;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
@@ -187,23 +195,17 @@ impl Kind for Deploy {
         if let Some(cause) = cause_of(&self.wanted.unbootable, node) {
             return Err(cause.into());
         }
-        let facts = &self.wanted.facts;
-        let inventory = stored_inventory(view.state, node.id).map_err(|error| error.to_string())?;
-        fit::check(facts, node, &inventory)?;
-        let network = Network::of(view.state, node)?;
-        let warning = fit::warning(facts, node).or(first_boot::warning(&network, &self.wanted));
-        let drive = first_boot::config_drive(node, network, &self.wanted)?;
-        // After `Busy`, a node that has failed or is not verified would get no further attempt.
-        if let (None, false, Some(warning)) = (
-            last,
-            next == Verifying || node.provision_state.is_failed(),
-            warning,
-        ) {
-            return Ok(Step::Report(warning.to_owned(), Stage::Deploy(Busy)));
+        let plan = Plan::new(view.state, node, &self.wanted);
+        if let Some(refusal) = plan.findings.iter().find_map(|one| one.refusal(node)) {
+            return Err(refusal.into());
         }
-        let mut arguments = Map::from_iter([("configdrive".to_owned(), drive)]);
-        if self.wanted.raid {
-            arguments.extend(raid::steps(node)?.map(|steps| ("deploy_steps".to_owned(), steps)));
+        // After `Busy`, a node that has failed or is not verified would get no further attempt.
+        if last.is_none()
+            && next != Verifying
+            && !node.provision_state.is_failed()
+            && let Some(warning) = plan.warning_after_preview(view.state, node)
+        {
+            return Ok(Step::Report(warning, Stage::Deploy(Busy)));
         }
         let request = match verb {
             _ if self.is_dry_run => {
@@ -213,7 +215,7 @@ impl Kind for Deploy {
                 ));
             }
             None => Request::SetInstance(self.patch(node)),
-            Some(Verb::Deploy) => Request::Provision(Verb::Deploy, arguments),
+            Some(Verb::Deploy) => Request::Provision(Verb::Deploy, plan.arguments),
             Some(verb) => Request::verb(verb),
         };
         Ok(Step::Send(request, Stage::Deploy(next)))

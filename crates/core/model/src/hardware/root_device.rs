@@ -3,6 +3,8 @@
 //!
 //! Sources: ironic-python-agent `device_hints.py`, oslo.utils `specs_matcher.py`.
 
+pub mod choice;
+
 use super::DeployInterface;
 use crate::driver::python::{bool_from_str, display, is_truthy};
 use crate::node::ramdisk::boots_from_volume;

@@ -9,6 +9,20 @@ use uuid::Uuid;
 const PLACEHOLDER: SystemUuid =
     SystemUuid(Uuid::from_u128(0x0300_0200_0400_0500_0006_0007_0008_0009));
 
+/// Further UUIDs that boards have if their maker has set none: counting patterns, and that of a
+/// Dell without a service tag. Earlier versions have stored them.
+const SHARED: [u128; 5] = [
+    0x0001_0203_0405_0607_0809_0a0b_0c0d_0e0f,
+    0x0011_2233_4455_6677_8899_aabb_ccdd_eeff,
+    0x0123_4567_89ab_cdef_0123_4567_89ab_cdef,
+    0x1234_5678_1234_5678_90ab_cdde_efaa_bbcc,
+    0x4c4c_4544_0000_2010_8020_80c0_4f20_2020,
+];
+
+/// A UUID with so few different digits is a pattern, such as `fefefefe-…`. One that is made of a
+/// MAC address and zeros nearly always has more.
+const DIGITS_OF_PATTERN_MAX: usize = 3;
+
 /// The UUID of a machine. Both byte orders of its first three fields are equal, because a BIOS
 /// update can change the order (metal-stack/go-hal#57).
 #[derive(Clone, Copy, Eq, Debug, Serialize, Deserialize)]
@@ -27,6 +41,15 @@ impl SystemUuid {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         Self::new(text.trim().parse().ok()?)
+    }
+
+    /// Whether many boards have this UUID, so that it says nothing about two of them.
+    #[must_use]
+    pub fn is_placeholder(self) -> bool {
+        let digits = self.0.simple().to_string();
+        let different = std::collections::BTreeSet::from_iter(digits.bytes()).len();
+        different <= DIGITS_OF_PATTERN_MAX
+            || SHARED.iter().any(|one| self == Self(Uuid::from_u128(*one)))
     }
 
     /// Returns the same value for both byte orders.

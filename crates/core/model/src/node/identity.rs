@@ -2,9 +2,12 @@
 //! to another one, so each read of the power state is compared with it.
 
 use super::record::NodeRecord;
+use crate::driver::BmcTarget;
 use crate::hardware::bmc_target;
+use crate::ids::NodeId;
 use crate::machine::{BmcError, SystemUuid};
 use crate::state::ClusterState;
+use crate::url::Url;
 
 /// Whose machine a BMC belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,6 +21,8 @@ pub enum Identity {
     /// That of another node, or not the one that `driver_info` demands.
     /// `None` if such a BMC now reports no UUID.
     Other(Option<SystemUuid>),
+    /// This other node has the machine already, under another address of its BMC.
+    Twin(NodeId, SystemUuid),
 }
 
 impl NodeRecord {
@@ -53,6 +58,56 @@ impl NodeRecord {
         };
         BmcError::OtherMachine { bmc, found, remedy }
     }
+
+    /// Returns the error for [`Identity::Twin`].
+    #[must_use]
+    pub fn twin_error(&self, other: NodeId, found: SystemUuid) -> BmcError {
+        let target = bmc_target(self).unwrap_or(BmcTarget::Fake);
+        let key = target.system_uuid_key();
+        BmcError::Misconfigured {
+            bmc: target.host().unwrap_or_default().into(),
+            reason: format!(
+                "its machine already belongs to node {other}, and two nodes cannot control one machine. Remove this \
+                 node; or, if two machines have the UUID {found}, set `{key}` in its driver_info to that"
+            )
+            .into(),
+        }
+    }
+
+    /// Whether the two nodes can name one machine, by the addresses of their BMCs. Two different IP
+    /// addresses of one version count as two BMCs, because boards can share a UUID.
+    #[must_use]
+    pub fn may_be_machine_of(&self, other: &Self) -> bool {
+        let (Ok(own), Ok(theirs)) = (bmc_target(self), bmc_target(other)) else {
+            return false;
+        };
+        let is_one_system = match (&own, &theirs) {
+            (BmcTarget::Ipmi(one), BmcTarget::Ipmi(two)) => {
+                (one.port, one.bridge) == (two.port, two.bridge)
+            }
+            (BmcTarget::Redfish(one), BmcTarget::Redfish(two)) => {
+                let port = |origin| {
+                    Url::split(origin)
+                        .host_and_port()
+                        .1
+                        .filter(|port| !["80", "443"].contains(port))
+                };
+                let systems = one.system_id.as_deref().zip(two.system_id.as_deref());
+                port(&one.origin) == port(&two.origin)
+                    && one.root == two.root
+                    && systems.is_none_or(|(a, b)| {
+                        a.trim_end_matches('/')
+                            .eq_ignore_ascii_case(b.trim_end_matches('/'))
+                    })
+            }
+            _ => true,
+        };
+        let addresses = own.ip().zip(theirs.ip());
+        is_one_system
+            && addresses.is_none_or(|(a, b)| a == b || a.is_ipv4() != b.is_ipv4())
+            && self.parent_node != Some(other.id)
+            && other.parent_node != Some(self.id)
+    }
 }
 
 impl ClusterState {
@@ -62,16 +117,31 @@ impl ClusterState {
         let Some(found) = found else {
             return node.has_other_machine().then_some(Identity::Other(None));
         };
+        let or_twin = |identity| {
+            let twin = self.twin_of(node, found);
+            twin.map_or(identity, |other| Identity::Twin(other, found))
+        };
         Some(if self.has_system_uuid(node.id, found) {
-            Identity::Own(found)
+            or_twin(Identity::Own(found))
         } else if node.configured_uuid().is_some()
             || node.checks_identity() && self.node_by_system_uuid(found).is_some()
         {
             Identity::Other(Some(found))
         } else if node.identity.is_none() {
-            Identity::First(found)
+            or_twin(Identity::First(found))
         } else {
             Identity::InDoubt(found)
         })
+    }
+
+    /// Returns the node that has a better claim than `node` to the machine with this UUID. A node
+    /// keeps a machine that has its instance, or whose UUID is in its `driver_info`.
+    #[must_use]
+    pub fn twin_of(&self, node: &NodeRecord, found: SystemUuid) -> Option<NodeId> {
+        let other = self.other_with_system_uuid(node.id, found)?;
+        let is_weak = |one: &NodeRecord| !one.has_instance() && one.configured_uuid().is_none();
+        let rank = |one: &NodeRecord| (is_weak(one), one.identity != Some(found), one.serial);
+        (is_weak(node) && rank(other) < rank(node) && node.may_be_machine_of(other))
+            .then_some(other.id)
     }
 }

@@ -145,6 +145,12 @@ pub struct HostFacts {
     /// Whether the dnsmasq of `baton setup` should run there, and does not.
     #[serde(with = "crate::level::Since::<5>")]
     pub is_dnsmasq_stopped: bool,
+    /// The first few IP addresses of its host.
+    #[serde(with = "crate::level::Since::<7>")]
+    pub addresses: Vec<std::net::IpAddr>,
+    /// The MAC addresses of the first few network cards of its host.
+    #[serde(with = "crate::level::Since::<7>")]
+    pub macs: Vec<[u8; 6]>,
 }
 
 /// A large field that a member cannot read, and that no other member has supplied.

@@ -122,6 +122,22 @@ impl ClusterState {
         self.node(nodes.next().filter(|_| nodes.next().is_none())?)
     }
 
+    /// Returns the only node besides `node` that has this UUID, unless that is a placeholder.
+    #[must_use]
+    pub fn other_with_system_uuid(
+        &self,
+        node: NodeId,
+        uuid: SystemUuid,
+    ) -> Option<&Arc<NodeRecord>> {
+        let all = self.bmcs.get(Key::SystemUuid(uuid.canonical()));
+        let mut others = all.filter(|other| *other != node);
+        self.node(
+            others
+                .next()
+                .filter(|_| others.next().is_none() && !uuid.is_placeholder())?,
+        )
+    }
+
     /// The nodes of this BMC that have refused logins or a previous password.
     pub fn with_logins(&self, bmc: BmcKey) -> impl Iterator<Item = &Arc<NodeRecord>> {
         self.bmcs

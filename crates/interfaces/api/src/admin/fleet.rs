@@ -71,6 +71,7 @@ fn each_selected(
         expected.observe(state, node);
         if selector.matches(state, node, now) {
             slip = slip.or_else(|| selector.chance_match(state, node));
+            slip = slip.or_else(|| selector.ambiguous_case(state, node));
             visit(state, node);
         }
     }

@@ -191,6 +191,8 @@ fn routes() -> Routes {
             "Runs a bulk action, and reports each node in a line of JSON.")
         .require(GET, "/admin/v1/bulk/sync", READ)
         .require(POST, "/admin/v1/bulk/sync", ADMIN)
+        .add(POST, "/admin/v1/bulk/deploy/user-data", PER_ITEM, bulk::deploy::check_user_data,
+            "What cloud-init would drop from the user data of a deployment. Changes nothing.")
         .add(POST, "/admin/v1/bulk/passwords/preview", ADMIN_LOGIN, bulk::passwords::preview,
             "The BMC accounts that a change of passwords would take. Changes nothing.")
         .add(POST, "/admin/v1/bulk/passwords", ADMIN_LOGIN, bulk::passwords::run,

@@ -41,7 +41,10 @@ const AMBIGUOUS_OWNER: &str = "`owner` may mean the conductor or the project of 
 /// A parsed selector.
 #[derive(Debug, Default)]
 pub(super) struct Matcher {
+    /// In lower case.
     names: Vec<String>,
+    /// The names as they were typed.
+    typed: HashSet<String>,
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
     marks: Vec<MachineIdent>,
     /// Host ranges; `blocks` has the address blocks of BMCs. Unlike a plain name, a range or block
@@ -255,6 +258,7 @@ impl Matcher {
             if Selector::is_filter(word) {
                 selector.tests.push(NodeFilter::parse(word)?);
             } else {
+                selector.typed.extend(word.split(',').map(str::to_owned));
                 let word = word.to_lowercase();
                 // Ignore a trailing comma, so that a printed list such as `a, b, c` can be pasted.
                 for name in split_list(word.strip_suffix(',').unwrap_or(&word)) {
@@ -358,11 +362,39 @@ impl Matcher {
             word.chars().filter(char::is_ascii_hexdigit).count() >= digits_min
                 && glob_matches(word, &node.id.to_string())
         };
-        self.names.iter().any(|word| glob_matches(word, &name))
+        let fits_name = |word: &String| match *word == name {
+            true => !self.means_namesake(state, node),
+            false => glob_matches(word, &name),
+        };
+        self.names.iter().any(fits_name)
             || self.of_uuids(state).iter().any(fits_uuid)
             || self.marks.iter().any(|mark| mark.is_of(state, node))
             || self.ranges.iter().any(|range| range.matches(&name))
             || self.has_block_of(node)
+    }
+
+    /// Whether the selector has the exact name of another node, which differs from that of `node`
+    /// only in letter case.
+    fn means_namesake(&self, state: &ClusterState, node: &NodeRecord) -> bool {
+        let name = node.name.as_deref().unwrap_or_default();
+        let is_namesake = |typed: &String| {
+            typed.eq_ignore_ascii_case(name) && state.node_by_name(typed).is_some()
+        };
+        !self.typed.contains(name) && self.typed.iter().any(is_namesake)
+    }
+
+    /// Describes a match by a name or a host range that fits another node too, in another case.
+    pub(super) fn ambiguous_case(&self, state: &ClusterState, node: &NodeRecord) -> Option<String> {
+        let name = node
+            .name
+            .as_deref()
+            .filter(|name| !self.typed.contains(*name))?;
+        let lower = name.to_lowercase();
+        let is_listed =
+            || self.names.contains(&lower) || self.ranges.iter().any(|range| range.matches(&lower));
+        (lower != name && is_listed() && index::named(state, &lower).len() > 1).then(|| {
+            format!("`{lower}` is the name of several nodes in different letter case, such as {name}; type the exact name")
+        })
     }
 
     /// Whether the selector matches this node.

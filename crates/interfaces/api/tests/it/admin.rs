@@ -17,8 +17,8 @@ use baton_model::machine::{
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{
-    BackupParts, ChangeError, ClusterReport, ClusterStatus, Departure, MemberReport, MemberRole,
-    Members, Proposer,
+    BackupParts, ChangeError, ClusterReport, ClusterStatus, Departure, HostFacts, MemberHealth,
+    MemberReport, MemberRole, Members, Proposer,
 };
 use baton_model::port::freshness::FreshnessReport;
 use baton_model::port::lease::OwnLease;
@@ -30,6 +30,7 @@ use baton_model::secret::Secret;
 use baton_model::state::StateView;
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -142,6 +143,10 @@ impl Machines for SameBmc {
 
 struct SingleMemberCluster;
 
+/// What its conductor reports of its host.
+pub(crate) const CONDUCTOR_ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 250);
+pub(crate) const CONDUCTOR_MAC: [u8; 6] = [0, 0, 0x5e, 0, 0x53, 0xfe];
+
 impl ClusterStatus for SingleMemberCluster {
     fn report(&self) -> ClusterReport {
         ClusterReport {
@@ -160,7 +165,15 @@ impl ClusterStatus for SingleMemberCluster {
                 matched: Some(LogIndex(10)),
                 heard_ms: None,
                 feature_level: Some(baton_model::level::LEVEL),
-                health: Some(Default::default()),
+                health: Some(MemberHealth {
+                    host: Some(HostFacts {
+                        agent: Some(1),
+                        addresses: vec![CONDUCTOR_ADDRESS.into()],
+                        macs: vec![CONDUCTOR_MAC],
+                        ..HostFacts::default()
+                    }),
+                    ..MemberHealth::default()
+                }),
                 connection_error: None,
                 is_calling: false,
             }],

@@ -42,7 +42,7 @@ impl ImageCheck for FakeImages {
 }
 
 /// Deploys, and returns the last line of the response.
-async fn deploy(world: &World, select: &str, mut wanted: Value) -> Value {
+pub(crate) async fn deploy(world: &World, select: &str, mut wanted: Value) -> Value {
     wanted["ssh_keys"] = json!([KEY]);
     let body = json!({"select": select, "deploy": wanted, "failures": 0, "at_once": 1});
     let (status, lines) = post(world, "deploy", None, body).await;

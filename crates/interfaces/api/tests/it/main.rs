@@ -26,6 +26,7 @@ mod objects;
 mod passthru;
 mod passwords;
 mod patches;
+mod plans;
 mod policies;
 mod records;
 mod resources;

@@ -101,6 +101,12 @@ fn inventory(guest: &Guest) -> Value {
             "driver": if is_usb { "cdc_ether" } else { "ice" },
         })
     };
+    // The BMC of a vendor lists the same disk.
+    let system_gib = if hardware == Hardware::PLAIN {
+        100
+    } else {
+        480
+    };
     let disk = |(letter, (gib, serial)): (char, (u64, String))| {
         json!({
             "name": format!("/dev/sd{letter}"), "size": gib << 30, "rotational": false,
@@ -113,7 +119,7 @@ fn inventory(guest: &Guest) -> Value {
             "count": 8, "architecture": "x86_64", "model_name": "Simulated Processor",
             "frequency": "3000.0000",
         },
-        "disks": ('a'..='z').zip(hardware.disks(number, 100)).map(disk).collect::<Value>(),
+        "disks": ('a'..='z').zip(hardware.disks(number, system_gib)).map(disk).collect::<Value>(),
         "memory": {"physical_mb": 16384},
         "boot": {"current_boot_mode": "uefi", "pxe_interface": booted_from},
         "bmc_address": bmc,

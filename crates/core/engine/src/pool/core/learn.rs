@@ -41,13 +41,6 @@ impl<T> SyncPool<T> {
             Outcome::Cancelled => return,
             Outcome::Lost => self.counters.lost += 1,
             Outcome::Answered if job.call.is_about_upload() => self.counters.answered += 1,
-            Outcome::Failed(BmcError::Refused { .. }) if flight.has_left => {
-                self.counters.auth_refused += 1;
-            }
-            Outcome::Failed(error @ BmcError::Refused { .. }) => {
-                self.counters.auth_refused += 1;
-                state.refused(job.node, (error.clone(), job.permit), now, &self.settings);
-            }
             // A BMC can fail to report its sensors and still report the power state normally. So a
             // failed sensor call does not mark the BMC as unhealthy.
             Outcome::Failed(error) if job.priority == Priority::Sensors => {
@@ -61,6 +54,13 @@ impl<T> SyncPool<T> {
                 self.counters.answered += 1;
                 state.used_session(now);
                 self.sensor_concurrency.answered(now, flight.started, None);
+            }
+            Outcome::Failed(BmcError::Refused { .. }) if flight.has_left => {
+                self.counters.auth_refused += 1;
+            }
+            Outcome::Failed(error @ BmcError::Refused { .. }) => {
+                self.counters.auth_refused += 1;
+                state.refused(job.node, (error.clone(), job.permit), now, &self.settings);
             }
             // One resource that hangs or asks for a pause must not delay the command.
             Outcome::Failed(_) if job.limit.is_some() => self.counters.failed += 1,

@@ -73,13 +73,12 @@ fn is_key(kind: &str, encoded: &str) -> bool {
     first == kind.as_bytes() && (rest.is_empty() || kind.contains("-cert-"))
 }
 
-/// Returns user data without what editors on Windows add, which hides its first line from
-/// cloud-init and from the kernel. An error never quotes the text, which can have passwords.
+/// Returns the user data for the config drive. An error never quotes the text, which can have
+/// passwords.
 pub(super) fn user_data(text: &str, tool: FirstBoot) -> Result<Box<str>, String> {
-    let text = text.trim_start_matches('\u{feff}');
+    let text = baton_inventory::user_data::normalized(text);
     let has_version = |config: Value| config["ignition"]["version"].is_string();
-    let is_ignition = serde_json::from_str(text).is_ok_and(has_version);
-    let first_line = text.split('\n').next().unwrap_or_default();
+    let is_ignition = serde_json::from_str(&text).is_ok_and(has_version);
     let error = match tool {
         _ if text.trim().is_empty() => "The user data is empty.",
         FirstBoot::Ignition if !is_ignition => {
@@ -87,9 +86,6 @@ pub(super) fn user_data(text: &str, tool: FirstBoot) -> Result<Box<str>, String>
         }
         FirstBoot::CloudInit if is_ignition => {
             "The user data is for Ignition; if the image has that, add `--first-boot ignition`."
-        }
-        _ if text.starts_with('#') && first_line.ends_with('\r') => {
-            return Ok(text.replace("\r\n", "\n").into());
         }
         _ => return Ok(text.into()),
     };
@@ -111,25 +107,22 @@ fn host_name(name: &str) -> String {
     }
 }
 
-/// Returns a warning if the config drive cannot have the network that the operator has described.
-pub(super) fn warning(network: &Network, wanted: &Deployment) -> Option<&'static str> {
-    (wanted.has_ignition && matches!(network, Network::Given(_) | Network::Bond(..))).then_some(
-        "warning: Ignition does not read network_data, so only --user-data configures its links and addresses",
-    )
+pub(super) fn host_name_of(node: &NodeRecord) -> String {
+    let name = node.name.as_deref().map(host_name);
+    let name = name.filter(|name| !name.is_empty());
+    name.unwrap_or_else(|| format!("node-{}", node.id))
 }
 
 /// Returns `configdrive` for the provision request.
 pub(super) fn config_drive(
     node: &NodeRecord,
-    network: Network,
+    network: &Network,
     wanted: &Deployment,
 ) -> Result<Value, String> {
-    let name = node.name.as_deref().map(host_name);
-    let name = name.filter(|name| !name.is_empty());
-    let name = name.unwrap_or_else(|| format!("node-{}", node.id));
+    let name = host_name_of(node);
     let labelled = wanted.ssh_keys.iter().enumerate();
     let labelled = labelled.map(|(number, key)| (number.to_string(), key.as_str().into()));
-    let (address, marker) = match &network {
+    let (address, marker) = match network {
         Network::Static(address) => (Some(address), json!({PLACEHOLDER: address.mac})),
         _ => (None, json!({})),
     };
@@ -209,8 +202,8 @@ mod tests {
             user_data: user_data.map(Into::into),
             ..Deployment::default()
         };
-        let network = Network::read(&node, &[MAC.to_owned()], Some(MAC.to_owned()))?;
-        config_drive(&node, network, &wanted)
+        let network = Network::read(&node, &[MAC.to_owned()], Some(MAC.to_owned()), None)?;
+        config_drive(&node, &network, &wanted)
     }
 
     #[test]

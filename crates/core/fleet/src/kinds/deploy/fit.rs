@@ -6,6 +6,7 @@ use baton_model::image_facts::ImageFacts;
 use baton_model::machine::BootMode;
 use baton_model::node::architecture;
 use baton_model::node::boot::wanted_mode;
+use baton_model::node::ramdisk::BootMethod;
 use baton_model::node::record::NodeRecord;
 use serde_json::Value;
 
@@ -66,19 +67,47 @@ fn has_no_loader(image: &ImageFacts) -> bool {
     (image.boots_with_uefi, image.boots_with_bios) == (Some(false), Some(false))
 }
 
-/// Returns what probably keeps the machine from booting the image.
-pub(super) fn warning(image: &ImageFacts, node: &NodeRecord) -> Option<&'static str> {
-    if has_no_loader(image) {
-        return Some("warning: the image has neither boot code nor an EFI system partition");
-    }
-    (node.secure_boot == Some(true) && image.has_signed_loader == Some(false))
-        .then_some("warning: Secure Boot is on, and the boot loader of the image is not signed")
+/// Returns what probably keeps the machine from booting the image from `disk`.
+pub(super) fn doubts(
+    image: &ImageFacts,
+    node: &NodeRecord,
+    disk: &Value,
+) -> impl Iterator<Item = &'static str> {
+    let is_secure = node.secure_boot == Some(true);
+    let sectors = image
+        .sector_size
+        .map(u64::from)
+        .zip(disk["logical_sectors"].as_u64());
+    let all = [
+        (
+            has_no_loader(image),
+            "the image has neither boot code nor an EFI system partition",
+        ),
+        (
+            is_secure && image.has_signed_loader == Some(false),
+            "Secure Boot is on, and the boot loader of the image is not signed",
+        ),
+        (
+            is_secure && BootMethod::of(node) == Some(BootMethod::Network),
+            "Secure Boot is on, and refuses an iPXE that is not signed: switch it off, or boot by virtual media",
+        ),
+        (
+            sectors.is_some_and(|(wanted, own)| wanted != own),
+            "the image is for another sector size than the root disk has",
+        ),
+    ];
+    all.into_iter()
+        .filter_map(|(holds, text)| holds.then_some(text))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
+
+    fn warning(image: &ImageFacts, node: &NodeRecord) -> Option<&'static str> {
+        doubts(image, node, &Value::Null).next()
+    }
 
     #[test]
     fn only_a_certain_mismatch_is_refused() {
@@ -88,6 +117,7 @@ mod tests {
             architecture: Some("x86_64".into()),
             sector_size: Some(512),
             has_signed_loader: Some(false),
+            bytes: None,
         };
         let disks = |second: Value| json!({"disks": [{"logical_sectors": 4096}, {"logical_sectors": second}]});
         for (mode, inventory, expected) in [

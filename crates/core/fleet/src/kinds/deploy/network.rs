@@ -3,12 +3,14 @@
 //! Sources: cloud-init's `sources/helpers/openstack.py`, nm-settings-keyfile(5) and
 //! systemd.network(5).
 
-use baton_model::nic;
+use super::port_group;
+use baton_model::machine::is_mac;
+use baton_model::nic::{self, NAMED_MAC, NO_PORT};
 use baton_model::node::record::NodeRecord;
+use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// What the operator has asked for.
@@ -17,25 +19,52 @@ pub(super) enum Network {
     Dhcp,
     /// `extra.static_address`
     Static(Address),
-    /// `network_data` with a bond, which gets the static address if there is one.
+    /// `network_data` with a bond, or a port group. The bond gets the static address if there is
+    /// one.
     Bond(Value, Option<Address>),
     /// Other `network_data`. With a static address, that is only for the ramdisk.
     Given(Value),
 }
 
+/// How a node has an address.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Use {
+    /// Its system gets it, in this VLAN.
+    Static(Option<u64>),
+    /// Its system has reported it, and may have lost it since.
+    Reported,
+}
+
 impl Network {
-    pub(super) fn of(state: &ClusterState, node: &NodeRecord) -> Result<Self, String> {
+    pub(super) fn of(
+        state: &ClusterState,
+        node: &NodeRecord,
+        inventory: &Value,
+        wanted: &Deployment,
+    ) -> Result<Self, String> {
         let ports = nic::ports(state, node.id).into_iter();
         let macs: Vec<String> = ports.map(|(mac, _)| mac).collect();
         let port = nic::named(state, node).or_else(|| nic::likely(state, node));
-        Self::read(node, &macs, port)
+        let may_bond = !wanted.has_ignition && nic::extra(node)[NAMED_MAC] != NO_PORT;
+        let links = port
+            .as_ref()
+            .filter(|_| may_bond)
+            .and_then(|mac| port_group::links(state, node, mac));
+        let dhcp = if nic::has_only_ipv6(inventory) {
+            "ipv6_dhcp"
+        } else {
+            "ipv4_dhcp"
+        };
+        Self::read(node, &macs, port, links.map(|links| (links, dhcp)))
     }
 
     /// `macs` are the ports of the node. A static address goes to `port` unless it names one.
+    /// `group` has the links of that port's group, and the type of its network without an address.
     pub(super) fn read(
         node: &NodeRecord,
         macs: &[String],
         port: Option<String>,
+        group: Option<(Value, &str)>,
     ) -> Result<Self, String> {
         let address = nic::extra(node).get_mut("static_address").map(Value::take);
         let address = address.filter(|address| !address.is_null());
@@ -43,28 +72,127 @@ impl Network {
         let address = address.transpose();
         let address =
             address.map_err(|reason| format!("extra.static_address is invalid: {reason}"))?;
-        Ok(match (network_data(node), address) {
-            (Some(data), address) if link(&data, |one| one["type"] == "bond").is_some() => {
+        Ok(match (network_data(node), address, group) {
+            (Some(data), address, _) if link(&data, |one| one["type"] == "bond").is_some() => {
                 Self::Bond(data, address)
             }
-            (_, Some(address)) => Self::Static(address),
-            (Some(data), None) => Self::Given(data),
-            (None, None) => Self::Dhcp,
+            (Some(data), None, _) => Self::Given(data),
+            (_, Some(address), Some((links, _))) => {
+                Self::Bond(json!({"links": links}), Some(address))
+            }
+            (_, Some(address), None) => Self::Static(address),
+            (None, None, Some((links, dhcp))) => {
+                let network = json!({"id": dhcp, "type": dhcp, "link": "bond"});
+                Self::Bond(
+                    json!({"links": links, "networks": [network], "services": []}),
+                    None,
+                )
+            }
+            (None, None, None) => Self::Dhcp,
         })
     }
 
+    pub(super) const fn address(&self) -> Option<&Address> {
+        match self {
+            Self::Static(address) | Self::Bond(_, Some(address)) => Some(address),
+            Self::Dhcp | Self::Given(_) | Self::Bond(_, None) => None,
+        }
+    }
+
     /// Returns OpenStack's `network_data.json`, or null.
-    pub(super) fn for_cloud_init(self) -> Value {
+    pub(super) fn for_cloud_init(&self) -> Value {
         match self {
             Self::Dhcp => Value::Null,
-            Self::Given(data) | Self::Bond(data, None) => data,
-            Self::Bond(data, Some(address)) => address.add_to(data, "bond"),
+            Self::Given(data) | Self::Bond(data, None) => data.clone(),
+            Self::Bond(data, Some(address)) => address.add_to(data.clone(), "bond"),
             Self::Static(address) => {
                 let card =
                     json!({"id": "card", "type": "phy", "ethernet_mac_address": address.mac});
                 address.add_to(json!({"links": [card]}), "phy")
             }
         }
+    }
+
+    /// Returns the static addresses that the system of a node gets. They do not depend on its
+    /// ports.
+    pub(super) fn addresses(node: &NodeRecord) -> Vec<(IpAddr, Use)> {
+        let network = Self::read(node, &[], None, None).unwrap_or(Self::Dhcp);
+        let data = network.for_cloud_init();
+        let address = |network: &Value| {
+            let vlan = base_of(&data, network).1;
+            Some((address_of(network)?.0.to_canonical(), Use::Static(vlan)))
+        };
+        networks(&data).iter().filter_map(address).collect()
+    }
+
+    /// Returns the port and the address of the system in words, as its config drive has them. Of
+    /// several networks, it describes that of the static address, or else the first.
+    pub(super) fn describe(&self, state: &ClusterState, node: &NodeRecord) -> (String, String) {
+        let chosen =
+            || nic::named(state, node).unwrap_or_else(|| "the ramdisk finds it".to_owned());
+        let data = self.for_cloud_init();
+        let mut all = networks(&data).to_vec();
+        all.retain(|network| !base_of(&data, network).0.is_null());
+        let ip = self.address().map(|address| address.ip);
+        let is_static = |one: &&Value| ip.is_some() && address_of(one).map(|found| found.0) == ip;
+        let Some(network) = all.iter().find(is_static).or(all.first()) else {
+            let (port, address) = match self {
+                Self::Dhcp if nic::extra(node)[NAMED_MAC] == NO_PORT => {
+                    ("the image chooses".to_owned(), "DHCP")
+                }
+                Self::Dhcp => (chosen(), "DHCP"),
+                _ => ("none".to_owned(), "none"),
+            };
+            return (port, address.to_owned());
+        };
+        let (base, vlan) = base_of(&data, network);
+        let port = match (self, base["ethernet_mac_address"].as_str()) {
+            (Self::Static(_), _) => chosen(),
+            _ if base["type"] == "bond" => "the bond".to_owned(),
+            (_, Some(mac)) if is_mac(mac) => mac.to_ascii_lowercase(),
+            _ => "unknown".to_owned(),
+        };
+        let mut address = match address_of(network) {
+            Some((ip, Some(prefix))) => format!("{ip}/{prefix}"),
+            Some((ip, None)) => ip.to_string(),
+            None if network["type"] == "ipv6_slaac" => "SLAAC".to_owned(),
+            None => "DHCP".to_owned(),
+        };
+        address.extend(vlan.map(|id| format!(" in VLAN {id}")));
+        address.extend((all.len() > 1).then(|| format!(", and {} more", all.len() - 1)));
+        (port, address)
+    }
+}
+
+fn networks(data: &Value) -> &[Value] {
+    data["networks"].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Returns the address of a static network, with the length of its prefix.
+fn address_of(network: &Value) -> Option<(IpAddr, Option<u32>)> {
+    let mut parts = network["ip_address"].as_str()?.split('/');
+    let ip = parts.next()?.parse().ok()?;
+    let of_mask = || match network["netmask"].as_str()?.parse().ok()? {
+        IpAddr::V4(mask) => Some(mask.to_bits().count_ones()),
+        IpAddr::V6(mask) => Some(mask.to_bits().count_ones()),
+    };
+    Some((
+        ip,
+        parts
+            .next()
+            .and_then(|prefix| prefix.parse().ok())
+            .or_else(of_mask),
+    ))
+}
+
+/// Returns the port or bond that carries a network, or null, and the VLAN of the network.
+fn base_of<'a>(data: &'a Value, network: &Value) -> (&'a Value, Option<u64>) {
+    let with_id = |id: &Value| link(data, |one| one["id"] == *id).unwrap_or(&Value::Null);
+    match with_id(&network["link"]) {
+        tagged if tagged["type"] == "vlan" => {
+            (with_id(&tagged["vlan_link"]), tagged["vlan_id"].as_u64())
+        }
+        plain => (plain, None),
     }
 }
 
@@ -99,9 +227,9 @@ struct StaticAddress {
 
 /// A checked static address.
 pub(super) struct Address {
-    ip: IpAddr,
-    prefix: u32,
-    gateway: Option<IpAddr>,
+    pub(super) ip: IpAddr,
+    pub(super) prefix: u32,
+    pub(super) gateway: Option<IpAddr>,
     nameservers: Vec<IpAddr>,
     /// Unless the operator has named it, the conductor replaces it when the agent runs.
     pub(super) mac: String,
@@ -120,6 +248,9 @@ impl Address {
         let (ip, prefix) = parsed.ok_or("`address` must look like 192.0.2.101/24")?;
         if given.gateway.is_some_and(|to| to.is_ipv4() != ip.is_ipv4()) {
             return Err("`gateway` and `address` are of different IP versions".to_owned());
+        }
+        if given.vlan.is_some_and(|id| id > 4094) {
+            return Err("`vlan` must be at most 4094".to_owned());
         }
         // Before the inspection, a node has no ports yet.
         let mac = given.mac.as_deref().map(nic::normalized);
@@ -149,18 +280,22 @@ impl Address {
             let mask = Ipv6Addr::from_bits(u128::MAX << (128 - self.prefix));
             (mask.into(), "::")
         };
-        let networks = list(&mut data, "networks");
-        if networks
-            .iter()
-            .any(|one| one["ip_address"] == json!(self.ip))
-        {
+        let is_own = |one: &Value| address_of(one).is_some_and(|(ip, _)| ip == self.ip);
+        if networks(&data).iter().any(is_own) {
             return data;
         }
         let base = link(&data, |one| one["type"] == kind)
             .cloned()
             .unwrap_or_default();
+        // Without an id, only a VLAN that has no network yet can be meant.
         let is_tag = |one: &Value| {
-            one["vlan_link"] == base["id"] && self.vlan.is_none_or(|id| one["vlan_id"] == id)
+            let is_free = || {
+                networks(&data)
+                    .iter()
+                    .all(|other| other["link"] != one["id"])
+            };
+            one["vlan_link"] == base["id"]
+                && self.vlan.map_or_else(is_free, |id| one["vlan_id"] == id)
         };
         let target = match (link(&data, is_tag), self.vlan) {
             (Some(tagged), _) => tagged["id"].clone(),
@@ -222,12 +357,5 @@ impl Address {
             ("10-baton-vlan.netdev", device),
             ("10-baton-vlan.network", tagged),
         ]
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.ip, self.prefix)?;
-        self.vlan.map_or(Ok(()), |id| write!(f, " in VLAN {id}"))
     }
 }

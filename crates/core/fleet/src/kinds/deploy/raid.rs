@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// After the start of the agent (100), and before `write_image` (80).
 const PRIORITY: u32 = 90;
 
-fn volumes(config: &Json) -> Vec<Value> {
+pub(super) fn volumes(config: &Json) -> Vec<Value> {
     match config.to_map().remove("logical_disks") {
         Some(Value::Array(volumes)) => volumes,
         _ => Vec::new(),
@@ -29,11 +29,8 @@ pub(super) fn wanted(node: &NodeRecord) -> Option<Vec<Value>> {
     is_due.then_some(wanted)
 }
 
-/// Returns `deploy_steps` for the provision request, if the machine lacks a volume.
-pub(super) fn steps(node: &NodeRecord) -> Result<Option<Value>, String> {
-    let Some(wanted) = wanted(node) else {
-        return Ok(None);
-    };
+/// Returns `deploy_steps` for the provision request, which create the `wanted` volumes.
+pub(super) fn steps(node: &NodeRecord, wanted: &[Value]) -> Result<Value, String> {
     if node.interfaces.raid == RaidInterface::NoRaid {
         return Err("it has a target_raid_config, but the RAID interface `no-raid`".to_owned());
     }
@@ -47,7 +44,7 @@ pub(super) fn steps(node: &NodeRecord) -> Result<Option<Value>, String> {
     if node.interfaces.raid == RaidInterface::Redfish {
         args["create_nonroot_volumes"] = true.into();
     }
-    Ok(Some(
+    Ok(
         json!([{"interface": "raid", "step": "apply_configuration", "priority": PRIORITY, "args": args}]),
-    ))
+    )
 }

@@ -11,6 +11,7 @@ use crate::bulk::Item;
 use baton_inventory::{Place, Row};
 use baton_model::driver::BmcTarget;
 use baton_model::hardware::bmc_target;
+use baton_model::hardware::root_device::choice::impossible;
 use baton_model::ids::{NodeId, parse_uuid};
 use baton_model::nic;
 use baton_model::node::keys;
@@ -175,6 +176,10 @@ impl Matcher {
             let found = self.find(state, &wanted, &row.place)?;
             self.warnings
                 .extend(keys::warnings("", wanted.fields.expose()));
+            let hints = wanted.field("properties")["root_device"].as_object();
+            if let Some(cause) = hints.and_then(impossible) {
+                self.warnings.insert(format!("{}: {cause}", row.place));
+            }
             if wanted
                 .address
                 .as_ref()

@@ -1,12 +1,14 @@
 //! Checks the request for a deployment. No machine is touched before the image is verified.
 
+use super::blocking;
 use crate::admin::caller::Caller;
 use crate::admin::error::AdminError;
 use crate::admin::rollouts::create;
-use baton_admin_types::BulkRequest;
+use crate::admin::typed::{JsonBody, JsonReply, JsonResult};
+use baton_admin_types::{BulkRequest, UserData, UserDataWarnings};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
-use baton_fleet::kinds::deploy::{self, Deploy};
+use baton_fleet::kinds::deploy::{self, ConductorHosts, Deploy};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::level::Feature;
@@ -27,6 +29,15 @@ const OF_ROLLOUT: [&str; 3] = [
     "baremetal:node:update_instance_info",
     "baremetal:node:delete",
 ];
+
+/// `POST /admin/v1/bulk/deploy/user-data`
+pub(in crate::admin) async fn check_user_data(
+    body: JsonBody<UserData>,
+) -> JsonResult<UserDataWarnings> {
+    let text = body.parse(r#""user_data""#)?.user_data;
+    let warnings = blocking(|| baton_inventory::user_data::warnings(&text));
+    Ok(JsonReply::of(&UserDataWarnings { warnings }))
+}
 
 /// A valid request, whose image is not verified yet.
 pub(super) struct Checked {
@@ -58,7 +69,9 @@ impl Checked {
             .deploy
             .as_ref()
             .ok_or_else(|| AdminError::bad(missing))?;
-        let wanted = deploy::parse(request).map_err(AdminError::bad)?;
+        let mut wanted = deploy::parse(request).map_err(AdminError::bad)?;
+        let conductors = ConductorHosts::of(&admin.ports.cluster.report());
+        wanted.unbootable = deploy::conflicts(&admin.ports.state.copy(), &conductors, nodes);
         if request.wait_minutes.is_some() {
             admin.needs(Feature::SystemReports, "Waiting for the installed system")?;
         }
@@ -127,7 +140,10 @@ impl Checked {
         // With the digits, all machines get the same image even if its URL changes meanwhile.
         self.wanted.checksum = image.digits.or(self.wanted.checksum);
         self.wanted.facts = image.facts;
-        self.wanted.unbootable = image.unbootable;
+        if self.rollout.is_some() && !caller.admin.ports.state.read().has(Feature::DeployPlans) {
+            self.wanted.facts.bytes = None;
+        }
+        self.wanted.unbootable.extend(image.unbootable);
         let wanted = Arc::new(self.wanted);
         let Some((mut settings, machines)) = self.rollout else {
             let kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);

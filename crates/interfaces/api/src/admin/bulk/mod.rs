@@ -4,7 +4,7 @@
 //! in a line of JSON. When the client disconnects, the action is not started on any further node;
 //! only an emergency power-off and fencing continue.
 
-mod deploy;
+pub(super) mod deploy;
 pub(super) mod passwords;
 mod without_majority;
 
@@ -19,6 +19,7 @@ use axum::http::StatusCode;
 use baton_admin_types::{BulkLine, BulkPreview, BulkQuery, BulkRequest, SelectQuery};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{Item, Limits};
+use baton_fleet::kinds::deploy::ConductorHosts;
 use baton_fleet::kinds::{self, ACTIONS, Action, Arguments};
 use baton_model::hardware::Provided;
 use baton_model::level::Feature;
@@ -79,7 +80,7 @@ struct Plan {
 impl Plan {
     /// Selects the nodes for `action`. A power action skips nodes in maintenance, and a start skips
     /// machines that leak. Such a node is included only if the selector names it explicitly, or in
-    /// an emergency power-off.
+    /// an emergency power-off. A deployment skips the hosts of conductors in the same way.
     fn new(
         admin: &Admin,
         records: &ClusterState,
@@ -96,6 +97,24 @@ impl Plan {
                     true
                 }
                 reason => reason.is_none(),
+            });
+        }
+        if action == Action::Deploy {
+            let conductors = ConductorHosts::of(&admin.ports.cluster.report());
+            let is_named = |node: &NodeRecord| {
+                let names = [node.label().to_lowercase(), node.id.to_string()];
+                let mut words = select.split([' ', ',']);
+                words.any(|word| names.contains(&word.to_lowercase()))
+            };
+            nodes.retain(|node| match conductors.on(records, node) {
+                Some(conductor) if !is_named(node) => {
+                    let name = node.label();
+                    warning = Some(format!(
+                        "{name} is the host of the conductor {conductor}, and is left out unless you name it"
+                    ));
+                    false
+                }
+                _ => true,
             });
         }
         Ok(Self {
@@ -158,8 +177,10 @@ fn describe(
         locked: count(NodeRecord::is_locked),
         skipped: plan.skipped,
         digest: plan.digest(),
-        deploy: (action == Action::Deploy)
-            .then(|| kinds::deploy::preview(records, &plan.nodes, limit.min(PLANS_MAX))),
+        deploy: (action == Action::Deploy).then(|| {
+            let conductors = ConductorHosts::of(&admin.ports.cluster.report());
+            kinds::deploy::preview(records, &conductors, &plan.nodes, limit.min(PLANS_MAX))
+        }),
         effects: action.effects(&plan.nodes, provided),
         refusals: Some(action.refusals(records, &plan.nodes)),
         warning: plan.warning,

@@ -1,11 +1,11 @@
 // The bulk action that installs an image, as `baton deploy --detach` does.
 // @ts-check
 
-/** @import { BulkPreview, DeployPreview, DeployRequest } from 'admin-api' */
+/** @import { BulkPreview, DeployPreview, DeployRequest, UserDataWarnings } from 'admin-api' */
 /** @import { Action, Form, Send } from './bulk.js' */
 
 import { listed } from './bulk.js';
-import { confirm, count, el, field, machines, table } from './draw.js';
+import { ask, confirm, count, el, field, machines, table } from './draw.js';
 import { hasRole } from './user.js';
 
 /** `MACHINES_MAX` in crates/core/model/src/rollout.rs. */
@@ -77,6 +77,17 @@ const startRollout = async (send, deploy, canary) => {
   if (summary?.rollout && isWaiting) location.hash = `#/operations/${summary.rollout}`;
 };
 
+/**
+ * Whether the user data is sound, or the operator accepts its warnings.
+ * @type {(text: string) => Promise<unknown>}
+ */
+const acceptsUserData = async (text) => {
+  /** @type {UserDataWarnings} */
+  const { warnings } = await ask('/admin/v1/bulk/deploy/user-data', 'POST', { user_data: text });
+  const shown = warnings.map((warning) => el('p', { class: 'warning' }, `Warning: ${warning}.`));
+  return warnings.length === 0 || confirm('Deploy with this user data?', shown, YES);
+};
+
 /** @type {Form} */
 const form = (plan) => {
   // Required if the action would refuse every machine without it.
@@ -111,6 +122,7 @@ const form = (plan) => {
         wait_minutes: wait.checked ? WAIT_MINUTES : undefined,
         overwrite: overwrite.checked,
       };
+      if (deploy.user_data && !(await acceptsUserData(deploy.user_data))) return;
       await (obstacle ? send({ deploy }) : startRollout(send, deploy, canary.checked));
     },
   };

@@ -43,7 +43,12 @@ impl Matcher {
                 None if is_name(name) => {}
                 Some(MachineIdent::Bmc(_)) | None => return None,
             }
-            found.extend(named(state, name));
+            let is_meant = |id: &NodeId| {
+                state
+                    .node(*id)
+                    .is_some_and(|node| !self.means_namesake(state, node))
+            };
+            found.extend(named(state, name).into_iter().filter(is_meant));
         }
         Some(found)
     }
@@ -51,7 +56,7 @@ impl Matcher {
 
 /// Returns the nodes that have this lowercase name in any case. The index distinguishes case, so
 /// this tries both cases of each letter, and keeps the spellings with which some name begins.
-fn named(state: &ClusterState, name: &str) -> Vec<NodeId> {
+pub(super) fn named(state: &ClusterState, name: &str) -> Vec<NodeId> {
     let is_prefix = |start: &String| {
         let mut following = state.nodes_by_name((Bound::Included(&**start), Bound::Unbounded));
         let next = following.next().and_then(|node| node.name.as_deref());

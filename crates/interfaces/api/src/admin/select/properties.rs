@@ -128,7 +128,11 @@ proptest! {
         let by = turn.index(words.len() + 1);
         words.rotate_left(by);
         let wanted = ids(&state, |node| {
-            let is_named = names.iter().any(|name| matches(name, node.name.as_deref().unwrap()));
+            let own = node.name.as_deref().unwrap();
+            let is_exact = |name: &String| state.node_by_name(name).is_some() && matches(name, own);
+            // A name in another letter case counts only if no name is exact.
+            let is_other = names.iter().any(is_exact) && names.iter().all(|name| name != own);
+            let is_named = names.iter().any(|name| matches(name, own) && (name.contains('*') || !is_other));
             (names.is_empty() || is_named) && conditions.iter().all(|one| one.holds(node))
         });
         prop_assert_eq!(chosen(&state, &words.join(" ")), wanted);

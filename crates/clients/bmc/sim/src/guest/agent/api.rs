@@ -7,6 +7,7 @@ use super::inventory;
 use super::version::AgentVersion;
 use crate::activity::Event;
 use crate::disk::Disk;
+use baton_model::hardware::root_device::choice::{Choice, choose, hints_in};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
@@ -266,10 +267,10 @@ impl Agent {
         }
         let image = &step["args"]["image_info"];
         let result = match image["urls"][0].as_str() {
-            Some(url) => match write(self.version, url, &step["args"], guest).await {
-                Ok(()) => json!({
+            Some(url) => match write(self.version, url, params, guest).await {
+                Ok(device) => json!({
                     "result": format!(
-                        "prepare_image: image ({}) written to device /dev/sda root_uuid=0x2ea4bdf1",
+                        "prepare_image: image ({}) written to device {device} root_uuid=0x2ea4bdf1",
                         image["id"].as_str().unwrap_or_default()
                     ),
                 }),
@@ -297,17 +298,40 @@ impl Agent {
 const LOGS: &str = "H4sIAAAAAAACA8vKLy3KS8xhoCUwAAIzExMwDQTotIGBiSmCDRY3NzYxZFAwYKADKC0uSSwCWskwMoFz\
     fm5uYl6KQk5mXqqVQmZBom5iempeiW5JfnZqnm2xcXJRagkXwygYBaNgFIyC4QYAZTfBGgAIAAA=";
 
-/// Writes the image at `url` and the config drive to the disk.
+/// Writes the image at `url` and the config drive to the root disk, and returns its name.
 async fn write(
     version: AgentVersion,
     url: &str,
-    args: &Value,
+    params: &Value,
     guest: &Guest,
-) -> Result<(), Failure> {
+) -> Result<String, Failure> {
+    let device = root_disk(&params["node"], guest)?;
     download(version, url).await?;
-    let drive = config_drive(args).await.map_err(Failure::of_deployment)?;
-    guest.change_disk(|disk| disk.write(drive.as_deref()));
-    Ok(())
+    let drive = config_drive(&params["step"]["args"]).await;
+    let drive = drive.map_err(Failure::of_deployment)?;
+    guest.change_disk(|disk| disk.write(&device, drive.as_deref()));
+    Ok(device)
+}
+
+/// The simulated machine does not list its RAID volumes, and takes the first disk in their place.
+fn root_disk(node: &Value, guest: &Guest) -> Result<String, Failure> {
+    let fields = |key: &str| node[key].as_object().cloned().unwrap_or_default();
+    let hints = hints_in(&fields("instance_info"), &fields("properties"));
+    let disks = inventory(guest)["disks"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
+    let skipped = &node["properties"]["skip_block_devices"];
+    match choose(&disks, hints.as_ref(), skipped) {
+        Choice::Disk(disk) => Ok(disk["name"].as_str().unwrap_or_default().to_owned()),
+        Choice::NoDisk if node["raid_config"]["logical_disks"][0].is_null() => Err(Failure {
+            kind: "DeviceNotFound",
+            code: 404,
+            message: "Error finding the disk or partition device to deploy the image onto",
+            details: "No suitable device was found for deployment".to_owned(),
+        }),
+        Choice::NoDisk | Choice::Unknown => Ok("/dev/sda".to_owned()),
+    }
 }
 
 /// Downloads the config drive of a step. The real agent tries only once (`partition_utils.py`).

@@ -1,0 +1,167 @@
+//! The disk of a plan: the one that the agent will write the image to, by the last inspection.
+
+use super::finding::{Finding, Severity};
+use baton_model::hardware::root_device::choice::{Choice, Hints, choose, hints_in, impossible};
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::NodeRecord;
+use baton_model::text::one_line;
+use serde_json::Value;
+
+/// The agent adds a partition of this size for the config drive (`partition_utils.py`).
+const CONFIG_DRIVE_BYTES: u64 = 64 << 20;
+
+/// Maximum length of a text that a machine or a user has supplied; it has to fit into a table.
+const TEXT_CHARS_MAX: usize = 80;
+
+/// The hints whose values a BMC reports as Linux does.
+const KNOWN_TO_BMCS: [&str; 3] = ["serial", "size", "rotational"];
+
+/// The disk for the image.
+pub(super) struct RootDisk {
+    /// The rule by which it is chosen, and its result, in words.
+    pub(super) text: String,
+    /// Its entry in the inventory; null if it is unknown.
+    pub(super) entry: Value,
+    /// How sure a failure is that follows from `entry`.
+    severity: Severity,
+    problem: Option<Finding>,
+}
+
+impl RootDisk {
+    /// Returns the disk of a machine whose volumes stay.
+    pub(super) fn of(node: &NodeRecord, inventory: &Value) -> Self {
+        let properties = node.properties.to_map();
+        let mut hints = hints_of(node);
+        let rule = hints
+            .as_ref()
+            .map_or("the smallest".to_owned(), describe_hints);
+        let never = hints.as_ref().and_then(impossible);
+        let mut disks = inventory["disks"].as_array().cloned().unwrap_or_default();
+        // An empty bay has no size.
+        disks.retain(|disk| disk["size"].is_u64());
+        let is_from_agent = disks
+            .iter()
+            .all(|disk| text(&disk["name"]).starts_with("/dev/"));
+        let mut skipped = properties.get("skip_block_devices").unwrap_or(&Value::Null);
+        let mut is_complete = true;
+        if !is_from_agent {
+            is_complete = skipped.is_null();
+            skipped = &Value::Null;
+            hints.iter_mut().for_each(|hints| {
+                let count = hints.len();
+                hints.retain(|key, _| {
+                    KNOWN_TO_BMCS.contains(&key.as_str())
+                        && disks.iter().any(|disk| !disk[key].is_null())
+                });
+                is_complete &= hints.len() == count;
+            });
+        }
+        let choice = match choose(&disks, hints.as_ref(), skipped) {
+            _ if never.is_some() => Choice::NoDisk,
+            // The inspection can be older than the volumes.
+            _ if disks.is_empty() || has_volumes(node) => Choice::Unknown,
+            Choice::Disk(_) if !is_complete => Choice::Unknown,
+            choice => choice,
+        };
+        let has = |key| hints.as_ref().is_some_and(|hints| hints.contains_key(key));
+        let severity = match choice {
+            // A BMC lists drives where Linux sees their volume.
+            _ if !is_from_agent => Severity::Doubt,
+            // The kernel can give the disks other names at each boot.
+            Choice::Disk(_) if has("name") && disks.len() > 1 => Severity::Doubt,
+            // Disks get replaced.
+            _ => Severity::Likely,
+        };
+        let (result, entry) = match choice {
+            Choice::Disk(disk) => (describe_disk(disk), disk.clone()),
+            Choice::NoDisk => ("none".to_owned(), Value::Null),
+            Choice::Unknown => ("unknown".to_owned(), Value::Null),
+        };
+        let problem = match (never, choice) {
+            (Some(cause), _) => Some(Finding::new(Severity::Certain, cause)),
+            (_, Choice::NoDisk) if hints.is_some() => Some(Finding::new(
+                severity,
+                "no inspected disk matches the root device hints (a size is in GiB, and must be exact unless it has `>=` or `<=`); without such a disk or volume, the deployment fails after erasing",
+            )),
+            (_, Choice::NoDisk) => Some(Finding::new(
+                severity,
+                "no inspected disk has 4 GiB and is outside skip_block_devices; without such a disk or volume, the deployment fails after erasing",
+            )),
+            _ => None,
+        };
+        let text = format!("{rule}: {result}");
+        Self {
+            text,
+            entry,
+            severity,
+            problem,
+        }
+    }
+
+    /// Returns the disk of a machine that gets these `volumes` first.
+    pub(super) fn of_volumes(node: &NodeRecord, volumes: &[Value]) -> Self {
+        let root = volumes.iter().find(|one| one["is_root_volume"] == true);
+        let hints = hints_of(node).filter(|_| root.is_none());
+        let never = hints.as_ref().and_then(impossible);
+        let bytes = root.and_then(|root| root["size_gb"].as_u64()?.checked_mul(1 << 30));
+        let text = match (root, hints) {
+            (Some(root), _) => format!("the new RAID {} volume", text(&root["raid_level"])),
+            (None, Some(hints)) => format!("{}, after RAID: unknown", describe_hints(&hints)),
+            (None, None) => "the smallest, after RAID: unknown".to_owned(),
+        };
+        Self {
+            text,
+            entry: serde_json::json!({"size": bytes}),
+            severity: Severity::Certain,
+            problem: never.map(|cause| Finding::new(Severity::Certain, cause)),
+        }
+    }
+
+    /// Returns why the agent could not write an image with this many bytes.
+    pub(super) fn finding(&self, image_bytes: Option<u64>) -> Option<Finding> {
+        self.problem.clone().or_else(|| {
+            let needed = image_bytes?.saturating_add(CONFIG_DRIVE_BYTES);
+            let size = self.entry["size"].as_u64().filter(|size| *size < needed)?;
+            let cause = "the image and its config drive do not fit the root disk";
+            let sizes = format!(
+                "{} MiB, and it has {} MiB",
+                needed.div_ceil(1 << 20),
+                size >> 20
+            );
+            Some(Finding::new(self.severity, cause).with(format!("they need {sizes}")))
+        })
+    }
+}
+
+fn hints_of(node: &NodeRecord) -> Option<Hints> {
+    // An undeployment clears `instance_info`.
+    let is_cleared = node.has_instance() && node.provision_state != ProvisionState::DeployFailed;
+    let instance_info = if is_cleared {
+        Hints::new()
+    } else {
+        node.instance_info.summary_map()
+    };
+    hints_in(&instance_info, &node.properties.to_map())
+}
+
+fn has_volumes(node: &NodeRecord) -> bool {
+    !super::raid::volumes(&node.raid_config).is_empty()
+}
+
+fn text(value: &Value) -> String {
+    let text = value.as_str().map_or_else(|| value.to_string(), Into::into);
+    one_line(&text, TEXT_CHARS_MAX)
+}
+
+fn describe_hints(hints: &Hints) -> String {
+    let pairs = hints
+        .iter()
+        .map(|(key, value)| format!("{key}={}", text(value)));
+    one_line(&pairs.collect::<Vec<_>>().join(" "), TEXT_CHARS_MAX)
+}
+
+fn describe_disk(disk: &Value) -> String {
+    let gb = disk["size"].as_u64().unwrap_or_default() / 1_000_000_000;
+    let model = disk["model"].as_str().unwrap_or_default();
+    one_line(format!("{gb} GB {model}").trim_end(), TEXT_CHARS_MAX)
+}

@@ -1,0 +1,118 @@
+//! Finds what would keep an installed system from reaching its network.
+
+use super::finding::{Finding, Severity};
+use super::network::{Address, Network, link, network_data};
+use super::port_group;
+use baton_model::inspection::subnet::is_in;
+use baton_model::nic::{self, NAMED_MAC, NO_PORT};
+use baton_model::node::record::NodeRecord;
+use baton_model::rollout::Deployment;
+use baton_model::state::ClusterState;
+use serde_json::Value;
+use std::net::IpAddr;
+
+pub(super) fn findings(
+    state: &ClusterState,
+    node: &NodeRecord,
+    network: &Network,
+    wanted: &Deployment,
+) -> Vec<Finding> {
+    let (extra, ports) = (nic::extra(node), nic::ports(state, node.id));
+    let is_named = extra[NAMED_MAC].is_string() && extra[NAMED_MAC] != NO_PORT;
+    let is_unknown = |link: &Value| {
+        let mac = link["ethernet_mac_address"].as_str().map(nic::normalized);
+        link["type"] == "phy" && mac.is_some_and(|mac| ports.iter().all(|(own, _)| *own != mac))
+    };
+    let has_data = matches!(network, Network::Given(_) | Network::Bond(..));
+    let data = network.for_cloud_init();
+    let is_read = has_data && !wanted.has_ignition;
+    let doubts = [
+        (
+            is_named && nic::named(state, node).is_none(),
+            "extra.primary_mac is no port of the node, so the ramdisk finds the port",
+        ),
+        (
+            !has_data && network_data(node).is_some(),
+            "network_data has no bond, so the system gets only the static address",
+        ),
+        (
+            is_read && !ports.is_empty() && link(&data, is_unknown).is_some(),
+            "network_data has a MAC address that is no port of the node; if the machine lacks it, cloud-init configures no network",
+        ),
+        (
+            has_data && wanted.has_ignition,
+            "Ignition does not read network_data, so only --user-data configures its links and addresses",
+        ),
+        (
+            !matches!(network, Network::Bond(..)) && port_group::exists(state, node),
+            "the system gets no bond for its port group; that needs cloud-init, and a port of the group in extra.primary_mac or in the key `mac` of the static address",
+        ),
+    ];
+    let doubts = doubts
+        .into_iter()
+        .filter_map(|(holds, text)| holds.then_some(text));
+    let doubts = doubts.chain(network.address().and_then(doubt_of_address));
+    let mut all: Vec<Finding> = doubts.map(Finding::doubt).collect();
+    if let Some(cause) = without_address(&data).filter(|_| is_read) {
+        // User data can write the files of a network itself.
+        let severity = match wanted.user_data {
+            Some(_) => Severity::Doubt,
+            None => Severity::Certain,
+        };
+        all.push(Finding::new(severity, cause));
+    }
+    all
+}
+
+fn doubt_of_address(address: &Address) -> Option<&'static str> {
+    let Address { ip, prefix, .. } = *address;
+    if let IpAddr::V4(ip) = ip
+        && prefix < 31
+    {
+        let hosts = u32::MAX >> prefix;
+        if [0, hosts].contains(&(ip.to_bits() & hosts)) {
+            return Some(
+                "the static address is the first or last of its subnet, which no host may have",
+            );
+        }
+    }
+    let is_on_link = |gateway: IpAddr| match gateway {
+        IpAddr::V4(v4) if v4.is_link_local() || prefix == 32 => true,
+        IpAddr::V6(v6) if v6.is_unicast_link_local() || prefix == 128 => true,
+        _ => is_in(&gateway.to_string(), &format!("{ip}/{prefix}")) == Ok(true),
+    };
+    match address.gateway {
+        None => {
+            Some("the static address has no gateway, so the system reaches only its own subnet")
+        }
+        Some(gateway) if gateway == ip => Some("the static address is that of its gateway"),
+        Some(gateway) if !is_on_link(gateway) => {
+            Some("the gateway is outside the subnet of the static address")
+        }
+        Some(_) => None,
+    }
+}
+
+/// Returns why cloud-init gives the system no address from `data`, if that is so.
+fn without_address(data: &Value) -> Option<&'static str> {
+    let exists = |id: &Value| link(data, |one| one["id"] == *id).is_some();
+    let lacks_base = |one: &Value| match one["type"].as_str() {
+        Some("bond") => !one["bond_links"]
+            .as_array()
+            .is_some_and(|all| all.iter().all(exists)),
+        Some("vlan") => !exists(&one["vlan_link"]),
+        _ => false,
+    };
+    let mut networks = data["networks"].as_array().into_iter().flatten();
+    if link(data, lacks_base).is_some() {
+        Some(
+            "a bond or VLAN in network_data names a link that is not in `links`, so the system gets no address",
+        )
+    } else if !networks.any(|network| exists(&network["link"])) {
+        Some(
+            "no link in network_data has a network, and the node has no static address, so the system gets no address",
+        )
+    } else {
+        None
+    }
+}

@@ -1,0 +1,94 @@
+//! The plan of one machine: its disk, its network and its config drive. The preview prints the
+//! plan, the deployment is refused by its findings, and the provision request is made from it.
+
+use super::disk::RootDisk;
+use super::finding::{Finding, Severity};
+use super::network::Network;
+use super::{first_boot, fit, raid};
+use baton_model::large::Unreadable;
+use baton_model::nic::stored_inventory;
+use baton_model::node::record::NodeRecord;
+use baton_model::rollout::Deployment;
+use baton_model::state::ClusterState;
+use serde_json::{Map, Value};
+
+/// What a deployment does with one machine.
+pub(super) struct Plan {
+    pub(super) disk: RootDisk,
+    /// `None` if its description is invalid.
+    pub(super) network: Option<Network>,
+    /// The arguments of the provision request. They are complete unless a finding is certain.
+    pub(super) arguments: Map<String, Value>,
+    pub(super) findings: Vec<Finding>,
+}
+
+impl Plan {
+    /// A preview has the default `wanted`, because the image is not known yet.
+    pub(super) fn new(state: &ClusterState, node: &NodeRecord, wanted: &Deployment) -> Self {
+        let mut findings = Vec::new();
+        let damaged = |error: Unreadable| error.to_string();
+        let inventory = stored_inventory(state, node.id).map_err(damaged);
+        let inventory = needed(inventory, &mut findings).unwrap_or_default();
+
+        let volumes = raid::wanted(node).filter(|_| wanted.raid);
+        let disk = match &volumes {
+            Some(volumes) => RootDisk::of_volumes(node, volumes),
+            None => RootDisk::of(node, &inventory),
+        };
+        needed(fit::check(&wanted.facts, node, &inventory), &mut findings);
+        findings.extend(disk.finding(wanted.facts.bytes));
+        findings.extend(fit::doubts(&wanted.facts, node, &disk.entry).map(Finding::doubt));
+
+        let mut arguments = Map::new();
+        let network = needed(Network::of(state, node, &inventory, wanted), &mut findings);
+        if let Some(network) = &network {
+            findings.extend(super::network_checks::findings(
+                state, node, network, wanted,
+            ));
+            let drive = first_boot::config_drive(node, network, wanted);
+            arguments
+                .extend(needed(drive, &mut findings).map(|drive| ("configdrive".into(), drive)));
+        }
+        let steps = volumes.and_then(|volumes| needed(raid::steps(node, &volumes), &mut findings));
+        arguments.extend(steps.map(|steps| ("deploy_steps".into(), steps)));
+        Self {
+            disk,
+            network,
+            arguments,
+            findings,
+        }
+    }
+
+    /// Returns the findings that a preview shows. If `--raid` could replace the disks, it has none
+    /// about them.
+    pub(super) fn findings_without_request(&self, may_get_volumes: bool) -> Vec<Finding> {
+        let of_disk = self.disk.finding(None).filter(|_| may_get_volumes);
+        let all = self
+            .findings
+            .iter()
+            .filter(|one| Some(*one) != of_disk.as_ref());
+        all.cloned().collect()
+    }
+
+    /// Returns the findings that the preview has not shown, as one line.
+    pub(super) fn warning_after_preview(
+        &self,
+        state: &ClusterState,
+        node: &NodeRecord,
+    ) -> Option<String> {
+        let preview = Self::new(state, node, &Deployment::default());
+        let shown = preview.findings_without_request(raid::wanted(node).is_some());
+        let new = self
+            .findings
+            .iter()
+            .filter(|one| shown.iter().all(|old| old.cause != one.cause));
+        let new: Vec<String> = new.map(Finding::to_string).collect();
+        (!new.is_empty()).then(|| format!("warning: {}", new.join("; ")))
+    }
+}
+
+/// Returns a part without which there is no deployment, or else adds its error to `findings`.
+fn needed<T>(part: Result<T, String>, findings: &mut Vec<Finding>) -> Option<T> {
+    part.map_err(|cause| findings.push(Finding::new(Severity::Certain, cause)))
+        .ok()
+}

@@ -1,0 +1,181 @@
+//! Compares the machines of a deployment with the whole site. These things must be unique:
+//!
+//! | what | in which spelling | where it is compared |
+//! |---|---|---|
+//! | name | any letter case | selectors; here as a host name |
+//! | BMC | any address, name or protocol | `ClusterState::rival` and `twin_of`, at each call |
+//! | system UUID | both byte orders | `ClusterState::identify`; here for nodes that share one |
+//! | MAC address | any case and separator | the index of ports; here with inventories and conductors |
+//! | static address | any notation | here, with nodes, BMCs and conductors |
+
+use super::finding::{Finding, Severity};
+use super::first_boot::host_name_of;
+use super::network::{Network, Use};
+use baton_model::boot_report::has_port;
+use baton_model::ids::NodeId;
+use baton_model::nic;
+use baton_model::node::power::PowerState;
+use baton_model::node::record::NodeRecord;
+use baton_model::port::cluster::{ClusterReport, HostFacts};
+use baton_model::state::ClusterState;
+use std::collections::{HashMap, HashSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+/// The hosts of the conductors.
+#[derive(Default)]
+pub struct ConductorHosts(Vec<(Box<str>, HostFacts)>);
+
+impl ConductorHosts {
+    /// Returns what the members of the cluster have reported.
+    #[must_use]
+    pub fn of(report: &ClusterReport) -> Self {
+        let hosts = report.members.iter().map(|member| {
+            let facts = member.health.as_ref().and_then(|one| one.host.clone());
+            let mut facts = facts.unwrap_or_default();
+            let address = member.address.parse::<SocketAddr>();
+            facts.addresses.extend(address.map(|address| address.ip()));
+            (member.host.clone(), facts)
+        });
+        Self(hosts.collect())
+    }
+
+    /// Returns the name of the conductor that runs on the machine of `node`.
+    #[must_use]
+    pub fn on(&self, state: &ClusterState, node: &NodeRecord) -> Option<&str> {
+        let is_own = |mac: &[u8; 6]| {
+            let text = mac.map(|byte| format!("{byte:02x}")).join(":");
+            nic::node_of(state, &text).is_some_and(|owner| owner.id == node.id)
+        };
+        let found = self
+            .0
+            .iter()
+            .find(|(_, facts)| facts.macs.iter().any(is_own));
+        found.map(|(name, _)| &**name)
+    }
+
+    fn with(&self, ip: IpAddr) -> Option<&str> {
+        let found = self
+            .0
+            .iter()
+            .find(|(_, facts)| facts.addresses.contains(&ip));
+        found.map(|(name, _)| &**name)
+    }
+}
+
+/// Who else has what the selected machines get.
+pub(super) struct Site<'a> {
+    state: &'a ClusterState,
+    conductors: &'a ConductorHosts,
+    selected: HashSet<NodeId>,
+    addresses: HashMap<IpAddr, Vec<(&'a NodeRecord, Use)>>,
+    host_names: HashMap<String, Vec<&'a NodeRecord>>,
+}
+
+impl<'a> Site<'a> {
+    /// Reads all nodes once.
+    pub(super) fn new(
+        state: &'a ClusterState,
+        conductors: &'a ConductorHosts,
+        selected: &[Arc<NodeRecord>],
+    ) -> Self {
+        let mut site = Self {
+            state,
+            conductors,
+            selected: selected.iter().map(|node| node.id).collect(),
+            addresses: HashMap::new(),
+            host_names: HashMap::new(),
+        };
+        for node in state.nodes() {
+            let reported = node.deployed_system().and_then(|system| system.started);
+            let reported = reported.map(|started| (started.address, Use::Reported));
+            for (ip, how) in Network::addresses(node).into_iter().chain(reported) {
+                site.addresses.entry(ip).or_default().push((node, how));
+            }
+            site.host_names
+                .entry(host_name_of(node))
+                .or_default()
+                .push(node);
+        }
+        site
+    }
+
+    pub(super) fn findings(&self, node: &NodeRecord) -> Vec<Finding> {
+        let addresses = Network::addresses(node).into_iter();
+        let mut all: Vec<Finding> = addresses
+            .filter_map(|(ip, how)| self.conflict(node, ip, how))
+            .collect();
+        let namesakes = self
+            .host_names
+            .get(&host_name_of(node))
+            .into_iter()
+            .flatten();
+        all.extend(
+            namesakes
+                .filter(|other| other.id != node.id)
+                .take(1)
+                .map(|other| {
+                    Finding::doubt("it gets the same host name as another node").with(other.label())
+                }),
+        );
+        all.extend(self.conductors.on(self.state, node).map(|name| {
+            Finding::doubt("it is the host of a conductor, which the deployment erases").with(name)
+        }));
+        all.extend(self.twin(node).or_else(|| self.foreign_card(node)));
+        all
+    }
+
+    fn conflict(&self, node: &NodeRecord, ip: IpAddr, how: Use) -> Option<Finding> {
+        let certain = |cause| Finding::new(Severity::Certain, cause);
+        // A conductor's host that is installed again keeps its address.
+        let own = self.conductors.on(self.state, node);
+        if let Some(name) = self.conductors.with(ip).filter(|name| own != Some(name)) {
+            return Some(certain("its static address is that of a conductor").with(name));
+        }
+        if let Some(other) = self.state.with_bmc_host(&ip.to_string()).next() {
+            let cause = "its static address is that of the BMC of a node";
+            return Some(certain(cause).with(other.label()));
+        }
+        let others = self.addresses.get(&ip).into_iter().flatten();
+        let mut others = others.filter(|(other, _)| other.id != node.id);
+        // Separate networks can have the same addresses, and a machine can replace a dead one.
+        let collides = |(other, theirs): &&(&NodeRecord, Use)| {
+            let runs = other.has_instance() && other.power_state == Some(PowerState::On);
+            *theirs == how
+                && (&other.conductor_group, &other.owner) == (&node.conductor_group, &node.owner)
+                && (runs || self.selected.contains(&other.id))
+        };
+        Some(match others.clone().find(collides) {
+            Some((other, _)) => {
+                let cause = "its static address is that of a machine that runs or is deployed too";
+                certain(cause).with(other.label())
+            }
+            None => {
+                Finding::doubt("another node has its static address").with(others.next()?.0.label())
+            }
+        })
+    }
+
+    /// Earlier versions let two nodes store one UUID.
+    fn twin(&self, node: &NodeRecord) -> Option<Finding> {
+        let other = self
+            .state
+            .other_with_system_uuid(node.id, node.system_uuid()?)?;
+        let finding = match has_port(self.state, node) || !node.may_be_machine_of(other) {
+            true => Finding::doubt("another node has the same system UUID"),
+            false => Finding::new(
+                Severity::Certain,
+                "it has no port, and the system UUID of another node, which is probably the same machine",
+            ),
+        };
+        Some(finding.with(other.label()))
+    }
+
+    fn foreign_card(&self, node: &NodeRecord) -> Option<Finding> {
+        let mut cards = nic::inspected_macs(self.state, node.id).into_iter();
+        let other = cards
+            .find_map(|mac| nic::node_of(self.state, &mac).filter(|other| other.id != node.id))?;
+        let cause = "its machine has a network card that is a port of another node";
+        Some(Finding::doubt(cause).with(other.label()))
+    }
+}

@@ -1,0 +1,85 @@
+"""judge.py FUNCTION: prints what the code of ironic-python-agent or cloud-init makes of each input in inputs.json."""
+
+import contextlib
+import json
+import logging
+import subprocess
+import sys
+import tempfile
+from importlib import import_module
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+from unittest import mock
+
+
+def disk(case: dict[str, Any]) -> str | None:
+    """Returns the name of the disk for the image."""
+    import_module("ironic_python_agent.config")
+    hardware = import_module("ironic_python_agent.hardware")
+    devices = []
+    for entry in case["disks"]:
+        # At a deployment, the agent lists what lsblk and udev say. udev has the WWN without its extension.
+        serial, wwn = entry["serial"], entry["wwn"]
+        forms = {"serial": [serial, serial, serial and f"INTEL_{serial}"], "wwn": [wwn, wwn and wwn[:18]]}
+        devices.append(hardware.BlockDevice(**(entry | forms)))
+    manager = hardware.GenericHardwareManager()
+    volumes = case["node"]["target_raid_config"]["logical_disks"]
+    manager._raid_root_device_mapping = {"/dev/md0": one.get("is_root_volume") for one in volumes}
+    with (
+        mock.patch.object(hardware, "NODE", case["node"]),
+        mock.patch.object(manager, "list_block_devices", return_value=devices),
+        contextlib.suppress(hardware.errors.DeviceNotFound, ValueError, TypeError),
+    ):
+        return str(manager.get_os_install_device())
+    return None
+
+
+def networks(case: dict[str, Any]) -> list[tuple[str, str]]:
+    """Returns each network of the system as its port and its address, in the words of the preview."""
+    openstack = import_module("cloudinit.sources.helpers.openstack")
+    names = {mac: f"eth{number}" for number, mac in enumerate(case["macs"])}
+    try:
+        config = openstack.convert_net_json(case["network_data"], known_macs=names)
+    except (KeyError, ValueError):
+        return []
+    state = import_module("cloudinit.net.network_state").parse_net_config_data(config)
+    links = {link["name"]: link for link in state.iter_interfaces()}
+    found = []
+    for link in links.values():
+        base = links[link.get("vlan-raw-device", link["name"])]
+        tag = f" in VLAN {link['vlan_id']}" if link["type"] == "vlan" else ""
+        for subnet in link["subnets"] or []:
+            address = f"{subnet['address']}/{subnet['prefix']}" if "address" in subnet else "DHCP"
+            found.append(("the bond" if base["type"] == "bond" else base["mac_address"], address + tag))
+    return found
+
+
+def user_data(text: str) -> bool:
+    """Returns whether the word `marker` is in the configuration or the output of a script, and the default user stays."""
+    helpers, handlers = import_module("cloudinit.helpers"), import_module("cloudinit.handlers")
+    folder = tempfile.mkdtemp(dir=".")
+    Path(folder, "instance-data-sensitive.json").write_text("{}")
+    paths = helpers.Paths({"cloud_dir": folder, "run_dir": folder}, SimpleNamespace(get_instance_id=lambda: "i"))
+    config = import_module("cloudinit.handlers.cloud_config").CloudConfigPartHandler(paths)
+    script = import_module("cloudinit.handlers.shell_script").ShellScriptPartHandler(paths)
+    jinja = import_module("cloudinit.handlers.jinja_template").JinjaTemplatePartHandler(paths, sub_handlers=[config, script])
+    known, frequency = helpers.ContentHandlers(), "once-per-instance"
+    for handler in (config, script, jinja):
+        known.register(handler)
+        handlers.call_begin(handler, None, frequency)
+    message = import_module("cloudinit.user_data").UserDataProcessor(paths).process(text.encode())
+    data = {"handlers": known, "frequency": frequency, "data": None, "excluded": []}
+    handlers.walk(message, handlers.walker_callback, data=data)
+    merged = config.cloud_buf or {}
+    printed = b""
+    for file in Path(script.script_dir).glob("*"):
+        with contextlib.suppress(OSError):
+            printed += subprocess.run([file], capture_output=True, check=False).stdout
+    distribution = SimpleNamespace(get_default_user=lambda: {"name": "debian"})
+    users, _ = import_module("cloudinit.distros.ug_util").normalize_users_groups({"users": ["default"]} | merged, distribution)
+    return (merged.get("packages") == ["marker"] or b"marker" in printed) and any(user["default"] for user in users.values())
+
+
+logging.disable()
+print(json.dumps([globals()[sys.argv[1]](case) for case in json.loads(Path("inputs.json").read_text())]))

@@ -1,0 +1,295 @@
+//! Reads user data as cloud-init does, and finds what it would drop. A warning never quotes the
+//! text, which can have passwords.
+//!
+//! Sources: cloud-init's `user_data.py` and `handlers`.
+
+use mailparse::ParsedMail;
+use serde_json::Value;
+use serde_saphyr::{DuplicateKeyPolicy, NonFiniteFloatPolicy};
+
+/// How deep archives are read within each other. Real files have one level.
+const DEPTH_MAX: usize = 4;
+
+/// What cloud-init does with a text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    Config,
+    Archive,
+    Script,
+    Template,
+    /// It is used, in a way that cannot be checked here.
+    Other,
+}
+
+/// Each beginning of a text, before those that are a prefix of it, with its media type.
+const FORMS: [(&str, &str, Form); 10] = [
+    (
+        "#cloud-config-archive",
+        "text/cloud-config-archive",
+        Form::Archive,
+    ),
+    (
+        "#cloud-config-jsonp",
+        "text/cloud-config-jsonp",
+        Form::Other,
+    ),
+    ("#cloud-config", "text/cloud-config", Form::Config),
+    ("#!", "text/x-shellscript", Form::Script),
+    ("## template: jinja", "text/jinja2", Form::Template),
+    ("#include-once", "text/x-include-once-url", Form::Other),
+    ("#include", "text/x-include-url", Form::Other),
+    ("#cloud-boothook", "text/cloud-boothook", Form::Other),
+    ("#part-handler", "text/part-handler", Form::Other),
+    ("#upstart-job", "text/upstart-job", Form::Other),
+];
+
+/// With these media types, the beginning of the text decides.
+const UNTYPED: [&str; 2] = ["text/plain", "text/x-not-multipart"];
+
+/// Returns the user data without what editors on Windows add, which hides its first line from
+/// cloud-init and from the kernel.
+#[must_use]
+pub fn normalized(text: &str) -> String {
+    let text = text.trim_start_matches('\u{feff}');
+    let first_line = text.split('\n').next().unwrap_or_default();
+    match text.starts_with('#') && first_line.ends_with('\r') {
+        true => text.replace("\r\n", "\n"),
+        false => text.to_owned(),
+    }
+}
+
+/// Returns what cloud-init would drop or misread. There is no warning for a configuration of
+/// Ignition.
+#[must_use]
+pub fn warnings(text: &str) -> Vec<String> {
+    let (text, mut found) = (normalized(text), Vec::new());
+    let has_headers = text
+        .get(..4096)
+        .unwrap_or(&text)
+        .to_lowercase()
+        .contains("mime-version:");
+    let json = serde_json::from_str::<Value>(&text).unwrap_or_default();
+    if has_headers
+        && form_of(&text).is_none()
+        && let Ok(message) = mailparse::parse_mail(text.as_bytes())
+    {
+        let parts = message
+            .parts()
+            .filter(|part| !part.ctype.mimetype.starts_with("multipart/"));
+        for (number, part) in (1..).zip(parts) {
+            check_part(part, &format!("part {number} of the user data"), &mut found);
+        }
+    } else if json["ignition"].is_null() {
+        check(&text, form_of(&text), "the user data", 0, &mut found);
+    }
+    found
+}
+
+fn form_of(text: &str) -> Option<Form> {
+    let start = text.trim_start();
+    let begins = |wanted: &str| {
+        start
+            .get(..wanted.len())
+            .is_some_and(|own| own.eq_ignore_ascii_case(wanted))
+    };
+    FORMS
+        .iter()
+        .find(|(wanted, ..)| begins(wanted))
+        .map(|(.., form)| *form)
+}
+
+fn form_of_type(media_type: &str) -> Form {
+    let found = FORMS.iter().find(|(_, own, _)| *own == media_type);
+    // A part handler can add types.
+    found.map_or(Form::Other, |(.., form)| *form)
+}
+
+fn check_part(part: &ParsedMail<'_>, name: &str, found: &mut Vec<String>) {
+    let (text, media_type) = (part.get_body().unwrap_or_default(), &*part.ctype.mimetype);
+    let form = match form_of_type(media_type) {
+        _ if UNTYPED.contains(&media_type) => form_of(&text),
+        Form::Script => form_of(&text).or(Some(Form::Script)),
+        form => Some(form),
+    };
+    if !part.raw_bytes.is_ascii() {
+        found.push(format!(
+            "cloud-init garbles the letters outside ASCII in {name}; encode that part with base64"
+        ));
+    }
+    check(&text, form, name, 0, found);
+}
+
+fn check(text: &str, form: Option<Form>, name: &str, depth: usize, found: &mut Vec<String>) {
+    match form {
+        None => {
+            let lines = (1..).zip(text.lines());
+            let mut headers =
+                lines.filter(|(_, line)| line.starts_with('#') && form_of(line).is_some());
+            let advice = match headers.next() {
+                Some((number, _)) => {
+                    format!("its header is in line {number}, and must be the first line")
+                }
+                None => "line 1 is no header such as `#cloud-config` or `#!/bin/sh`".to_owned(),
+            };
+            found.push(format!("cloud-init ignores {name}: {advice}"));
+        }
+        Some(Form::Script) if !text.starts_with("#!") => {
+            found.push(format!("{name} cannot run: line 1 must begin with `#!`"));
+        }
+        Some(Form::Template) => {
+            // An empty line in place of the header keeps the numbers of the other lines.
+            let rest = text.trim_start().split_once('\n').unwrap_or_default().1;
+            match form_of(rest) {
+                None | Some(Form::Script) if !rest.starts_with('{') => check(
+                    rest,
+                    form_of(rest),
+                    &format!("{name} below its first line"),
+                    depth,
+                    found,
+                ),
+                Some(Form::Config) if !rest.contains("{{") && !rest.contains("{%") => {
+                    check(&format!("\n{rest}"), Some(Form::Config), name, depth, found)
+                }
+                _ => {}
+            }
+        }
+        Some(Form::Config) => match yaml(text) {
+            Ok(Value::Null) => {}
+            Ok(config @ Value::Object(_)) => {
+                found.extend(doubts(&config).map(|doubt| doubt.replace("NAME", name)))
+            }
+            Ok(_) => found.push(format!(
+                "cloud-init ignores {name}: it has no keys such as `packages:`"
+            )),
+            Err(place) => found.push(format!("cloud-init ignores {name}: {place}")),
+        },
+        Some(Form::Archive) if depth < DEPTH_MAX => match yaml(text) {
+            Ok(Value::Array(entries)) => {
+                for (number, entry) in (1..).zip(&entries) {
+                    let text = entry
+                        .as_str()
+                        .or(entry["content"].as_str())
+                        .unwrap_or_default();
+                    let form = entry["type"].as_str().map(form_of_type).or(form_of(text));
+                    let name = format!("entry {number} of {name}");
+                    check(text, form.or(Some(Form::Config)), &name, depth + 1, found);
+                }
+            }
+            Ok(_) => found.push(format!(
+                "cloud-init ignores {name}: an archive must be a list"
+            )),
+            Err(place) => found.push(format!("cloud-init ignores {name}: {place}")),
+        },
+        Some(Form::Script | Form::Archive | Form::Other) => {}
+    }
+}
+
+fn yaml(text: &str) -> Result<Value, String> {
+    let options = serde_saphyr::options! {
+        duplicate_keys: DuplicateKeyPolicy::LastWins,
+        non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
+        reject_unsupported_tags: true,
+        ignore_binary_tag_for_string: true,
+        with_snippet: false,
+    };
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| {
+        let line = error.location().map_or(1, |location| location.line());
+        format!("line {line} is not valid YAML; check the indentation, tabs and quotes")
+    })
+}
+
+/// Returns what a valid configuration probably does not mean to do. `NAME` stands for its name.
+fn doubts(config: &Value) -> impl Iterator<Item = &'static str> {
+    let names_default = |one: &Value| {
+        let names = one.as_str().or(one["name"].as_str()).unwrap_or_default();
+        names.split(',').any(|name| name.trim() == "default") || one.get("default").is_some()
+    };
+    let has_default = |users: &Value| {
+        names_default(users)
+            || users
+                .as_array()
+                .is_some_and(|all| all.iter().any(names_default))
+    };
+    let all = [
+        (
+            // With `user`, cloud-init adds the default user to the list.
+            config["user"].is_null() && config.get("users").is_some_and(|all| !has_default(all)),
+            "`users` in NAME lacks `default`, so no user gets the SSH keys; add `- default` to that list",
+        ),
+        (
+            config.get("network").is_some(),
+            "cloud-init ignores `network` in NAME; give the node a static address or network_data",
+        ),
+        (
+            config["vendor_data"]["enabled"] == false,
+            "NAME disables vendor data, so the system does not report its start",
+        ),
+    ];
+    all.into_iter()
+        .filter_map(|(holds, text)| holds.then_some(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn a_warning_names_the_line_and_quotes_nothing() {
+        for (text, expected) in [
+            (
+                "---\n#cloud-config\npassword: s3cret\n",
+                "header is in line 2",
+            ),
+            ("password: s3cret\n", "line 1 is no header"),
+            (
+                "#cloud-config\nruncmd:\n\t- s3cret\n",
+                "line 3 is not valid YAML",
+            ),
+            (
+                "## template: jinja\n#cloud-config\na: b: s3cret\n",
+                "line 3 is not valid YAML",
+            ),
+            (
+                "#cloud-config\r\nusers:\r\n  - name: s3cret",
+                "lacks `default`",
+            ),
+            ("#cloud-config\nnetwork: {s3cret: 2}", "ignores `network`"),
+            (
+                "#cloud-config\nvendor_data: {enabled: false}",
+                "does not report",
+            ),
+            ("\n#!/bin/sh\necho s3cret", "cannot run"),
+        ] {
+            let found = warnings(text).join("\n");
+            assert!(
+                found.contains(expected) && !found.contains("s3cret"),
+                "{text}: {found}"
+            );
+        }
+        assert_eq!(warnings(r#"{"ignition": {"version": "3.4.0"}}"#), [""; 0]);
+    }
+
+    #[test]
+    fn a_list_of_users_must_keep_the_default_user() {
+        for (text, expected) in [
+            ("users: []", true),
+            ("users: [default, {name: ops}]", false),
+            ("users: ops, default", false),
+            ("user: ops\nusers: [web]", false),
+            ("packages: [vim]", false),
+        ] {
+            let found = warnings(&format!("#cloud-config\n{text}"));
+            assert_eq!(!found.is_empty(), expected, "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_is_read(form in 0..FORMS.len() + 2, text in "[ -~\n\té]{0,200}") {
+            let starts = FORMS.iter().map(|(start, ..)| *start).chain(["", "MIME-Version: 1.0"]);
+            let text = format!("{}\n{text}", starts.clone().nth(form).unwrap());
+            prop_assert!(warnings(&text).iter().all(|warning| warning.contains("user data")));
+        }
+    }
+}
