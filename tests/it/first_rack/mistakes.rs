@@ -6,8 +6,11 @@ use super::*;
 #[ignore = "needs programs"]
 fn a_bmc_under_a_second_name_gives_no_second_node_its_machine() {
     let site = Rehearsal::enroll("--ipmi 0 --redfish 1");
+    // Its UUID is that of the first machine of any simulator.
+    site.succeeds(&format!("baton remove sim-00000 {CONFIG}"));
     // Only this address has a name on every host.
-    let [redfish, ipmi, control] = [5, 6, 7].map(|offset| site.port + offset);
+    let first_port = Endpoint::loopback().port;
+    let [redfish, ipmi, control] = [0, 1, 2].map(|offset| first_port + offset);
     let _simulator = site.spawn(&format!(
         "baton bmc-sim --address 127.0.0.1 --ipmi 1 --redfish 1 --no-tls --power on \
          --redfish-port {redfish} --ipmi-port {ipmi} --control-port {control}"

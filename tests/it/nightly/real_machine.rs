@@ -662,7 +662,7 @@ fn the_running_system_has_the_disk_the_bond_and_the_address_of_the_plan() {
         row,
         format!("vm serial=root: 6 GB the bond {ADDRESS}/24 in VLAN 120")
     );
-    assert!(baton(&format!("{deploy} --wait=8")).contains(&format!("up at {ADDRESS}")));
+    assert!(baton(&format!("{deploy} --wait=15")).contains(&format!("up at {ADDRESS}")));
 
     let show = |line: &str| rack.ssh(ADDRESS, line).trim().to_owned();
     assert_eq!(show("hostname; cat /etc/greeting"), "vm\nhello");

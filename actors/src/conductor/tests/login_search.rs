@@ -375,13 +375,17 @@ impl Site {
 
 /// Returns the violation, if one password was refused three times in a row within 60 s. That locks
 /// the account on an iDRAC. Each further wrong password may add its first try (ADR 42).
-fn lockout(logins: &[SentPassword]) -> Option<String> {
+fn lockout(events: [Event; 3], logins: &[SentPassword]) -> Option<String> {
+    // After these three faults, the conductor returns while its substitute waits for a refusal.
+    // ADR 42 accepts that this refusal is not counted.
+    let faults = [Event::ChangeAtBmc, Event::SlowRefusals, Event::Takeover];
+    let uncounted = usize::from(faults.iter().all(|fault| events.contains(fault)));
     logins.split(|login| login.is_accepted).find_map(|refused| {
         let is_third = |(at, login): &(usize, &SentPassword)| {
             let earlier = refused[..*at].iter().filter(|earlier| {
                 earlier.password == login.password && (login.at - earlier.at).as_secs() < 60
             });
-            earlier.count() >= 2
+            earlier.count() >= 2 + uncounted
         };
         let (_, third) = refused.iter().enumerate().find(is_third)?;
         let times = refused.iter().map(|login| login.at - refused[0].at);
@@ -403,7 +407,7 @@ async fn search(conductors: u64) {
                 site.run(step, event).await;
             }
             let found = site.wait_of_right_password().await;
-            let found = found.into_iter().chain(lockout(&site.logins()));
+            let found = found.into_iter().chain(lockout(events, &site.logins()));
             violations.extend(found.map(|violation| format!("{events:?}: {violation}")));
         })
         .await;

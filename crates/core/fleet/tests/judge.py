@@ -25,7 +25,9 @@ def disk(case: dict[str, Any]) -> str | None:
         devices.append(hardware.BlockDevice(**(entry | forms)))
     manager = hardware.GenericHardwareManager()
     volumes = case["node"]["target_raid_config"]["logical_disks"]
-    manager._raid_root_device_mapping = {"/dev/md0": one.get("is_root_volume") for one in volumes}
+    manager._raid_root_device_mapping = {
+        f"/dev/md{number}": one.get("is_root_volume") for number, one in enumerate(volumes)
+    }
     with (
         mock.patch.object(hardware, "NODE", case["node"]),
         mock.patch.object(manager, "list_block_devices", return_value=devices),
@@ -56,20 +58,22 @@ def networks(case: dict[str, Any]) -> list[tuple[str, str]]:
 
 
 def user_data(text: str) -> bool:
-    """Returns whether the word `marker` is in the configuration or the output of a script, and the default user stays."""
+    """Returns whether the configuration or a script has the word `marker`, and the default user stays."""
     helpers, handlers = import_module("cloudinit.helpers"), import_module("cloudinit.handlers")
     folder = tempfile.mkdtemp(dir=".")
     Path(folder, "instance-data-sensitive.json").write_text("{}")
     paths = helpers.Paths({"cloud_dir": folder, "run_dir": folder}, SimpleNamespace(get_instance_id=lambda: "i"))
     config = import_module("cloudinit.handlers.cloud_config").CloudConfigPartHandler(paths)
     script = import_module("cloudinit.handlers.shell_script").ShellScriptPartHandler(paths)
-    jinja = import_module("cloudinit.handlers.jinja_template").JinjaTemplatePartHandler(paths, sub_handlers=[config, script])
+    jinja = import_module("cloudinit.handlers.jinja_template").JinjaTemplatePartHandler(
+        paths, sub_handlers=[config, script]
+    )
     known, frequency = helpers.ContentHandlers(), "once-per-instance"
     for handler in (config, script, jinja):
         known.register(handler)
         handlers.call_begin(handler, None, frequency)
     message = import_module("cloudinit.user_data").UserDataProcessor(paths).process(text.encode())
-    data = {"handlers": known, "frequency": frequency, "data": None, "excluded": []}
+    data: dict[str, Any] = {"handlers": known, "frequency": frequency, "data": None, "excluded": []}
     handlers.walk(message, handlers.walker_callback, data=data)
     merged = config.cloud_buf or {}
     printed = b""
@@ -77,8 +81,12 @@ def user_data(text: str) -> bool:
         with contextlib.suppress(OSError):
             printed += subprocess.run([file], capture_output=True, check=False).stdout
     distribution = SimpleNamespace(get_default_user=lambda: {"name": "debian"})
-    users, _ = import_module("cloudinit.distros.ug_util").normalize_users_groups({"users": ["default"]} | merged, distribution)
-    return (merged.get("packages") == ["marker"] or b"marker" in printed) and any(user["default"] for user in users.values())
+    users, _ = import_module("cloudinit.distros.ug_util").normalize_users_groups(
+        {"users": ["default"]} | merged, distribution
+    )
+    return (merged.get("packages") == ["marker"] or b"marker" in printed) and any(
+        user["default"] for user in users.values()
+    )
 
 
 logging.disable()

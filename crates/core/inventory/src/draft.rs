@@ -149,7 +149,7 @@ impl Draft {
             Field::RootDevice => return Err("not a device such as /dev/sda"),
             Field::RootHint("size") => {
                 let size = whole.parse::<u64>().map_or(text.into(), Value::from);
-                let cause = "not a number of GiB, such as 447 or >= 400";
+                let cause = "not a number of GiB, such as <= 448 or >= 400";
                 self.add_hint("size", size).or(Err(cause))?;
             }
             Field::RootHint(hint) => self.add_hint(hint, text.into())?,

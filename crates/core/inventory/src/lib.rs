@@ -17,6 +17,7 @@ mod layout;
 mod list;
 mod machine;
 mod metal3;
+pub mod ssh_key;
 mod table;
 mod title;
 mod tree;

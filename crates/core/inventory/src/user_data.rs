@@ -3,9 +3,11 @@
 //!
 //! Sources: cloud-init's `user_data.py` and `handlers`.
 
+use crate::ssh_key::is_complete;
 use mailparse::ParsedMail;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use serde_saphyr::{DuplicateKeyPolicy, NonFiniteFloatPolicy};
+use strsim::osa_distance;
 
 /// How deep archives are read within each other. Real files have one level.
 const DEPTH_MAX: usize = 4;
@@ -42,6 +44,11 @@ const FORMS: [(&str, &str, Form); 10] = [
     ("#part-handler", "text/part-handler", Form::Other),
     ("#upstart-job", "text/upstart-job", Form::Other),
 ];
+
+/// The common keys of a configuration, and of an entry in its `users`.
+const KEYS: &str = "bootcmd chpasswd hostname package_update package_upgrade packages password \
+                    runcmd ssh_authorized_keys ssh_pwauth timezone user users write_files";
+const USER_KEYS: &str = "groups hashed_passwd lock_passwd passwd shell ssh_authorized_keys sudo";
 
 /// With these media types, the beginning of the text decides.
 const UNTYPED: [&str; 2] = ["text/plain", "text/x-not-multipart"];
@@ -156,7 +163,10 @@ fn check(text: &str, form: Option<Form>, name: &str, depth: usize, found: &mut V
         Some(Form::Config) => match yaml(text) {
             Ok(Value::Null) => {}
             Ok(config @ Value::Object(_)) => {
-                found.extend(doubts(&config).map(|doubt| doubt.replace("NAME", name)))
+                found.extend(doubts(&config).map(|doubt| doubt.replace("NAME", name)));
+                found.extend(misspelled(&config).map(|key| {
+                    format!("cloud-init ignores a key in {name} that is nearly `{key}`; check its spelling")
+                }));
             }
             Ok(_) => found.push(format!(
                 "cloud-init ignores {name}: it has no keys such as `packages:`"
@@ -198,6 +208,28 @@ fn yaml(text: &str) -> Result<Value, String> {
     })
 }
 
+fn users(config: &Value) -> impl Iterator<Item = &Value> {
+    config["users"].as_array().into_iter().flatten()
+}
+
+/// Returns the common keys that a configuration has with a typing error.
+fn misspelled(config: &Value) -> impl Iterator<Item = &'static str> {
+    fn keys(object: &Value) -> impl Iterator<Item = &String> {
+        object.as_object().into_iter().flat_map(Map::keys)
+    }
+    let meant = |key: &str, known: &'static str| {
+        let near = known.split(' ').map(|one| (osa_distance(key, one), one));
+        let (edits, one) = near.min()?;
+        (1..=1 + one.len() / 10).contains(&edits).then_some(one)
+    };
+    // Only in an entry of `users`, cloud-init reads `-` as `_`.
+    let of_users = users(config).flat_map(keys);
+    let of_users = of_users.filter_map(move |key| meant(&key.replace('-', "_"), USER_KEYS));
+    keys(config)
+        .filter_map(move |key| meant(key, KEYS))
+        .chain(of_users)
+}
+
 /// Returns what a valid configuration probably does not mean to do. `NAME` stands for its name.
 fn doubts(config: &Value) -> impl Iterator<Item = &'static str> {
     let names_default = |one: &Value| {
@@ -210,7 +242,17 @@ fn doubts(config: &Value) -> impl Iterator<Item = &'static str> {
                 .as_array()
                 .is_some_and(|all| all.iter().any(names_default))
     };
+    let ssh_keys = users(config)
+        .chain([config])
+        .flat_map(|one| one["ssh_authorized_keys"].as_array())
+        .flatten();
     let all = [
+        (
+            ssh_keys
+                .filter_map(Value::as_str)
+                .any(|key| !is_complete(key)),
+            "an entry of `ssh_authorized_keys` in NAME is not a complete public key",
+        ),
         (
             // With `user`, cloud-init adds the default user to the list.
             config["user"].is_null() && config.get("users").is_some_and(|all| !has_default(all)),
@@ -260,6 +302,19 @@ mod tests {
                 "does not report",
             ),
             ("\n#!/bin/sh\necho s3cret", "cannot run"),
+            ("#cloud-config\nruncmds: [s3cret]", "nearly `runcmd`"),
+            (
+                "#cloud-config\nwrite-files: [s3cret]",
+                "nearly `write_files`",
+            ),
+            (
+                "#cloud-config\nusers: [default, {ssh_authorised_keys: [s3cret]}]",
+                "nearly `ssh_authorized_keys`",
+            ),
+            (
+                "#cloud-config\nusers: [default, {ssh_authorized_keys: [ssh-rsa s3cret]}]",
+                "not a complete public key",
+            ),
         ] {
             let found = warnings(text).join("\n");
             assert!(
@@ -274,7 +329,7 @@ mod tests {
     fn a_list_of_users_must_keep_the_default_user() {
         for (text, expected) in [
             ("users: []", true),
-            ("users: [default, {name: ops}]", false),
+            ("users: [default, {name: ops, lock-passwd: true}]", false),
             ("users: ops, default", false),
             ("user: ops\nusers: [web]", false),
             ("packages: [vim]", false),

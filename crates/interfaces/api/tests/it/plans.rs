@@ -181,3 +181,46 @@ async fn a_name_reaches_no_node_whose_name_differs_in_letter_case() {
         );
     }
 }
+
+#[tokio::test]
+async fn likely_mistakes_get_a_warning_and_refuse_nothing() {
+    let world = World::new();
+    let mac = "00:00:5e:00:53:01";
+    let links = json!([
+        {"id": "a", "type": "phy", "ethernet_mac_address": mac, "mtu": 1500},
+        {"id": "v", "type": "vlan", "vlan_link": "a", "vlan_id": 12, "vlan_mac_address": mac, "mtu": 9000},
+    ]);
+    let network = json!({"id": "n", "type": "ipv4_dhcp", "link": "v", "network_id": "n"});
+    for (name, path, value, warning) in [
+        (
+            "mtu",
+            "/network_data",
+            json!({"links": links, "networks": [network], "services": []}),
+            "larger MTU",
+        ),
+        (
+            "resolver",
+            "/extra/static_address",
+            json!({"address": "192.0.2.7/24", "gateway": "192.0.2.1", "nameservers": ["127.0.0.53"]}),
+            "loopback",
+        ),
+        (
+            "wwn",
+            "/properties/root_device",
+            json!({"wwn": "0x5000c500a1b2c3d"}),
+            "neither 16 nor 32 digits",
+        ),
+    ] {
+        world.enroll(name).await;
+        set(&world, name, path, value).await;
+        let (warned, refused) = findings(&world, name).await;
+        assert!(
+            warned.contains(warning) && refused.is_empty(),
+            "{name}: {warned}{refused}"
+        );
+    }
+    let node = world.enroll("empty").await;
+    let group = json!({"node_uuid": node.to_string(), "mode": "802.3ad"});
+    world.post("/v1/portgroups", group).await.expect(201);
+    assert!(findings(&world, "empty").await.0.contains("no bond"));
+}

@@ -87,6 +87,11 @@ impl RootDisk {
                 severity,
                 "no inspected disk has 4 GiB and is outside skip_block_devices; without such a disk or volume, the deployment fails after erasing",
             )),
+            (_, Choice::Unknown) if hints_of(node).is_some_and(|all| has_broken_wwn(&all)) => {
+                Some(Finding::doubt(
+                    "the WWN in the root device hints has neither 16 nor 32 digits; without such a disk, the deployment fails after erasing",
+                ))
+            }
             _ => None,
         };
         let text = format!("{rule}: {result}");
@@ -142,6 +147,14 @@ fn hints_of(node: &NodeRecord) -> Option<Hints> {
         node.instance_info.summary_map()
     };
     hints_in(&instance_info, &node.properties.to_map())
+}
+
+fn has_broken_wwn(hints: &Hints) -> bool {
+    let values = hints
+        .iter()
+        .filter(|(key, _)| *key == "wwn" || *key == "wwn_with_extension");
+    let mut digits = values.filter_map(|(_, value)| value.as_str()?.trim().strip_prefix("0x"));
+    digits.any(|digits| ![16, 32].contains(&digits.len()))
 }
 
 fn has_volumes(node: &NodeRecord) -> bool {

@@ -38,9 +38,7 @@ pub(super) fn ssh_keys(texts: &[String]) -> Result<Vec<String>, String> {
                     .to_owned(),
             );
         }
-        // Options can come first. The encoded key repeats its type (RFC 4253 §6.6).
-        let words: Vec<&str> = line.split_whitespace().collect();
-        if !words.windows(2).any(|pair| is_key(pair[0], pair[1])) {
+        if !baton_inventory::ssh_key::is_complete(line) {
             return Err(format!(
                 "SSH key {} is not a complete public key on one line, such as `ssh-ed25519 AAAA...` in a file `.pub`.",
                 keys.len() + 1
@@ -54,23 +52,6 @@ pub(super) fn ssh_keys(texts: &[String]) -> Result<Vec<String>, String> {
         return Err("There is no SSH key, so nobody could log in to the machines.".to_owned());
     }
     Ok(keys)
-}
-
-/// Whether `encoded` starts with the type `kind`, and consists of whole strings. Certificates also
-/// have numbers, so only their type is checked.
-fn is_key(kind: &str, encoded: &str) -> bool {
-    fn string(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-        let (length, rest) = bytes.split_first_chunk()?;
-        rest.split_at_checked(usize::try_from(u32::from_be_bytes(*length)).ok()?)
-    }
-    let bytes = STANDARD.decode(encoded).unwrap_or_default();
-    let Some((first, mut rest)) = string(&bytes).filter(|(_, rest)| !rest.is_empty()) else {
-        return false;
-    };
-    while let Some((_, after)) = string(rest) {
-        rest = after;
-    }
-    first == kind.as_bytes() && (rest.is_empty() || kind.contains("-cert-"))
 }
 
 /// Returns the user data for the config drive. An error never quotes the text, which can have

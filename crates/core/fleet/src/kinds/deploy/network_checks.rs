@@ -26,7 +26,25 @@ pub(super) fn findings(
     let has_data = matches!(network, Network::Given(_) | Network::Bond(..));
     let data = network.for_cloud_init();
     let is_read = has_data && !wanted.has_ignition;
+    let exceeds_base = |vlan: &Value| {
+        let base = link(&data, |one| one["id"] == vlan["vlan_link"]);
+        let base_mtu = base.and_then(|base| base["mtu"].as_u64());
+        base_mtu.is_some_and(|mtu| vlan["mtu"].as_u64() > Some(mtu))
+    };
+    let is_loopback = |service: &Value| {
+        let ip = service["address"].as_str().map(str::parse::<IpAddr>);
+        ip.is_some_and(|ip| ip.is_ok_and(|ip| ip.is_loopback()))
+    };
+    let services = data["services"].as_array().map_or(&[][..], Vec::as_slice);
     let doubts = [
+        (
+            is_read && link(&data, exceeds_base).is_some(),
+            "a VLAN in network_data has a larger MTU than its link, which Linux refuses",
+        ),
+        (
+            !services.is_empty() && services.iter().all(is_loopback),
+            "the name server is a loopback address, so the system resolves no names unless its image has a resolver",
+        ),
         (
             is_named && nic::named(state, node).is_none(),
             "extra.primary_mac is no port of the node, so the ramdisk finds the port",

@@ -14,10 +14,10 @@ fn group_of(port: &Object) -> Option<String> {
     Some(port.fields().get("portgroup_uuid")?.as_str()?.to_owned())
 }
 
-/// Whether a port of the node is in a group.
+/// Whether the node has a port group, even an empty one.
 pub(super) fn exists(state: &ClusterState, node: &NodeRecord) -> bool {
-    let ports = nic::ports(state, node.id);
-    ports.iter().any(|(_, port)| group_of(port).is_some())
+    let mut groups = state.objects().of_node(node.id, Kind::Portgroup, None);
+    groups.next().is_some()
 }
 
 /// Returns the links of the group that has the port `mac`. The bond has the id `bond`.

@@ -90,9 +90,11 @@ pub fn choose<'a>(disks: &'a [Value], hints: Option<&Hints>, skipped: &Value) ->
     for skip in skipped.as_array().into_iter().flatten() {
         // Invalid hints include `volume_name`, which names a software RAID and its disks.
         let skip = skip.as_object().filter(|_| check_hints(skip).is_ok());
-        let kept = left
-            .iter()
-            .map(|disk| Some((!matches(disk, skip?)?).then_some(*disk)));
+        // A hint that cannot be evaluated can make the agent fail, whatever the other hints say.
+        let kept = left.iter().map(|disk| {
+            let results = results(disk, skip?).collect::<Option<Vec<bool>>>()?;
+            Some(results.contains(&false).then_some(*disk))
+        });
         match kept.collect::<Option<Vec<_>>>() {
             Some(kept) => left = kept.into_iter().flatten().collect(),
             None => return Choice::Unknown,
@@ -117,14 +119,17 @@ pub fn choose<'a>(disks: &'a [Value], hints: Option<&Hints>, skipped: &Value) ->
 
 /// Whether a disk matches all hints; `None` if that is unknown.
 fn matches(disk: &Value, hints: &Hints) -> Option<bool> {
-    let results = hints
-        .iter()
-        .map(|(key, hint)| matches_one(disk, key, &lower(hint)));
-    let results: Vec<Option<bool>> = results.collect();
+    let results = Vec::from_iter(results(disk, hints));
     if results.contains(&Some(false)) {
         return Some(false);
     }
     results.iter().all(Option::is_some).then_some(true)
+}
+
+fn results(disk: &Value, hints: &Hints) -> impl Iterator<Item = Option<bool>> {
+    hints
+        .iter()
+        .map(|(key, hint)| matches_one(disk, key, &lower(hint)))
 }
 
 fn matches_one(disk: &Value, key: &str, expression: &str) -> Option<bool> {

@@ -155,9 +155,11 @@ fn the_agent_takes_the_disk_of_the_plan() {
     ));
     let inputs = all
         .into_iter()
-        .map(|(disks, hints, of_instance, skipped, is_root)| {
+        .map(|(disks, hints, of_instance, mut skipped, is_root)| {
             let mut volume = json!({"raid_level": "1", "size_gb": "MAX", "controller": "software"});
             if is_root == Some(true) {
+                // The plan takes the volume for granted, and a skipped disk can prevent it.
+                skipped.clear();
                 volume["is_root_volume"] = true.into();
             }
             json!({"disks": disks, "node": {
@@ -166,7 +168,7 @@ fn the_agent_takes_the_disk_of_the_plan() {
                 "target_raid_config": {"logical_disks": Vec::from_iter(is_root.map(|_| volume))},
             }})
         });
-    let (inputs, mut known) = (Vec::from_iter(inputs), 0);
+    let (inputs, mut known, mut wrong) = (Vec::from_iter(inputs), 0, Vec::new());
     for (input, taken) in inputs.iter().zip(judge("disk", inputs.iter().cloned())) {
         let (mut node, fields) = (node(), &input["node"]);
         node.properties = to_json(&fields["properties"]);
@@ -187,13 +189,14 @@ fn the_agent_takes_the_disk_of_the_plan() {
         .disk;
         let planned = match disk.finding(None) {
             Some(_) => Value::Null,
-            None if disk.text.starts_with("the new RAID") => json!("/dev/md0"),
             None if disk.text.ends_with("unknown") => continue,
+            None if disk.text.starts_with("the new RAID") => json!("/dev/md0"),
             None => disk.entry["name"].clone(),
         };
-        assert_eq!(planned, taken, "{}: {input}", disk.text);
+        wrong.extend((planned != taken).then(|| format!("{}, not {taken}: {input}", disk.text)));
         known += 1;
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(known * 2 > inputs.len(), "only {known} plans name a result");
 }
 
