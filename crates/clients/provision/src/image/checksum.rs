@@ -2,7 +2,8 @@
 //! named or implied by the number of digits.
 
 use data_encoding::HEXLOWER;
-use sha2::Digest as _;
+use md5::Digest as _;
+use ring::digest::{Context, SHA256, SHA512};
 use std::fmt;
 
 /// A hash algorithm.
@@ -74,34 +75,33 @@ impl fmt::Display for Checksum {
 /// Computes a checksum incrementally.
 pub(super) enum Digester {
     Md5(md5::Md5),
-    Sha256(sha2::Sha256),
-    Sha512(sha2::Sha512),
+    Sha(Algorithm, Box<Context>),
 }
 
 impl Digester {
     pub(super) fn new(algorithm: Algorithm) -> Self {
         match algorithm {
             Algorithm::Md5 => Self::Md5(md5::Md5::new()),
-            Algorithm::Sha256 => Self::Sha256(sha2::Sha256::new()),
-            Algorithm::Sha512 => Self::Sha512(sha2::Sha512::new()),
+            Algorithm::Sha256 => Self::Sha(algorithm, Context::new(&SHA256).into()),
+            Algorithm::Sha512 => Self::Sha(algorithm, Context::new(&SHA512).into()),
         }
     }
 
     pub(super) fn update(&mut self, bytes: &[u8]) {
         match self {
             Self::Md5(digester) => digester.update(bytes),
-            Self::Sha256(digester) => digester.update(bytes),
-            Self::Sha512(digester) => digester.update(bytes),
+            Self::Sha(_, digester) => digester.update(bytes),
         }
     }
 
     pub(super) fn finish(self) -> Checksum {
-        let (algorithm, bytes) = match self {
-            Self::Md5(digester) => (Algorithm::Md5, digester.finalize().to_vec()),
-            Self::Sha256(digester) => (Algorithm::Sha256, digester.finalize().to_vec()),
-            Self::Sha512(digester) => (Algorithm::Sha512, digester.finalize().to_vec()),
+        let (algorithm, digits) = match self {
+            Self::Md5(digester) => (Algorithm::Md5, HEXLOWER.encode(&digester.finalize())),
+            Self::Sha(algorithm, digester) => {
+                (algorithm, HEXLOWER.encode(digester.finish().as_ref()))
+            }
         };
-        let digits = HEXLOWER.encode(&bytes).into();
+        let digits = digits.into();
         Checksum { algorithm, digits }
     }
 }

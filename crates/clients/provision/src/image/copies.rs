@@ -140,13 +140,17 @@ impl Images {
 
 const MISSING: &str = "the image has left the store of the other conductor";
 
-/// Compares the content of a copy with the size and the SHA-256 of the original.
+/// Compares a copy with the label of the original. A gzip file has its own CRC, which is much
+/// faster than SHA-256 over the empty space of a disk. The agent checks the SHA-256 in any case.
 fn verify(draft: &Draft, label: &Label) -> io::Result<()> {
-    let content: Box<dyn Read> = match label.coding {
-        Coding::Plain => Box::new(draft.reader()?),
-        Coding::Gzip => Box::new(GzDecoder::new(draft.reader()?)),
+    let is_same = match label.coding {
+        Coding::Plain => *digest_of::<Sha256>(draft.reader()?)? == *label.sha256,
+        Coding::Gzip => {
+            let mut content = GzDecoder::new(draft.reader()?).take(label.bytes.saturating_add(1));
+            io::copy(&mut content, &mut io::sink())? == label.bytes
+        }
     };
-    if *digest_of::<Sha256>(content.take(label.bytes.saturating_add(1)))? == *label.sha256 {
+    if is_same {
         return Ok(());
     }
     Err(io::Error::other("the copy differs from the verified image"))

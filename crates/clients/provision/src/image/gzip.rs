@@ -6,10 +6,9 @@
 //! the pieces form one ordinary gzip file (RFC 1952), which the deploy agent's HTTP library
 //! decompresses.
 
+use super::checksum::{Algorithm, Digester};
 use crc32fast::Hasher as Crc32;
-use data_encoding::HEXLOWER;
 use flate2::{Compress, Compression, FlushCompress};
-use sha2::{Digest as _, Sha256};
 use std::io::{self, Write};
 use std::thread;
 
@@ -33,7 +32,7 @@ const FAST: Compression = Compression::new(2);
 pub(super) struct GzipWriter<W> {
     out: W,
     waiting: Vec<u8>,
-    content: Sha256,
+    content: Digester,
     crc: Crc32,
     bytes: u64,
     zeros: Packed,
@@ -60,7 +59,7 @@ impl<W: Write> GzipWriter<W> {
         Ok(Self {
             out,
             waiting: Vec::with_capacity(PIECES * PIECE_BYTES),
-            content: Sha256::new(),
+            content: Digester::new(Algorithm::Sha256),
             crc: Crc32::new(),
             bytes: 0,
             zeros: pack(&vec![0; PIECE_BYTES])?,
@@ -114,7 +113,7 @@ impl<W: Write> GzipWriter<W> {
         self.out.write_all(&size.to_le_bytes()[..4])?;
         let content = Content {
             bytes: self.bytes,
-            sha256: HEXLOWER.encode(&self.content.finalize()).into(),
+            sha256: self.content.finish().digits,
         };
         Ok((self.out, content))
     }
@@ -160,6 +159,8 @@ fn pack(piece: &[u8]) -> io::Result<Packed> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use data_encoding::HEXLOWER;
+    use sha2::{Digest as _, Sha256};
     use std::io::Read as _;
 
     fn round_trip(content: &[u8]) -> usize {

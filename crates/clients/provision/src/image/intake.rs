@@ -8,9 +8,8 @@ use super::error::ImageError;
 use super::format::{self, Format, HEAD_BYTES, ImageType};
 use super::gzip::{Content, GzipWriter};
 use super::qcow2::Qcow2;
+use crate::signing::digest_of;
 use crate::store::{Coding, Draft, Label, Store, Stored};
-use data_encoding::HEXLOWER;
-use sha2::{Digest as _, Sha256};
 use std::io::{self, BufReader, Read, Seek as _, Write};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -35,15 +34,22 @@ pub(super) struct ImageImport {
 }
 
 impl ImageImport {
-    /// Imports the image from `source`.
-    pub(super) fn run(&self, mut source: impl Read) -> Result<Arc<Stored>, ImageError> {
+    /// Imports the image from `source`, which has `length` bytes if that is known.
+    pub(super) fn run(
+        &self,
+        mut source: impl Read,
+        length: Option<u64>,
+    ) -> Result<Arc<Stored>, ImageError> {
         let head = self.head(&mut source)?;
         let Some(compression) = Compression::of(&head) else {
-            return self.take(head, source);
+            return self.take(head, source, length);
         };
         // The checksum is that of the compressed file, so verify it before decompressing anything.
-        let mut packed = self.store.draft().map_err(|error| self.stopped(&error))?;
-        self.copy_checked(head.chain(source), &mut packed, |_| ())?;
+        let mut packed = self
+            .store
+            .original(length)
+            .map_err(|error| self.stopped(&error))?;
+        self.copy_checked(head.chain(source), &mut packed)?;
         let mut file = packed.reader().map_err(|error| self.stopped(&error))?;
         file.rewind().map_err(|error| self.stopped(&error))?;
         let mut content = compression.unpack(BufReader::new(file));
@@ -51,7 +57,7 @@ impl ImageImport {
             expected: None,
             ..self.clone()
         };
-        checked.take(self.head(&mut content)?, content)
+        checked.take(self.head(&mut content)?, content, None)
     }
 
     fn head(&self, source: &mut impl Read) -> Result<Vec<u8>, ImageError> {
@@ -60,7 +66,12 @@ impl ImageImport {
         Ok(head)
     }
 
-    fn take(&self, head: Vec<u8>, source: impl Read) -> Result<Arc<Stored>, ImageError> {
+    fn take(
+        &self,
+        head: Vec<u8>,
+        source: impl Read,
+        length: Option<u64>,
+    ) -> Result<Arc<Stored>, ImageError> {
         let format =
             format::detect(&head, self.image_type).map_err(|reason| self.refused(reason))?;
         check_format(
@@ -74,7 +85,7 @@ impl ImageImport {
             Format::Gpt | Format::Mbr | Format::Iso | Format::FileSystem => {
                 self.take_raw(source, format)
             }
-            Format::Qcow2 => self.take_qcow2(source),
+            Format::Qcow2 => self.take_qcow2(source, length),
         }
     }
 
@@ -87,7 +98,7 @@ impl ImageImport {
         if expected.is_none_or(|expected| expected.algorithm == Algorithm::Sha256) {
             self.copy(source, &mut packing, |_| ())?;
         } else {
-            self.copy_checked(source, &mut packing, |_| ())?;
+            self.copy_checked(source, &mut packing)?;
         }
         let (draft, content) = packing.finish().map_err(|error| self.stopped(&error))?;
         if expected.is_some_and(|expected| expected.algorithm == Algorithm::Sha256) {
@@ -99,10 +110,16 @@ impl ImageImport {
         self.keep_packed(draft, content, format)
     }
 
-    fn take_qcow2(&self, source: impl Read) -> Result<Arc<Stored>, ImageError> {
-        let mut original = self.store.draft().map_err(|error| self.stopped(&error))?;
-        let mut sha256 = Sha256::new();
-        let bytes = self.copy_checked(source, &mut original, |piece| sha256.update(piece))?;
+    fn take_qcow2(
+        &self,
+        source: impl Read,
+        length: Option<u64>,
+    ) -> Result<Arc<Stored>, ImageError> {
+        let mut original = self
+            .store
+            .original(length)
+            .map_err(|error| self.stopped(&error))?;
+        let (bytes, found) = self.copy_checked(source, &mut original)?;
         let file = original.reader().map_err(|error| self.stopped(&error))?;
         let mut disk =
             Qcow2::open(file, self.rules.bytes_max).map_err(|reason| self.refused(&reason))?;
@@ -110,9 +127,16 @@ impl ImageImport {
         // to raw. Only the agent can convert zstd images, and only the conductor can convert images
         // with subclusters. For all other images, `force_raw` decides.
         if disk.header.is_zstd || !self.rules.force_raw && !disk.header.is_extended {
+            let sha256 = match found.algorithm {
+                Algorithm::Sha256 => Ok(found.digits),
+                _ => original
+                    .reader()
+                    .and_then(digest_of::<sha2::Sha256>)
+                    .map(Into::into),
+            };
             let label = Label {
                 key: self.key.clone(),
-                sha256: HEXLOWER.encode(&sha256.finalize()).into(),
+                sha256: sha256.map_err(|error| self.stopped(&error))?,
                 bytes,
                 kind: Format::Qcow2.name().into(),
                 coding: Coding::Plain,
@@ -147,31 +171,27 @@ impl ImageImport {
         draft.keep(label).map_err(|error| self.stopped(&error))
     }
 
-    /// Copies the source to `to`, and compares the source's checksum with the expected one.
+    /// Copies the source to `to`, and compares the source's checksum with the expected one. Returns
+    /// the size and the checksum.
     fn copy_checked(
         &self,
         source: impl Read,
         to: &mut impl Write,
-        mut inspect: impl FnMut(&[u8]),
-    ) -> Result<u64, ImageError> {
+    ) -> Result<(u64, Checksum), ImageError> {
         let algorithm = self.expected.as_ref().map(|expected| expected.algorithm);
         let mut digester = Digester::new(algorithm.unwrap_or(Algorithm::Sha256));
-        let bytes = self.copy(source, to, |piece| {
-            inspect(piece);
-            digester.update(piece);
-        })?;
-        self.compare(digester.finish())?;
-        Ok(bytes)
+        let bytes = self.copy(source, to, |piece| digester.update(piece))?;
+        Ok((bytes, self.compare(digester.finish())?))
     }
 
-    fn compare(&self, found: Checksum) -> Result<(), ImageError> {
+    fn compare(&self, found: Checksum) -> Result<Checksum, ImageError> {
         match &self.expected {
             Some(expected) if *expected != found => Err(ImageError::Mismatch {
                 image: self.image.clone(),
                 found,
                 expected: expected.clone(),
             }),
-            Some(_) | None => Ok(()),
+            Some(_) | None => Ok(found),
         }
     }
 

@@ -56,6 +56,10 @@ pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
     Ok(file)
 }
 
+pub(super) fn length(file: &File) -> Option<u64> {
+    Some(file.metadata().ok()?.len())
+}
+
 /// Returns a fingerprint of the file (device, inode, size and times), so that an unchanged file is
 /// imported only once.
 pub(crate) fn identity(file: &File) -> io::Result<String> {

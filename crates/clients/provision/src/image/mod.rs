@@ -520,8 +520,11 @@ impl Images {
         let stored = match &spec.source {
             ImageSource::File(path) => {
                 let path = path.clone();
-                self.blocking(move |this| intake.run(this.open(&path)?))
-                    .await?
+                let import = move |this: &Self| {
+                    let file = this.open(&path)?;
+                    intake.run(&file, local::length(&file))
+                };
+                self.blocking(import).await?
             }
             ImageSource::Web(address) => {
                 let fetch = || self.fetch_from_web(address, Arc::clone(&intake));
@@ -548,8 +551,9 @@ impl Images {
                 length >> 20
             )));
         }
+        let length = download.length;
         download
-            .read_blocking(move |source| intake.run(source))
+            .read_blocking(move |source| intake.run(source, length))
             .await
     }
 

@@ -11,6 +11,10 @@ use std::task::{Context, Poll};
 /// Size of one read. Each connection holds one such buffer.
 const PIECE_BYTES: usize = 256 << 10;
 
+/// Size of a chunk of a gzip stream. Before version 2.6, the agent's urllib3 unpacks all that one
+/// read returns at once, and a read ends at a chunk. These 16 KiB hold at most 16 MiB of zeros.
+const CHUNK_BYTES: usize = 16 << 10;
+
 type Source = Box<dyn Read + Send>;
 
 /// The body of a response.
@@ -19,6 +23,10 @@ pub struct Served {
     /// Bytes that are still to be sent.
     left: u64,
     sent: u64,
+    /// What was read, and is not sent yet.
+    buffer: Bytes,
+    /// Whether the body has chunks instead of a `Content-Length`.
+    is_chunked: bool,
     /// Called after each chunk of the body with the total number of bytes sent, and once more when
     /// the body is dropped.
     on_progress: Option<Box<dyn FnMut(u64, bool) + Send>>,
@@ -49,8 +57,16 @@ impl Served {
             },
             left: bytes,
             sent: 0,
+            buffer: Bytes::new(),
+            is_chunked: false,
             on_progress: None,
         }
+    }
+
+    /// Hides the length, so that the body is sent in small chunks.
+    pub(super) fn chunked(mut self) -> Self {
+        self.is_chunked = true;
+        self
     }
 
     /// Sets a callback that gets the total bytes sent, and whether the transfer has ended.
@@ -72,6 +88,15 @@ impl Body for Served {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         loop {
+            if !self.buffer.is_empty() {
+                let limit = if self.is_chunked {
+                    CHUNK_BYTES
+                } else {
+                    PIECE_BYTES
+                };
+                let count = self.buffer.len().min(limit);
+                return Poll::Ready(Some(Ok(Frame::data(self.buffer.split_to(count)))));
+            }
             match std::mem::replace(&mut self.state, State::Over) {
                 State::Over => return Poll::Ready(None),
                 State::Idle(mut source) => {
@@ -102,18 +127,22 @@ impl Body for Served {
                     if let Some(on_progress) = &mut self.on_progress {
                         on_progress(sent, false);
                     }
-                    return Poll::Ready(Some(Ok(Frame::data(piece))));
+                    self.buffer = piece;
                 }
             }
         }
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.left)
+        if self.is_chunked {
+            SizeHint::default()
+        } else {
+            SizeHint::with_exact(self.left)
+        }
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self.state, State::Over)
+        matches!(self.state, State::Over) && self.buffer.is_empty()
     }
 }
 

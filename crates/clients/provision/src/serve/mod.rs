@@ -48,8 +48,9 @@ use std::io::{self, Read};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Bytes between two progress reports of one transfer: about a second on a fast network.
-const REPORT_BYTES: u64 = 64 << 20;
+/// Bytes between two progress reports of one transfer: half a minute if 400 machines share
+/// 1 Gbit/s. A boot without reports is restarted.
+const REPORT_BYTES: u64 = 8 << 20;
 /// Maximum number of MAC addresses in one request.
 const MACS_MAX: usize = 32;
 
@@ -356,9 +357,13 @@ impl Files {
                 (StatusCode::RANGE_NOT_SATISFIABLE, 0, 0)
             }
         };
-        put(header::CONTENT_LENGTH, count.to_string());
+        let has_body = request.method() == Method::GET && count > 0;
+        let is_chunked = has_body && file.encoding.is_some();
+        if !is_chunked {
+            put(header::CONTENT_LENGTH, count.to_string());
+        }
         *response.status_mut() = status;
-        if request.method() == Method::GET && count > 0 {
+        if has_body {
             let fetch = Fetch {
                 node,
                 item: file.item,
@@ -368,7 +373,10 @@ impl Files {
                 bytes: file.bytes,
                 is_over: false,
             };
-            let served = Served::new((file.open)(start), count);
+            let mut served = Served::new((file.open)(start), count);
+            if is_chunked {
+                served = served.chunked();
+            }
             *response.body_mut() = served.with_progress(reporter(fetch, Arc::clone(&self.watch)));
         }
         response

@@ -25,7 +25,11 @@ pub(crate) struct Draft {
     file: File,
     path: PathBuf,
     written: u64,
+    /// Up to this size, the disk has room.
+    checked: u64,
+    /// Its share of the store's size.
     granted: u64,
+    is_counted: bool,
     is_kept: bool,
 }
 
@@ -43,9 +47,17 @@ impl Draft {
             file,
             path,
             written: 0,
+            checked: 0,
             granted: 0,
+            is_counted: true,
             is_kept: false,
         })
+    }
+
+    /// Leaves the file out of the store's size until it is kept.
+    pub(super) const fn uncounted(mut self) -> Self {
+        self.is_counted = false;
+        self
     }
 
     /// Opens the written data for reading from the start.
@@ -56,6 +68,10 @@ impl Draft {
     /// Makes the file part of the store.
     pub(crate) fn keep(mut self, label: Label) -> io::Result<Arc<Stored>> {
         self.file.sync_all()?;
+        if !self.is_counted {
+            self.store.grant(self.written, 0)?;
+            self.granted = self.written;
+        }
         let path = self.store.options.path.join(label.file_name());
         let stored = Stored {
             label,
@@ -74,10 +90,12 @@ impl Draft {
 impl Write for Draft {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let end = self.written + bytes.len() as u64;
-        while end > self.granted {
+        while end > self.checked {
             self.file.sync_data()?;
-            self.store.grant(GRANT_BYTES)?;
-            self.granted += GRANT_BYTES;
+            let share = if self.is_counted { GRANT_BYTES } else { 0 };
+            self.store.grant(share, GRANT_BYTES)?;
+            self.checked += GRANT_BYTES;
+            self.granted += share;
         }
         self.file.write_all(bytes)?;
         self.written = end;

@@ -209,6 +209,31 @@ impl Store {
         Draft::begin(Arc::clone(self))
     }
 
+    /// Starts a file that is usually converted and then dropped. It counts toward `bytes_max` only
+    /// if it is kept. If it is known to be too long, it is refused before it evicts anything.
+    pub(crate) fn original(self: &Arc<Self>, length: Option<u64>) -> io::Result<Draft> {
+        let (draft, length) = (self.draft()?.uncounted(), length.unwrap_or_default());
+        let on_disk = free(&self.options.path)?.saturating_add(self.used());
+        let on_disk = on_disk.saturating_sub(self.options.reserve);
+        let (room, limit) = if on_disk < self.options.bytes_max {
+            (on_disk, "the free space of its disk")
+        } else {
+            (self.options.bytes_max, "`image_cache_size`")
+        };
+        if length <= room {
+            return Ok(draft);
+        }
+        let (path, mib, room) = (
+            self.options.path.display(),
+            length.div_ceil(1 << 20),
+            room >> 20,
+        );
+        let text = format!(
+            "it has {mib} MiB, and the image store {path} has room for {room} MiB ({limit})"
+        );
+        Err(io::Error::new(io::ErrorKind::StorageFull, text))
+    }
+
     /// Evicts the files that were last used more than `age_max` ago, and then others until the
     /// disk has its reserve.
     fn clean_up(&self) {
@@ -265,8 +290,9 @@ impl Store {
         self.lock().used
     }
 
-    /// Reserves `bytes` for a draft, evicting the least recently used files if necessary.
-    fn grant(&self, bytes: u64) -> io::Result<()> {
+    /// Reserves `bytes` of the store's size for a draft, and checks that the disk can take
+    /// `disk_bytes` more. Evicts the least recently used files if necessary.
+    fn grant(&self, bytes: u64, disk_bytes: u64) -> io::Result<()> {
         let _directory = self.lock_directory();
         loop {
             let free = free(&self.options.path)?;
@@ -275,7 +301,7 @@ impl Store {
                     "may have {} MiB (`image_cache_size`)",
                     self.options.bytes_max >> 20
                 )
-            } else if free < self.options.reserve.saturating_add(bytes) {
+            } else if free < self.options.reserve.saturating_add(disk_bytes) {
                 let reserve = self.options.reserve >> 20;
                 format!(
                     "is on a disk with {} MiB free, of which {reserve} MiB are kept for the conductor itself",

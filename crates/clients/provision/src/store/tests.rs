@@ -47,6 +47,25 @@ fn options(path: &Path) -> StoreOptions {
 }
 
 #[test]
+fn an_original_leaves_room_for_its_conversion_and_evicts_nothing_if_it_is_too_long() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(options(dir.path()), Arc::new(ManualClock::default())).unwrap();
+    drop(put(&store, "a", 5 * MIB).unwrap());
+    let error = store.original(Some(31 * MIB)).err().unwrap().to_string();
+    assert!(
+        error.contains("31 MiB") && error.contains("image_cache_size"),
+        "{error}"
+    );
+
+    let mut original = store.original(Some(22 * MIB)).unwrap();
+    original.write_all(&vec![1; 22 << 20]).unwrap();
+    drop(put(&store, "b", 22 * MIB).unwrap());
+    assert!(store.get("a").is_some());
+    drop(original.keep(label("c")).unwrap());
+    assert!(store.get("b").is_none() && store.used() <= 27 * MIB);
+}
+
+#[test]
 fn the_longest_unused_file_makes_room_and_one_in_use_never_goes() {
     let (dir, clock) = (
         tempfile::tempdir().unwrap(),

@@ -292,6 +292,8 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
         sha256(&download(&serving, &path, &["--compressed"]).await),
         image.sha256()
     );
+    let chunks = download(&serving, &path, &["--raw", "-H", "Accept-Encoding: gzip"]).await;
+    assert!(chunks.starts_with(b"4000\r\n\x1f\x8b") && chunks.ends_with(b"\r\n0\r\n\r\n"));
     assert!(download(&serving, &path, &[]).await == disk);
     assert!(download(&serving, &drive, &[]).await.starts_with(b"H4sI"));
 

@@ -22,7 +22,10 @@ impl NodeCore {
         if matches!(entry.kind, EntryKind::AgentRefused | EntryKind::WrongToken) {
             watch.get_or_insert_default();
         }
-        if watch.as_mut().is_none_or(|watch| watch.observe(&entry)) {
+        if watch
+            .as_mut()
+            .is_none_or(|watch| watch.observe(&entry, context.now))
+        {
             self.timeline.observe(context.wall, entry);
         }
         self.poll_networks(context, out);

@@ -15,6 +15,14 @@ use std::time::Duration;
 /// The self-test of most servers ends within this time.
 const OVERDUE_AFTER: Duration = Duration::from_secs(300);
 
+/// A download whose progress reports are further apart has paused. `REPORT_BYTES` of the file
+/// server takes half as long on a crowded link.
+const LOADING_GAP_MAX: Duration = Duration::from_secs(60);
+
+/// The most time that downloads add to one wait: a ramdisk of 400 MiB, if 270 machines share
+/// 1 Gbit/s. Without a limit, a BMC that keeps reading its medium would prevent the timeout.
+const LOADING_MAX: Duration = Duration::from_secs(900);
+
 /// Maximum number of log lines per wait, because callers without a login can cause them. A boot
 /// rarely has more than two problems.
 const LOGGED_MAX: usize = 8;
@@ -50,6 +58,11 @@ pub(crate) struct BootWatch {
     /// The last report on an unknown machine that can be this one.
     unknown: Option<Entry>,
     logged: Vec<Box<str>>,
+    /// The last progress report of a boot file.
+    loaded_at: Option<Mono>,
+    /// For how long the machine has loaded boot files, and how much of that has moved a deadline.
+    loading: Duration,
+    loading_granted: Duration,
 }
 
 impl BootWatch {
@@ -72,10 +85,17 @@ impl BootWatch {
     }
 
     /// Takes an observation. Returns whether the timeline should show it.
-    pub(crate) fn observe(&mut self, entry: &Entry) -> bool {
+    pub(crate) fn observe(&mut self, entry: &Entry, now: Mono) -> bool {
         use EntryKind::{
             AgentRefused, Fetched, NotServed, UnknownAgent, UnknownMachine, WrongToken,
         };
+        if let Fetched { item, .. } = entry.kind
+            && matches!(item, Item::Kernel | Item::Ramdisk | Item::Medium)
+            && let Some(last) = self.loaded_at.replace(now)
+            && now.since(last) <= LOADING_GAP_MAX
+        {
+            self.loading = LOADING_MAX.min(self.loading + now.since(last));
+        }
         match entry.kind {
             WrongToken if self.error.is_some() => return false,
             WrongToken | NotServed => self.error = Some((entry.text().into(), self.stage)),
@@ -111,6 +131,13 @@ impl BootWatch {
             self.error.take_if(|(_, until)| *until < stage);
             self.unknown = None;
         }
+    }
+
+    /// Returns for how long the machine has loaded boot files since the last call. That time does
+    /// not count toward the timeout of its boot.
+    pub(crate) fn take_loading_time(&mut self) -> Duration {
+        self.loading
+            .saturating_sub(std::mem::replace(&mut self.loading_granted, self.loading))
     }
 
     /// Makes the lack of progress a problem.

@@ -326,6 +326,42 @@ fn a_boot_that_takes_longer_than_usual_is_tried_again_soon() {
 }
 
 #[test]
+fn a_machine_that_is_loading_its_boot_files_is_not_restarted() {
+    use baton_model::timeline::{Entry, Item};
+    // The last machine reads without end.
+    for (item, reports, restart_s) in [
+        (Item::Ramdisk, 11, 460),
+        (Item::Medium, 11, 460),
+        (Item::Medium, 50, 1060),
+    ] {
+        let mut world = World::deployable(|_| {});
+        world.usual_boot = Some(Duration::from_secs(100));
+        world.verb(Verb::Deploy, json!({})).expect("accepted");
+        let mut restarted_s = None;
+        for step in 1..=40 {
+            world.advance(Duration::from_secs(30));
+            let operations = world.operations();
+            if operations
+                .iter()
+                .filter(|told| **told == "power on")
+                .count()
+                > 1
+            {
+                restarted_s.get_or_insert(step * 30);
+            } else if (2..2 + reports).contains(&step) {
+                let entry = Entry::fetched([192, 0, 2, 7].into(), item, step);
+                world.request(8, NodeRequest::Observed(entry));
+            }
+        }
+        let restarted_s = restarted_s.expect("a second boot");
+        assert!(
+            (restart_s..restart_s + 60).contains(&restarted_s),
+            "{item:?}: {restarted_s}"
+        );
+    }
+}
+
+#[test]
 fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_its_last_sign() {
     let mut world = World::deployable(|_| {});
     assert_eq!(

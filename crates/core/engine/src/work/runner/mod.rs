@@ -548,6 +548,11 @@ impl Work {
             };
             return self.fail(&error, false, ctx);
         }
+        if let WorkState::AwaitingAgent { deadline, .. } = &mut self.state
+            && let Some(boot) = &mut ctx.contact.boot
+        {
+            *deadline = *deadline + boot.take_loading_time();
+        }
         match &self.state {
             WorkState::Checking {
                 pending,
