@@ -121,14 +121,7 @@ impl Config {
                 max: self.redfish.post_boot_retry_attempts,
                 pause: self.redfish.post_boot_retry_delay,
             },
-            limits: Limits {
-                wait_step_seconds: u32::try_from(
-                    conductor.max_conductor_wait_step_seconds.as_secs(),
-                )
-                .unwrap_or(u32::MAX),
-                concurrent_deploy: conductor.max_concurrent_deploy,
-                concurrent_clean: conductor.max_concurrent_clean,
-            },
+            limits: self.limits(),
             files_url: self.files_url(),
             external_url: self.external_http_url(),
             serves_isos: self.deploy.ramdisk_image_download_source == DownloadSource::Local,
@@ -144,6 +137,18 @@ impl Config {
             off_after_failed_cleaning: conductor.poweroff_in_cleanfail,
             off_after_failed_service: conductor.poweroff_in_servicefail,
             cleaning_runbooks: self.cleaning_runbooks(),
+        }
+    }
+
+    /// Returns the limits on provisioning work.
+    #[must_use]
+    pub fn limits(&self) -> Limits {
+        let conductor = &self.conductor;
+        let wait_step = conductor.max_conductor_wait_step_seconds.as_secs();
+        Limits {
+            wait_step_seconds: u32::try_from(wait_step).unwrap_or(u32::MAX),
+            concurrent_deploy: conductor.max_concurrent_deploy,
+            concurrent_clean: conductor.max_concurrent_clean,
         }
     }
 

@@ -112,6 +112,10 @@ pub struct BulkQuery {
     /// fence. Since 0.6.0.
     #[serde(default)]
     pub reboot: bool,
+    /// For `deploy`: `at_once` holds only for models of which no machine has succeeded yet. Ignored
+    /// with `overwrite` and `canary`. Since 0.7.0.
+    #[serde(default)]
+    pub widen: bool,
 }
 
 impl BulkRequest {

@@ -6,6 +6,7 @@
 //! | [`runner`] | carries that out, with the precondition, retries and progress |
 //! | [`bulk`] | paces an operation that runs for a client, and reports to that client |
 //! | [`rollouts`] | paces the operations that the cluster stores |
+//! | [`places`] | widens a deployment as it succeeds, for both |
 //! | [`qualify`] | tests one machine, with a sequence of kinds |
 //! | [`backend`] | the requests, and the trait through which the API serves them |
 
@@ -15,6 +16,7 @@ mod compat;
 mod differences;
 pub mod kind;
 pub mod kinds;
+pub mod places;
 mod preview;
 pub mod qualify;
 pub mod retry;

@@ -75,9 +75,20 @@ impl Runner {
     /// # Errors
     /// Why the machine has failed.
     pub async fn run<K: Kind>(&self, node: NodeId, kind: &K) -> Result<(), Failure> {
+        self.run_observed(node, kind, |_| ()).await
+    }
+
+    /// Like [`Self::run`], and tells `entered` each further stage.
+    pub(crate) async fn run_observed<K: Kind>(
+        &self,
+        node: NodeId,
+        kind: &K,
+        entered: impl Fn(&K::Stage),
+    ) -> Result<(), Failure> {
         self.barrier(K::RETRIES).await?;
         let mut stage = K::FIRST;
         while let Some(next) = Box::pin(self.run_stage(node, kind, stage)).await? {
+            entered(&next);
             stage = next;
         }
         Ok(())

@@ -124,6 +124,9 @@ pub struct Settings {
     /// Set if the rollout deploys, and runs no baseline.
     #[serde(default, with = "Since::<4>")]
     pub deployment: Option<Arc<Deployment>>,
+    /// Unless it is 0, this replaces `at_once` for a model of which a machine has succeeded.
+    #[serde(default, with = "Since::<7>")]
+    pub widened: usize,
 }
 
 /// A machine as it was when the operator confirmed the rollout.

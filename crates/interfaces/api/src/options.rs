@@ -5,6 +5,7 @@ use baton_config::sections::{ApiSection, AuthStrategy, KeystoneSection, LesseeSo
 use baton_model::hardware::{Enabled, Provided};
 use baton_model::inspection::options::InspectionOptions;
 use baton_model::machine::Flow;
+use baton_model::settings::Limits;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -68,6 +69,8 @@ pub struct ApiOptions {
     pub agent_networks: Vec<String>,
     /// The defaults that the configuration provides for nodes that do not set their own.
     pub provided: Provided,
+    /// `max_concurrent_deploy` and `max_concurrent_clean`, up to which a deployment widens.
+    pub limits: Limits,
     /// `[auto_discovery]driver`, if auto-discovery is enabled: the hardware type of the node that
     /// is created for an unknown machine.
     pub discovery_driver: Option<Box<str>>,
@@ -106,6 +109,7 @@ impl Default for ApiOptions {
             restrict_lookup: true,
             agent_networks: Vec::new(),
             provided: Provided::default(),
+            limits: Limits::default(),
             discovery_driver: None,
             inspection: InspectionOptions::default(),
             require_tls: true,
@@ -179,6 +183,7 @@ impl From<&Config> for ApiOptions {
             restrict_lookup: *restrict_lookup,
             agent_networks: config.deploy.agent_networks.clone(),
             provided: config.provided(),
+            limits: config.limits(),
             inspection: config.inspector.options(),
             discovery_driver: config
                 .auto_discovery

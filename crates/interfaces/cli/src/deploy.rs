@@ -78,9 +78,11 @@ pub struct DeployArgs {
     /// Skip the confirmation prompt. There is no prompt if standard input is not a terminal.
     #[arg(long, short)]
     yes: bool,
-    /// Maximum number of machines in progress at the same time.
-    #[arg(long, value_name = "N", default_value_t = 50)]
-    at_once: usize,
+    /// Maximum number of machines in progress at the same time. By default, baton begins with 50.
+    /// Without `--overwrite` and `--canary`, it takes as many machines of a model as the site
+    /// allows once one of them has succeeded.
+    #[arg(long, value_name = "N")]
+    at_once: Option<usize>,
     /// Number of failed machines to tolerate. After one more failure, baton skips the remaining
     /// machines.
     #[arg(
@@ -270,10 +272,9 @@ impl AdminClient {
         if !args.yes && !args.dry_run && !self.confirm(&question(&preview, args.overwrite)) {
             return Err(ClientError::new("nothing was changed"));
         }
-        let body = wire::BulkRequest {
+        let mut body = wire::BulkRequest {
             digest: Some(preview.digest),
             as_of: preview.as_of,
-            at_once: args.at_once,
             failures: args.failures,
             deploy: Some(wire::DeployRequest {
                 image,
@@ -293,8 +294,10 @@ impl AdminClient {
             }),
             ..wire::BulkRequest::new(select)
         };
+        body.at_once = args.at_once.unwrap_or(body.at_once);
+        let path = format!("{PATH}?widen={}", args.at_once.is_none());
         print("downloading and verifying the image");
-        let result = self.run_bulk(PATH, &body, out).await;
+        let result = self.run_bulk(&path, &body, out).await;
         if args.dry_run {
             print("nothing was changed");
         } else if result.is_err() && !args.overwrite {

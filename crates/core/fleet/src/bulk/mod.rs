@@ -8,8 +8,10 @@ pub use summary::pattern;
 
 use crate::backend::Backend;
 use crate::kind::Failure;
+use crate::places::Widening;
 use crate::runner::{BACKLOG_MAX, Origin, Runner, send_progress};
 use baton_admin_types::{BulkLine, MachineResult};
+use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::precondition::Confirmation;
@@ -84,6 +86,16 @@ pub struct Operation<T> {
     items: Vec<Item<T>>,
     lines: mpsc::Sender<BulkLine>,
     counts: watch::Sender<Counts>,
+    /// Replaces `at_once` of `limits`. The function returns the node of an item.
+    widening: Option<(Arc<Widening>, NodeOf<T>)>,
+}
+
+type NodeOf<T> = fn(&T) -> NodeId;
+
+impl Operation<NodeId> {
+    pub(crate) fn widen(&mut self, widening: Arc<Widening>) {
+        self.widening = Some((widening, |node| *node));
+    }
 }
 
 impl<T> Operation<T> {
@@ -112,6 +124,7 @@ impl<T> Operation<T> {
                 items,
                 lines,
                 counts,
+                widening: None,
             },
             receiver,
         )
@@ -160,14 +173,26 @@ impl<T> Operation<T> {
     ) {
         let (total, limits, mut summary) = (self.items.len(), self.limits, Summary::default());
         let (mut rest, mut running) = (
-            std::mem::take(&mut self.items).into_iter(),
+            std::mem::take(&mut self.items).into_iter().peekable(),
             FuturesUnordered::new(),
         );
+        let widening = self.widening.take();
+        let has_place = |item: &Item<T>, running| match &widening {
+            Some((widening, node_of)) => widening.start(node_of(&item.value)),
+            None => running < limits.at_once.max(1),
+        };
+        let has_new_place = || async {
+            match &widening {
+                Some((widening, _)) => widening.changed.notified().await,
+                None => std::future::pending().await,
+            }
+        };
         loop {
-            while running.len() < limits.at_once.clamp(1, AT_ONCE_MAX)
+            while running.len() < AT_ONCE_MAX
                 && summary.counted <= limits.failures
                 && (limits.is_emergency || !self.is_cancelled())
-                && let Some(Item { name, place, value }) = rest.next()
+                && let Some(Item { name, place, value }) =
+                    rest.next_if(|item| has_place(item, running.len()))
             {
                 let runner = Runner {
                     backend: Arc::clone(&self.backend),
@@ -185,7 +210,13 @@ impl<T> Operation<T> {
                 (counts.waiting, counts.running) = (rest.len(), running.len());
                 (counts.done, counts.failed) = (summary.done, summary.failed);
             });
-            let Some((node, place, result)) = running.next().await else {
+            let ended = tokio::select! {
+                // A failure is counted before its place is taken.
+                biased;
+                ended = running.next() => ended,
+                () = has_new_place() => continue,
+            };
+            let Some((node, place, result)) = ended else {
                 break;
             };
             summary.done += usize::from(result.is_ok());

@@ -22,12 +22,16 @@ pub use preview::{conflicts, preview};
 pub use site::ConductorHosts;
 
 use crate::backend::Request;
+use crate::bulk::Operation;
 use crate::kind::{Failure, Kind, Next, Step, View, check_in_service, skip_unless_allowed};
+use crate::places::Widening;
 use crate::retry::Retries;
+use crate::runner::Runner;
 use baton_admin_types::{DeployRequest, FirstBoot};
 use baton_model::boot_report::has_port;
 use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
 use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
+use baton_model::ids::NodeId;
 use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
 use baton_model::node::power::PowerState;
@@ -69,6 +73,7 @@ pub struct Deploy {
     info: Map<String, Value>,
     provided: Provided,
     is_dry_run: bool,
+    widening: Option<Arc<Widening>>,
 }
 
 /// Checks a request.
@@ -235,7 +240,20 @@ impl Deploy {
             wanted,
             provided,
             is_dry_run,
+            widening: None,
         }
+    }
+
+    /// Makes `operation` widen as its machines succeed.
+    pub fn widen(&mut self, operation: &mut Operation<NodeId>, widening: Widening) {
+        operation.widen(Arc::clone(self.widening.insert(Arc::new(widening))));
+    }
+
+    /// Deploys one machine for a client.
+    pub(super) async fn run(&self, runner: &Runner, node: NodeId) -> Result<(), Failure> {
+        let enter = |stage: &Stage| self.widening.iter().for_each(|all| all.enter(node, *stage));
+        let result = runner.run_observed(node, self, enter).await;
+        result.inspect_err(|_| enter(&Stage::Failed))
     }
 
     fn is_set_in(&self, node: &NodeRecord) -> bool {

@@ -191,7 +191,7 @@ impl Action {
             Self::EndMaintenance => runner.run(node, &Maintenance::EndSelected).await,
             Self::Lift => runner.run(node, &Maintenance::Lift(lifted(request)?)).await,
             Self::Sync => runner.run(node, &sync::PowerSync).await,
-            Self::Deploy => runner.run(node, deploy.as_ref().ok_or("no image")?).await,
+            Self::Deploy => deploy.as_ref().ok_or("no image")?.run(runner, node).await,
             Self::Release | Self::Erase => {
                 let overwrites = self == Self::Erase;
                 runner.run(node, &Release { overwrites }).await

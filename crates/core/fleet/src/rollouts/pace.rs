@@ -1,5 +1,7 @@
 //! Chooses the machines that a rollout starts next.
 
+use crate::bulk::AT_ONCE_MAX;
+use crate::places::Places;
 use baton_model::rollout::{Machine, Rollout, RolloutCommand, Rollouts, Stage, Status};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// unproven model are left, only one machine of each such model is in progress, and no other.
 pub(super) fn start(rollouts: &Rollouts, rollout: &Rollout) -> Option<RolloutCommand> {
     let (counts, settings) = (rollouts.counts(rollout.id), &rollout.settings);
-    let room = settings.at_once.saturating_sub(counts.running);
+    let limit = if settings.widened > 0 {
+        AT_ONCE_MAX
+    } else {
+        settings.at_once
+    };
+    let room = limit.saturating_sub(counts.running);
     if rollouts.status(rollout) != Status::Running || room.min(counts.waiting) == 0 {
         return None;
     }
@@ -30,10 +37,16 @@ pub(super) fn start(rollouts: &Rollouts, rollout: &Rollout) -> Option<RolloutCom
     let has_canary = settings.deployment.as_ref().is_none_or(|one| one.canary);
     let is_trial = has_canary && !left.is_subset(&proven);
     tried.extend(proven);
+    let stages = rollouts
+        .machines(rollout.id)
+        .map(|one| (one.selected.model, one.stage));
+    let mut places = Places::new(settings.at_once, settings.widened, stages);
     let may_start = |machine: &&Machine| {
         let in_rack = racks.entry(machine.selected.rack).or_default();
-        let may =
-            *in_rack < settings.per_rack && (!is_trial || tried.insert(machine.selected.model));
+        let model = machine.selected.model;
+        let may = *in_rack < settings.per_rack
+            && (!is_trial || tried.insert(model))
+            && places.take(model);
         *in_rack += usize::from(may);
         may
     };

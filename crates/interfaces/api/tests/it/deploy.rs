@@ -291,6 +291,53 @@ async fn a_failed_canary_stops_a_detached_deployment_and_a_skipped_machine_does_
     assert_eq!(names(&world, "state!=active").await, "n1 n2");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_deployment_widens_after_a_success_and_not_after_a_failure() {
+    for (query, is_sound, is_overwrite, running) in [
+        ("?widen=true", true, false, 3),
+        ("?widen=true", false, false, 1),
+        ("?widen=true", true, true, 1),
+        ("", true, false, 1),
+    ] {
+        for detach in [false, true] {
+            let world = World::with(|options| options.limits.concurrent_deploy = 3);
+            world.cluster.apply(Command::RaiseLevel(LEVEL));
+            world.enroll("a").await;
+            if !is_sound {
+                let wrong = json!([{"op": "add", "path": "/deploy_interface", "value": "ramdisk"}]);
+                world.patch("/v1/nodes/a", wrong).await.expect(200);
+            }
+            // Their cleaning never ends.
+            for name in ["b", "c", "d", "e"] {
+                let node = world.node_after(name, &["manage"]).await;
+                let steps = [Verb::Provide, Verb::Wait];
+                let steps = steps.map(|verb| NodeChange::Provision { verb, target: None });
+                world.cluster.act(node, steps.into());
+            }
+            let wanted = json!({"image": "https://h/one", "ssh_keys": [KEY], "detach": detach, "overwrite": is_overwrite});
+            let body = json!({"select": "*", "deploy": wanted, "at_once": 1}).to_string();
+            let request = Request::post(format!("/admin/v1/bulk/deploy{query}"));
+            let (request, api) = (request.body(Full::new(Bytes::from(body))), admin(&world));
+            let response =
+                handle_admin_request(&api, &world.api, true, request.expect("valid")).await;
+            let driver = api.drive_rollouts(world.api.clone());
+            drop(timeout(Duration::from_secs(30), driver).await);
+            let (mut lines, mut printed) = (response.into_body(), Vec::new());
+            while let Ok(Some(frame)) = timeout(AT_ONCE, lines.frame()).await {
+                printed.extend(frame.expect("no error").into_data().expect("data"));
+            }
+            let printed = String::from_utf8_lossy(&printed);
+            let started =
+                ["b", "c", "d", "e"].map(|name| printed.contains(&format!(r#""{name}""#)));
+            let found = match detach {
+                true => get(&api, "/admin/v1/rollouts/1").await["running"].take(),
+                false => started.iter().filter(|is| **is).count().into(),
+            };
+            assert_eq!(found, running, "{query} {detach}: {printed}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_dry_run_stores_no_rollout_and_a_mixed_cluster_refuses_one() {
     for (level, options, status) in [

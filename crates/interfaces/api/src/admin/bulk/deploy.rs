@@ -9,9 +9,11 @@ use baton_admin_types::{BulkRequest, UserData, UserDataWarnings};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
 use baton_fleet::kinds::deploy::{self, ConductorHosts, Deploy};
+use baton_fleet::places::Widening;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::level::Feature;
+use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::provision::{ImageCheck, Targets};
 use baton_model::precondition::Confirmation;
@@ -48,6 +50,8 @@ pub(super) struct Checked {
     sample: Box<NodeRecord>,
     nodes: Vec<Arc<NodeRecord>>,
     rollout: Option<(Settings, Vec<Selected>)>,
+    /// Only without a rollout.
+    widening: Option<Widening>,
 }
 
 pub(super) enum Prepared {
@@ -62,6 +66,7 @@ impl Checked {
         nodes: &[Arc<NodeRecord>],
         confirmation: Confirmation,
         bulk: &BulkRequest,
+        may_widen: bool,
     ) -> Result<Self, AdminError> {
         let admin = &caller.admin;
         let missing = r#"Send "deploy": {"image": "<URL>", "ssh_keys": ["<key>"]}."#;
@@ -89,7 +94,10 @@ impl Checked {
         let mut sample = NodeRecord::new(first.id, first.driver.clone(), WallMs(0));
         sample.properties = first.properties.clone();
         sample.instance_info = Json::from_map(&deploy::instance_info(&wanted)).into();
-        let mut rollout = None;
+        let at_once = bulk.at_once.clamp(1, AT_ONCE_MAX);
+        let widens = may_widen && !request.overwrite && !request.canary && !request.dry_run;
+        let widened = widens.then(|| site_limit(caller, nodes).max(at_once));
+        let (mut rollout, mut widening) = (None, None);
         if request.detach {
             admin.needs(Feature::Preconditions, "A detached deployment")?;
             create::check_count(nodes.len())?;
@@ -98,10 +106,11 @@ impl Checked {
                     .iter()
                     .try_for_each(|node| caller.check(action, node))?;
             }
-            let at_once = bulk.at_once.clamp(1, AT_ONCE_MAX);
+            let widened = widened.filter(|_| admin.ports.state.read().has(Feature::DeployPlans));
             let settings = Settings {
                 at_once,
-                per_rack: at_once,
+                per_rack: widened.map_or(at_once, |_| AT_ONCE_MAX),
+                widened: widened.unwrap_or_default(),
                 failures: bulk.failures,
                 user: caller.login(),
                 confirmation,
@@ -110,6 +119,12 @@ impl Checked {
             rollout = (!request.dry_run).then(|| (settings, create::select(admin, nodes)));
         } else if request.canary {
             return Err(AdminError::bad("`canary` needs `detach`."));
+        } else if let Some(widened) = widened {
+            widening = Some(Widening::new(
+                at_once,
+                widened,
+                &create::select(admin, nodes),
+            ));
         }
         Ok(Self {
             wanted,
@@ -118,6 +133,7 @@ impl Checked {
             sample: Box::new(sample),
             nodes: nodes.to_vec(),
             rollout,
+            widening,
         })
     }
 
@@ -125,7 +141,7 @@ impl Checked {
     pub(super) async fn prepare(
         mut self,
         caller: &Caller,
-        operation: &Operation<NodeId>,
+        operation: &mut Operation<NodeId>,
     ) -> Result<Prepared, String> {
         let targets = Targets {
             nodes: self.nodes.clone(),
@@ -146,7 +162,10 @@ impl Checked {
         self.wanted.unbootable.extend(image.unbootable);
         let wanted = Arc::new(self.wanted);
         let Some((mut settings, machines)) = self.rollout else {
-            let kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);
+            let mut kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);
+            if let Some(widening) = self.widening {
+                kind.widen(operation, widening);
+            }
             return Ok(Prepared::ForClient(kind));
         };
         // Nobody would learn of the rollout.
@@ -158,5 +177,22 @@ impl Checked {
         stored
             .map(|rollout| Prepared::Rollout(rollout.id))
             .map_err(|error| error.text)
+    }
+}
+
+/// Returns how many of these machines the conductors take at once. Further ones would wait for a
+/// cleaning, which can take longer than a request is retried.
+fn site_limit(caller: &Caller, nodes: &[Arc<NodeRecord>]) -> usize {
+    let limits = caller.cluster.options().limits;
+    let is_clean = |node: &Arc<NodeRecord>| {
+        node.provision_state == ProvisionState::Available || node.has_instance()
+    };
+    let unclean = nodes.iter().filter(|node| !is_clean(node)).count();
+    let [deploy, clean] =
+        [limits.concurrent_deploy, limits.concurrent_clean].map(|max| max as usize);
+    if unclean > clean {
+        deploy.min(clean)
+    } else {
+        deploy
     }
 }

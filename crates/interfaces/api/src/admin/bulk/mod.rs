@@ -255,8 +255,9 @@ pub(super) async fn run(
         _ if request.dry_run => Limits::NONE,
         _ => Limits::new(request.at_once, request.failures),
     };
-    let checked = (action == Action::Deploy)
-        .then(|| blocking(|| Checked::new(&caller, &plan.nodes, plan.confirmed, &request)));
+    let checked = (action == Action::Deploy).then(|| {
+        blocking(|| Checked::new(&caller, &plan.nodes, plan.confirmed, &request, query.widen))
+    });
     let checked = checked.transpose()?;
     let items = blocking(|| {
         plan.nodes
@@ -264,14 +265,15 @@ pub(super) async fn run(
             .map(|node| Item::of(node, node.id))
             .collect()
     });
-    let (operation, response) = operations::begin(&caller, &word, plan.confirmed, limits, items)?;
+    let (mut operation, response) =
+        operations::begin(&caller, &word, plan.confirmed, limits, items)?;
     let ids = plan.nodes.iter().map(|node| node.id);
     let is_for_reboot = query.reboot && records.has(Feature::RebootFences);
     let may_act_alone = request.without_majority.then(|| ids.collect());
     tokio::spawn(async move {
         let mut deploy = None;
         if let Some(checked) = checked {
-            match checked.prepare(&caller, &operation).await {
+            match checked.prepare(&caller, &mut operation).await {
                 Ok(Prepared::ForClient(kind)) => deploy = Some(kind),
                 Ok(Prepared::Rollout(id)) => return operation.detach(id),
                 Err(error) => return operation.fail(&error.into()),

@@ -150,7 +150,10 @@ const send = async (path, method, body, signal) => {
   throw error;
 };
 
-/** The JSON document of a response, or null. */
+/**
+ * The JSON document of a response, or null.
+ * @type {(path: string, method?: string, body?: unknown, limitMs?: number) => Promise<any>}
+ */
 export const ask = async (path, method = 'GET', body = undefined, limitMs = 15000) => parse(await (await send(path, method, body, AbortSignal.timeout(limitMs))).text());
 
 const onSignIn = (form, headers) => form.addEventListener('submit', (event) => {

@@ -115,6 +115,7 @@ pub(in crate::admin) async fn run(
         confirmed: (baseline.id, baseline.revision),
         at_once: limit(request.at_once),
         per_rack: limit(request.per_rack),
+        widened: 0,
         failures: request.failures,
         user: identity.and_then(|Extension(identity)| identity.user()),
         confirmation: admin

@@ -1,0 +1,148 @@
+//! How many machines a deployment works on. It begins with `at_once` machines, and widens for each
+//! model of which a machine has succeeded. So an image that is wrong for a model costs no more
+//! machines than without widening.
+
+use baton_model::ids::NodeId;
+use baton_model::rollout::{DeployStage, Selected, Stage};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
+
+/// The room for further machines.
+pub(crate) struct Places {
+    proven: BTreeSet<u32>,
+    /// Free places for machines of a model that is not proven.
+    narrow: usize,
+    /// Free places for the others. A machine whose system is starting holds none.
+    wide: usize,
+}
+
+impl Places {
+    /// `machines` have their models. If `widened` is 0, no model counts as proven.
+    pub(crate) fn new(
+        at_once: usize,
+        widened: usize,
+        machines: impl Iterator<Item = (u32, Stage)>,
+    ) -> Self {
+        let (mut proven, mut running) = (BTreeSet::new(), Vec::new());
+        for (model, stage) in machines {
+            if stage.is_in_progress() {
+                running.push((model, stage));
+            } else if stage == Stage::Succeeded && widened > 0 {
+                proven.insert(model);
+            }
+        }
+        let unproven = running.iter().filter(|(model, _)| !proven.contains(model));
+        let booting = Stage::Deploy(DeployStage::Booting);
+        let working = running.iter().filter(|(_, stage)| *stage != booting);
+        Self {
+            narrow: at_once.saturating_sub(unproven.count()),
+            wide: widened.saturating_sub(working.count()),
+            proven,
+        }
+    }
+
+    /// Takes a place for a machine of this model, if one is free.
+    pub(crate) fn take(&mut self, model: u32) -> bool {
+        let is_proven = self.proven.contains(&model);
+        let has_room = if is_proven { self.wide } else { self.narrow } > 0;
+        self.wide = self.wide.saturating_sub(usize::from(has_room));
+        self.narrow -= usize::from(has_room && !is_proven);
+        has_room
+    }
+}
+
+/// The stages of a widening deployment that runs for a client. A rollout has them in its record.
+pub struct Widening {
+    at_once: usize,
+    widened: usize,
+    models: BTreeMap<NodeId, u32>,
+    started: Mutex<Started>,
+    /// Signals that a place may have become free.
+    pub(crate) changed: Notify,
+}
+
+#[derive(Default)]
+struct Started {
+    running: BTreeMap<NodeId, Stage>,
+    proven: BTreeSet<u32>,
+}
+
+impl Widening {
+    /// Creates it for machines that have not started.
+    #[must_use]
+    pub fn new(at_once: usize, widened: usize, machines: &[Selected]) -> Self {
+        Self {
+            at_once,
+            widened,
+            models: machines.iter().map(|one| (one.node, one.model)).collect(),
+            started: Mutex::default(),
+            changed: Notify::new(),
+        }
+    }
+
+    /// Gives the machine a place, if one is free.
+    pub(crate) fn start(&self, node: NodeId) -> bool {
+        let mut started = self.lock();
+        let running = started.running.iter();
+        let running = running.map(|(node, stage)| (self.models[node], *stage));
+        let proven = started
+            .proven
+            .iter()
+            .map(|model| (*model, Stage::Succeeded));
+        let mut places = Places::new(self.at_once, self.widened, running.chain(proven));
+        let has_place = places.take(self.models[&node]);
+        started
+            .running
+            .extend(has_place.then_some((node, Stage::Comparing)));
+        has_place
+    }
+
+    pub(crate) fn enter(&self, node: NodeId, stage: Stage) {
+        let mut started = self.lock();
+        if stage.is_in_progress() {
+            started.running.insert(node, stage);
+        } else {
+            started.running.remove(&node);
+        }
+        started
+            .proven
+            .extend((stage == Stage::Succeeded).then(|| self.models[&node]));
+        self.changed.notify_one();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Started> {
+        self.started.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_model_that_has_succeeded_gets_more_places() {
+        let [deploying, booting] =
+            [DeployStage::Deploying, DeployStage::Booting].map(Stage::Deploy);
+        // All these machines have the model 0.
+        for (widened, stages, of_same, of_other) in [
+            (5, vec![], 2, 2),
+            (5, vec![booting], 1, 1),
+            (
+                5,
+                vec![Stage::Unchanged, Stage::Failed, Stage::Skipped],
+                2,
+                2,
+            ),
+            (5, vec![Stage::Succeeded, deploying], 4, 2),
+            (5, vec![Stage::Succeeded, booting, booting], 5, 2),
+            (0, vec![Stage::Succeeded, booting], 1, 1),
+        ] {
+            let free = |model| {
+                let mut places = Places::new(2, widened, stages.iter().map(|stage| (0, *stage)));
+                (0..9).filter(|_| places.take(model)).count()
+            };
+            assert_eq!((free(0), free(1)), (of_same, of_other), "{stages:?}");
+        }
+    }
+}
