@@ -158,6 +158,16 @@ fn declined_shared_and_outside_changes_are_reported_for_each_node() {
     fails(&["rotate", "twin", "--save", file], &["manage it first"]);
     let manage = r#"{"target": "manage"}"#;
     exchange(dev.api(1), "PUT", "/v1/nodes/twin/states/provision", manage).expect("accepted");
+    // Its machine has a node already. The override that the error names must not cost that node.
+    let error = eventually("the refusal of twin", || {
+        let node = &dev.nodes(1)["twin"];
+        node["reservation"].as_null()?;
+        node["last_error"].as_str().map(str::to_owned)
+    });
+    let uuid = &error.split_once("have the UUID ").expect(&error).1[..36];
+    let patch = json!([{"op": "add", "path": "/driver_info/redfish_system_uuid", "value": uuid}]);
+    exchange(dev.api(1), "PATCH", "/v1/nodes/twin", &patch.to_string()).expect("changed");
+    exchange(dev.api(1), "PUT", "/v1/nodes/twin/states/provision", manage).expect("accepted");
     eventually("twin to be manageable", || {
         (dev.nodes(1)["twin"]["provision_state"] == "manageable").then_some(())
     });

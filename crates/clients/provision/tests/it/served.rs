@@ -273,7 +273,9 @@ async fn records_that_lag_catch_up_before_a_file_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs programs"]
 async fn images_leave_packed_for_whoever_unpacks_them() {
-    let (server, disk) = (files().await, disk());
+    // With these digits, the packed image has several chunks.
+    let digits: String = (0..1000_u32).map(|n| sha256(&n.to_le_bytes())).collect();
+    let (server, disk) = (files().await, [&disk(), digits.as_bytes()].concat());
     let rig = Fixture::new(short_timeouts());
     let file = rig.dir.path().join("a.raw");
     std::fs::write(&file, &disk).unwrap();

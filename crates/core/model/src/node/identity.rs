@@ -139,9 +139,14 @@ impl ClusterState {
     #[must_use]
     pub fn twin_of(&self, node: &NodeRecord, found: SystemUuid) -> Option<NodeId> {
         let other = self.other_with_system_uuid(node.id, found)?;
-        let is_weak = |one: &NodeRecord| !one.has_instance() && one.configured_uuid().is_none();
-        let rank = |one: &NodeRecord| (is_weak(one), one.identity != Some(found), one.serial);
-        (is_weak(node) && rank(other) < rank(node) && node.may_be_machine_of(other))
-            .then_some(other.id)
+        let is_weak = !node.has_instance() && node.configured_uuid().is_none();
+        let rank = |one: &NodeRecord| {
+            (
+                !one.has_instance(),
+                one.system_uuid() != Some(found),
+                one.serial,
+            )
+        };
+        (is_weak && rank(other) < rank(node) && node.may_be_machine_of(other)).then_some(other.id)
     }
 }
