@@ -127,11 +127,13 @@ with sync_playwright() as playwright:
     assert (sent["user_data"], sent["wait_minutes"]) == (USER_DATA, 20)
     expect(question).to_contain_text("only for administrators. This deployment needs the tab to stay open")
     assert set(states().values()) == {"manageable"}
-    page.get_by_role("button", name="Erase and deploy").click()
-    # The dashboard of another conductor lists it.
     observer.goto(open_base + "/#/operations")
-    expect(observer.locator("tr", has_text="Client of conductor-2")).to_contain_text(re.compile("of 3.*Deploy.*by me"))
+    # The first machine must not finish before both dashboards have shown its deployment.
+    ask("/v1/machines/0/faults", "PUT", {"kind": "busy"}, control)
+    page.get_by_role("button", name="Erase and deploy").click()
     expect(panel.locator("tr", has_text="n0")).to_contain_text("deploying")
+    expect(observer.locator("tr", has_text="Client of conductor-2")).to_contain_text(re.compile("of 3.*Deploy.*by me"))
+    ask("/v1/faults", "DELETE", None, control)
     # The deployment goes on in another view.
     page.get_by_role("link", name="Racks").click()
     expect(page.locator(".rack", has_text="r1")).to_contain_text(re.compile("n2.*active.*n3.*manageable"))
