@@ -83,7 +83,6 @@ nav:
           - docs/how-to/lose-quorum-and-recover.md
           - docs/how-to/overruled.md
           - docs/how-to/stop-work.md
-          - docs/how-to/break-a-lock.md
   - Reference:
       - docs/reference/command-line.md
       - docs/reference/selectors.md

@@ -7,9 +7,9 @@ use rustix::process::Signal;
 use serde_json::json;
 use std::process::Command;
 
-/// Returns the `grep` pattern from `docs/how-to/break-a-lock.md`.
+/// Returns the `grep` pattern from `docs/how-to/stop-work.md`.
 fn recipe() -> &'static str {
-    let page = include_str!("../../docs/how-to/break-a-lock.md");
+    let page = include_str!("../../docs/how-to/stop-work.md");
     let from = page.find("grep -E '").expect("the page has it") + "grep -E '".len();
     let rest = &page[from..];
     &rest[..rest.find('\'').expect("it ends")]
