@@ -16,7 +16,7 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import loader
@@ -74,13 +74,14 @@ class Ironic:
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.hosts = [f"127.0.0.1:{port}" for port in self.rpc_ports]
 
-    def start(self, options: dict[str, int]) -> None:
+    def start(self, options: dict[str, int], overrides: Sequence[str] = ("", "", "")) -> None:
+        """`options` go into `[conductor]`, and each conductor's `overrides` to the end of its configuration."""
         self.start_database()
         values = {"database_port": self.database_port, "api_port": self.api.port, "directory": self.directory}
         values["options"] = "\n".join(f"{name} = {value}" for name, value in options.items())
         configs = [self.directory / f"{port}.conf" for port in self.rpc_ports]
-        for config, port in zip(configs, self.rpc_ports, strict=True):
-            config.write_text(CONFIG.format(rpc_port=port, **values))
+        for config, port, own in zip(configs, self.rpc_ports, overrides, strict=True):
+            config.write_text(CONFIG.format(rpc_port=port, **values) + own)
         run(BIN / "ironic-dbsync", "--config-file", configs[0], "create_schema")
         self.spawn("api", BIN / "ironic-api", "--config-file", configs[0])
         for host, config in zip(self.hosts, configs, strict=True):
@@ -116,6 +117,10 @@ class Ironic:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
         process.wait()
+
+    def stop(self) -> None:
+        for name in list(self.processes):
+            self.kill(name)
 
     def wait(self, what: str, condition: Callable[[], object]) -> None:
         def checked() -> object:
@@ -193,8 +198,7 @@ def running_ironic(simulator: str, number: int, nodes: int, redfish: int, option
             yield ironic
         finally:
             farm.stop()
-            for name in list(ironic.processes):
-                ironic.kill(name)
+            ironic.stop()
 
 
 def run(*command: str | pathlib.Path, typed: str = "") -> None:
