@@ -10,6 +10,8 @@ use crate::support::{
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -22,6 +24,7 @@ fn disk(version: u8) -> (Vec<u8>, String) {
     let blocks = (0..40_000_u32).flat_map(|block| Sha256::digest(block.to_le_bytes()));
     let mut disk = vec![0; 510];
     disk.extend([0x55, 0xaa, version].into_iter().chain(blocks));
+    disk.resize(disk.len().next_multiple_of(512), 0);
     let digits = data_encoding::HEXLOWER.encode(&Sha256::digest(&disk));
     (disk, digits)
 }
@@ -126,7 +129,8 @@ impl Site {
         for disk in self.machines("disk") {
             assert_eq!(disk["writes"], 1, "{disk}");
         }
-        for host in 1..=self.conductors.len() {
+        // A test may have ended the first one before its conversion.
+        for host in 2.min(self.conductors.len())..=self.conductors.len() {
             let images = self.stored(host);
             let has_content =
                 |path: &PathBuf| path.to_string_lossy().contains(&format!(".{sha256}."));
@@ -135,6 +139,15 @@ impl Site {
                 "{images:?}"
             );
         }
+    }
+
+    /// Saves `image` as the qcow2 file `latest.qcow2`, and returns that file's SHA-256.
+    fn save_as_qcow2(&self, image: &[u8]) -> String {
+        fs::write(self.path("latest.raw"), image).unwrap();
+        let line = "convert -c -f raw -O qcow2 latest.raw latest.qcow2";
+        succeeds(&mut self.lab.command("qemu-img", line));
+        let file = fs::read(self.path("latest.qcow2")).unwrap();
+        data_encoding::HEXLOWER.encode(&Sha256::digest(file))
     }
 
     /// Returns the disk images in the store of a conductor.
@@ -155,13 +168,79 @@ fn machines_get_the_verified_image_after_its_source_and_its_conductor_are_gone()
     let owner = r#"-X PATCH --json [{"op":"add","path":"/owner","value":"p"}]"#;
     site.api("nodes/sim-00001", owner).unwrap();
     let (image, sha256) = disk(1);
-    fs::write(site.path("latest.raw"), image).unwrap();
+    // The command does not wait for its conversion.
+    let checksum = site.save_as_qcow2(&image);
     let url = serve(&site.path(""));
-    let options = format!("--image {url}/latest.raw --checksum {sha256} --detach --at-once 3");
+    let options = format!("--image {url}/latest.qcow2 --checksum {checksum} --detach --at-once 3");
     succeeds(&mut site.deploy(&options));
-    fs::write(site.path("latest.raw"), disk(2).0).unwrap();
     site.conductors[0].0.kill().unwrap();
+    site.save_as_qcow2(&disk(2).0);
     site.assert_installed(&sha256);
+    let shown = eventually("the times", || {
+        let (_, shown) = outcome(&mut site.baton("rollout show 1 --config c3/baton.toml"));
+        shown.contains("SLOWEST").then_some(shown)
+    });
+    assert!(shown.contains("cleaning"), "{shown}");
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn one_deployment_through_the_api_gives_all_conductors_the_image_and_they_share_its_wave() {
+    let site = Site::start(3, "");
+    for host in 1..=3 {
+        // More than the buffers of a connection take.
+        let ramdisk = fs::File::create(site.path(&format!("c{host}/images/agent.initramfs")));
+        ramdisk.unwrap().set_len(24 << 20).unwrap();
+    }
+    let checksum = site.save_as_qcow2(&disk(1).0);
+    let url = serve(&site.path(""));
+    site.run("edit sim-00000 --set automated_clean:=false --yes --config c1/baton.toml");
+    site.run("release sim-00000 --yes --config c1/baton.toml");
+    let curl =
+        |line: &str| succeeds(&mut site.lab.command("curl", &format!("-s --noproxy * {line}")));
+    let (files, control) = (site.port + 3, site.port + 4);
+    curl(&format!(
+        r#"-X PUT --json {{"kind":"no-boot"}} http://127.0.0.1:{control}/v1/machines/0/faults"#
+    ));
+    let info = format!(r#"{{"image_source":"{url}/latest.qcow2","image_checksum":"{checksum}"}}"#);
+    let patch =
+        format!(r#"-X PATCH --json [{{"op":"add","path":"/instance_info","value":{info}}}]"#);
+    eventually("the image", || site.api("nodes/sim-00000", &patch));
+    let node = eventually("the boot", || {
+        let deploy = r#"-X PUT --json {"target":"active"}"#;
+        site.api("nodes/sim-00000/states/provision", deploy);
+        let node = site.api("nodes/sim-00000", "")?;
+        (node["provision_state"] == "wait call-back").then_some(node)
+    });
+    eventually("the copies", || {
+        (1..=3)
+            .all(|host| !site.stored(host).is_empty())
+            .then_some(())
+    });
+
+    let owner: u8 = node["conductor"].as_str().unwrap()[1..].parse().unwrap();
+    let other = format!("127.0.0.{}:{files}", owner % 3 + 1);
+    let ports = site.api("nodes/sim-00000/ports", "").unwrap();
+    let mac = ports["ports"][0]["address"].as_str().unwrap();
+    let script = curl(&format!("http://{other}/machine.ipxe?mac={mac}"));
+    let mut words = script.split_whitespace();
+    let path = words.find(|word| word.ends_with("/ramdisk")).unwrap();
+    let served_from = |query: &str| {
+        let report = "-w %{http_code},%{size_download},%{remote_ip}";
+        curl(&format!(
+            "-L -o /dev/null {report} http://{other}/{path}{query}"
+        ))
+    };
+    let whole_from = |host: u8| format!("200,{},127.0.0.{host}", 24 << 20);
+    assert_eq!(served_from(""), whole_from(owner % 3 + 1));
+    let _wave = [(); 8].map(|()| {
+        let mut stream = TcpStream::connect(&other).unwrap();
+        write!(stream, "GET /{path}?direct HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
+        stream.read_exact(&mut [0; 16]).unwrap();
+        stream
+    });
+    assert_eq!(served_from(""), whole_from(owner));
+    assert_eq!(served_from("?direct"), whole_from(owner % 3 + 1));
 }
 
 #[test]
@@ -221,7 +300,7 @@ fn a_conductor_without_a_copy_gets_it_later_but_no_damaged_one() {
             .then_some(())
     });
 
-    // Only c3 has an intact copy, and Ironic's API distributes nothing in advance.
+    // Only c3 has an intact copy.
     let source = site.path("c1/images/disk.raw");
     let info = format!(
         r#"{{"image_source":"file://{}","image_checksum":"{sha256}"}}"#,

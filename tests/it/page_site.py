@@ -60,7 +60,7 @@ with sync_playwright() as playwright:
         assert not found, [(one["id"], one["nodes"][0]["html"]) for one in found]
 
     def erase_and_deploy() -> Any:
-        with page.expect_request("**/bulk/deploy") as request:
+        with page.expect_request("**/bulk/deploy?widen=*") as request:
             page.get_by_role("button", name="Erase and deploy").click()
         return json.loads(request.value.post_data or "")["deploy"]
 
@@ -122,7 +122,7 @@ with sync_playwright() as playwright:
     check_accessibility()
 
     # Whoever is refused a rollout is asked again, and deploys from the tab.
-    page.route("**/bulk/deploy", lambda route: route.fulfill(status=403, json={"error": "refused"}), times=1)
+    page.route("**/bulk/deploy?widen=*", lambda route: route.fulfill(status=403, json={"error": "refused"}), times=1)
     sent = erase_and_deploy()
     assert (sent["user_data"], sent["wait_minutes"]) == (USER_DATA, 20)
     expect(question).to_contain_text("only for administrators. This deployment needs the tab to stay open")

@@ -218,8 +218,8 @@ section! {
     ipxe_directory: PathBuf = "/usr/lib/ipxe";
     /// Directory for images, kernels and ramdisks. Unset: `images` in `cluster.data_dir`.
     instance_master_path: Option<PathBuf> = Nothing;
-    /// Maximum size of the directory `instance_master_path` in MiB, without the originals of images
-    /// that are being converted. baton leaves 2 GiB of the disk free in any case.
+    /// Maximum size of the directory `instance_master_path` in MiB, without the files that are
+    /// being written or converted. baton leaves 2 GiB of the disk free in any case.
     image_cache_size: u64 = 20_480, min(100);
     /// How long an unused file is kept in `instance_master_path`, in minutes.
     image_cache_ttl: u64 = 10_080, min(1);

@@ -42,6 +42,7 @@ use baton_model::node::architecture;
 use baton_model::node::live::Source;
 use baton_model::node::ramdisk::{BootMethod, HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
+use baton_model::ownership::others;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::Proposer;
 use baton_model::port::lease::LeaseCheck;
@@ -58,17 +59,21 @@ use networks::Neutron;
 use ramdisks::Ramdisks;
 use records::{Options, Records};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
+use steps::DiskImage;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// Minimum interval between two progress reports for the same file. A BMC makes hundreds of
 /// requests to read one virtual CD.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// How often a node is told that the preparation of its image has advanced. Each report restarts
+/// the node's timeout, which is far longer.
+const PREPARATION_REPORT_EVERY: Duration = Duration::from_secs(3);
 /// Maximum number of downloads whose last report time is kept.
 const REPORTS_MAX: usize = 10_000;
 
@@ -108,6 +113,9 @@ struct Inner {
     runtime: Handle,
     /// The work that conductors have requested, and are waiting for.
     requested: Flights<FileRequest, FileResponse>,
+    /// The images that are completed in the background, and the conductors that get them.
+    completions: Flights<(Box<str>, BTreeSet<ConductorId>), ()>,
+    nodes: Arc<dyn NodeGateway>,
     /// `[deploy]dhcp_hosts_directory`.
     dhcp_hosts: Option<PathBuf>,
     /// Set by [`Deployments::start`].
@@ -220,7 +228,7 @@ impl Deployments {
                 deploy: config.deploy.clone(),
             },
         });
-        let watch = reporter(nodes, runtime.clone());
+        let watch = reporter(Arc::clone(&nodes), runtime.clone());
         let files = Files::new(
             drives.clone(),
             boots.clone(),
@@ -256,6 +264,8 @@ impl Deployments {
             work_rules,
             runtime,
             requested: Flights::default(),
+            completions: Flights::default(),
+            nodes,
             lease: OnceLock::new(),
             dhcp_hosts: config.deploy.dhcp_hosts_directory.clone(),
         }))))
@@ -337,7 +347,7 @@ impl From<crate::agent::AgentError> for ProvisionError {
 
 impl Inner {
     async fn call(
-        &self,
+        self: &Arc<Self>,
         node: &NodeRecord,
         call: ProvisionCall,
     ) -> Result<CallResponse, ProvisionError> {
@@ -396,12 +406,28 @@ impl Inner {
             || self.dhcp_hosts.is_some()
     }
 
+    /// Returns a handle that reports the progress of its work to a node.
+    fn images_for(&self, node: NodeId) -> Images {
+        let (nodes, runtime) = (Arc::clone(&self.nodes), self.runtime.clone());
+        let report = move |now| report(&nodes, &runtime, node, Entry::prepared(now));
+        self.images
+            .observed(PREPARATION_REPORT_EVERY, Arc::new(report))
+    }
+
     /// Fetches and checks what a conductor has to serve for the node's instance.
-    async fn prepare_instance(&self, node: &NodeRecord) -> Result<(), ProvisionError> {
+    async fn prepare_instance(self: &Arc<Self>, node: &NodeRecord) -> Result<(), ProvisionError> {
         let is_container = match node.interfaces.deploy {
             DeployInterface::CustomAgent => false,
             DeployInterface::Bootc => true,
-            _ => self.write_arguments(node).await?.is_none(),
+            _ => match self.find_image(node).await? {
+                Some(DiskImage::Served(image)) => {
+                    // No conductor has the id 0.
+                    let all = others(self.records.state.read().conductors(), node, ConductorId(0));
+                    self.complete_later(image, all.into_iter().collect());
+                    false
+                }
+                image => image.is_none(),
+            },
         };
         if is_container {
             self.install_arguments(node).await?;
@@ -552,13 +578,18 @@ fn reporter(nodes: Arc<dyn NodeGateway>, runtime: Handle) -> impl Fn(Fetch) + Se
             reported.insert((fetch.node, fetch.item), now);
         }
         let percent = (position * 100).checked_div(fetch.bytes).unwrap_or(100);
-        let request = NodeRequest::Observed(Entry::fetched(fetch.peer, fetch.item, percent));
-        let (nodes, node) = (Arc::clone(&nodes), fetch.node);
-        runtime.spawn(async move {
-            let id = RequestId("fetch".into());
-            if let Err(error) = nodes.request(node, id, request).await {
-                tracing::debug!(%node, %error, "could not tell the owner of a node what its machine fetches");
-            }
-        });
+        let entry = Entry::fetched(fetch.peer, fetch.item, percent);
+        report(&nodes, &runtime, fetch.node, entry);
     }
+}
+
+/// Sends an observation to the conductor that manages a node, and does not wait.
+fn report(nodes: &Arc<dyn NodeGateway>, runtime: &Handle, node: NodeId, entry: Entry) {
+    let nodes = Arc::clone(nodes);
+    runtime.spawn(async move {
+        let id = RequestId("fetch".into());
+        if let Err(error) = nodes.request(node, id, NodeRequest::Observed(entry)).await {
+            tracing::debug!(%node, %error, "could not tell the owner of a node about its files");
+        }
+    });
 }

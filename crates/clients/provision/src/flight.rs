@@ -33,6 +33,22 @@ impl<K: Ord, T: Clone> Flights<K, T> {
         }
         flight
     }
+
+    /// Like [`Self::join`], but a task that this call starts continues without its callers.
+    pub(crate) fn spawn(&self, key: K, begin: impl FnOnce() -> Flight<T>) -> Shared<Flight<T>>
+    where
+        T: Send + Sync + 'static,
+    {
+        let mut is_new = false;
+        let flight = self.join(key, || {
+            is_new = true;
+            begin()
+        });
+        if is_new {
+            tokio::spawn(flight.clone());
+        }
+        flight
+    }
 }
 
 #[cfg(test)]

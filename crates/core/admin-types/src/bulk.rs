@@ -116,6 +116,9 @@ pub struct BulkQuery {
     /// with `overwrite` and `canary`. Since 0.7.0.
     #[serde(default)]
     pub widen: bool,
+    /// For `deploy`: the response also has lines about the work on the image. Since 0.7.0.
+    #[serde(default)]
+    pub progress: bool,
 }
 
 impl BulkRequest {
@@ -259,6 +262,7 @@ pub enum BulkLine {
     Result(MachineResult),
     Progress(MachineProgress),
     Summary(BulkSummary),
+    Image(ImageProgress),
     #[schemars(skip)]
     Other(Value),
 }
@@ -267,6 +271,29 @@ pub enum BulkLine {
 pub struct MachineProgress {
     pub node: Box<str>,
     pub progress: String,
+}
+
+/// Sent about once a second while the work on the image advances, if the query has `progress`.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ImageProgress {
+    /// `downloading`, `checking`, `converting`, `copying`, or `waiting` for another conductor.
+    pub image: Box<str>,
+    /// How much of that is done.
+    pub bytes: u64,
+    /// How much it is in all. Null if unknown.
+    pub length: Option<u64>,
+}
+
+/// How long the machines of a deployment took for one stage, to about a second.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub struct StageTime {
+    /// As in the metric `baton_deploy_stage_duration_seconds`.
+    pub stage: Box<str>,
+    pub machines: usize,
+    pub median_ms: u32,
+    pub slowest_ms: u32,
+    /// The node that took the longest. Null for the check of the image.
+    pub slowest: Option<Box<str>>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -300,6 +327,9 @@ pub struct BulkSummary {
     /// Why the operation was cancelled, if it was. Since 0.5.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancelled: Option<Box<str>>,
+    /// Only for a deployment. Since 0.7.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stages: Vec<StageTime>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

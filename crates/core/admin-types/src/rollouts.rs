@@ -90,6 +90,10 @@ pub struct RolloutDetail {
     #[serde(flatten)]
     pub rollout: Rollout,
     pub machines: Vec<RolloutMachine>,
+    /// For a deployment without a machine in progress, as far as this conductor has seen it since
+    /// its start. Since 0.7.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stages: Vec<crate::StageTime>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -367,10 +367,18 @@ impl Runner {
     }
 }
 
-/// Sends a line of progress, unless the client is too far behind.
+/// Sends a line about the progress of a machine.
 pub(crate) fn send_progress(lines: &mpsc::Sender<BulkLine>, node: Box<str>, text: &str) {
+    let progress = text.to_owned();
+    send_unless_behind(
+        lines,
+        BulkLine::Progress(MachineProgress { node, progress }),
+    );
+}
+
+/// Sends a line of progress, unless the client is too far behind.
+pub(crate) fn send_unless_behind(lines: &mpsc::Sender<BulkLine>, line: BulkLine) {
     if lines.max_capacity() - lines.capacity() < BACKLOG_MAX {
-        let progress = text.to_owned();
-        drop(lines.try_send(BulkLine::Progress(MachineProgress { node, progress })));
+        drop(lines.try_send(line));
     }
 }

@@ -254,6 +254,8 @@ features! {
         FenceCaller,
         /// A rollout stores the size of its image, and conductors report their hosts' addresses.
         DeployPlans,
+        /// Conductors take copies of unconverted images, and machines that another one redirects.
+        SharedWaves,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::args::Output;
 use super::login::WHOAMI;
+use super::progress::{self, ImageBar};
 use super::status::display_text;
 use super::{AdminClient, ClientError};
 use baton_admin_types as wire;
@@ -35,6 +36,7 @@ impl AdminClient {
             ));
             return Ok(());
         }
+        progress::print_stages(&summary.stages, print);
         let is_printed = |one: &wire::FailureCause| last.borrow().ends_with(&one.cause);
         if summary.failed > 1 || !summary.causes.iter().all(is_printed) {
             print_causes(&summary, print);
@@ -99,18 +101,26 @@ impl AdminClient {
         print: &dyn Fn(&str),
     ) -> Result<wire::BulkSummary, ClientError> {
         let (mut reported, mut summary) = (0, None);
-        let on_line = |line| match line {
-            wire::BulkLine::Progress(line) => progress(&line.node, &line.progress),
-            wire::BulkLine::Result(result) => {
-                reported += 1;
-                if let Some(error) = &result.error {
-                    print(&format!("{}: {error}", label(&result)));
-                }
+        let mut bar = ImageBar::default();
+        let on_line = |line| {
+            if !matches!(line, wire::BulkLine::Image(_)) {
+                bar.clear();
             }
-            wire::BulkLine::Summary(last) => summary = Some(last),
-            wire::BulkLine::Other(_) => {}
+            match line {
+                wire::BulkLine::Image(line) => bar.show(&line, print),
+                wire::BulkLine::Progress(line) => progress(&line.node, &line.progress),
+                wire::BulkLine::Result(result) => {
+                    reported += 1;
+                    if let Some(error) = &result.error {
+                        print(&format!("{}: {error}", label(&result)));
+                    }
+                }
+                wire::BulkLine::Summary(last) => summary = Some(last),
+                wire::BulkLine::Other(_) => {}
+            }
         };
         let response = self.client.post_for_lines(path, body, on_line).await;
+        bar.clear();
         let lost = format!(
             "lost the conductor after {reported} machines; `baton nodes` shows the states of all"
         );

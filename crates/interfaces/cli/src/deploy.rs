@@ -295,7 +295,7 @@ impl AdminClient {
             ..wire::BulkRequest::new(select)
         };
         body.at_once = args.at_once.unwrap_or(body.at_once);
-        let path = format!("{PATH}?widen={}", args.at_once.is_none());
+        let path = format!("{PATH}?progress=true&widen={}", args.at_once.is_none());
         print("downloading and verifying the image");
         let result = self.run_bulk(&path, &body, out).await;
         if args.dry_run {

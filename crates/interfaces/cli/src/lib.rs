@@ -30,6 +30,7 @@ mod nodes;
 mod observe;
 mod password;
 mod power;
+mod progress;
 mod qualify;
 mod racks;
 mod render;

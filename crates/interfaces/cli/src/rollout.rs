@@ -5,6 +5,7 @@
 use super::args::{AdminArgs, FormatArgs, Output, ReportArgs};
 use super::batch::Outcome;
 use super::compat::is_unknown_path;
+use super::progress::{print_stages, stages};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, with_query};
 use baton_admin_types as wire;
@@ -133,10 +134,14 @@ fn commands(operations: &[wire::ClientOperation]) -> String {
     columns(&rows)
 }
 
-fn detail(wire::RolloutDetail { rollout, machines }: &wire::RolloutDetail) -> String {
+fn detail(detail: &wire::RolloutDetail) -> String {
+    let (rollout, machines) = (&detail.rollout, &detail.machines);
     let mut head = table(std::slice::from_ref(rollout));
     if let Some(image) = &rollout.image {
         head += &format!("\nimage: {}", display_text(image));
+    }
+    if let Some(stages) = stages(&detail.stages) {
+        head = format!("{head}\n{}", stages.trim_end());
     }
     if machines.is_empty() {
         return head;
@@ -267,6 +272,9 @@ impl AdminClient {
                 if machine.error.is_some() && printed.insert(name.clone()) {
                     print(&format!("{name}: {error}"));
                 }
+            }
+            if has_ended(&now) {
+                print_stages(&detail.stages, print);
             }
             if now.status == Cancelled && has_ended(&now) {
                 return Err(ClientError::new(progress(&now)));

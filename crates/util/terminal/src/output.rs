@@ -29,3 +29,10 @@ pub fn warn(text: &str) {
 pub fn print_error(text: &str) {
     drop(writeln!(stderr().lock(), "{}", for_terminal(text)));
 }
+
+/// Replaces the last line on standard error, which must be a terminal. An empty text removes it.
+pub fn replace_line(text: &str) {
+    // Automatic wrapping is off meanwhile, because only the last row of a line could be replaced.
+    let line = format!("\r\x1b[K\x1b[?7l{}\x1b[?7h", for_terminal(text));
+    drop(stderr().lock().write_all(line.as_bytes()));
+}

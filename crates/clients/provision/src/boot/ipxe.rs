@@ -35,7 +35,8 @@ echo Nothing to boot from the network for this machine; going on with the next b
 exit 1
 ";
 
-/// The script that boots the ramdisk. `folder` is where its files are, relative to the script.
+/// The script that boots the ramdisk. `folder` is where its files are, relative to the script. A
+/// busy conductor redirects the first request for the ramdisk, to a host that may be unreachable.
 pub(super) fn script(folder: &str, parameters: &Parameters) -> Result<String, String> {
     let line = escaped(&parameters.line(BootMethod::Network)?);
     Ok(format!(
@@ -45,7 +46,7 @@ set tries:int32 0
 :load
 imgfree
 kernel --name kernel {folder}/kernel initrd=ramdisk {line} || goto again
-initrd --name ramdisk {folder}/ramdisk || goto again
+initrd --name ramdisk {folder}/ramdisk || initrd --name ramdisk {folder}/ramdisk?direct || goto again
 boot || goto again
 :again
 inc tries

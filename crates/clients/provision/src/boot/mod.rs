@@ -20,18 +20,16 @@ pub(crate) use ipxe::{
 
 use crate::background;
 use crate::flight::Flights;
-use crate::image::{Images, local};
+use crate::image::{Images, local, sha256_of};
 use crate::iso::{Content, Extents};
 use crate::signing::sha256_hex;
-use crate::store::{Coding, Draft, Label, Store, Stored};
+use crate::store::{Coding, Label, Store, Stored};
 use crate::web::{Download, Web, WebAddress, WebError, refetch};
 use baton_model::ids::glance_id;
 use baton_model::node::ramdisk::BootMethod;
 use baton_model::port::BoxFuture;
-use data_encoding::HEXLOWER;
 use loaders::Esp;
-use sha2::{Digest as _, Sha256};
-use std::io::{self, Read, Write as _};
+use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -311,8 +309,9 @@ impl BootPreparer {
         if download.length.is_some_and(|bytes| bytes > max) {
             return Err(BootError::file(name, wrong_size(max)));
         }
+        let length = download.length;
         download
-            .read_blocking(move |source| keep(&store, &name, key, source, max))
+            .read_blocking(move |source| keep(&store, &name, key, source, length, max))
             .await
     }
 }
@@ -339,7 +338,7 @@ fn take_file(
     let key: Box<str> = format!("boot-{}", sha256_hex(identity)).into();
     match store.get(&key) {
         Some(stored) => Ok(stored),
-        None => keep(store, &name, key, file, bytes_max),
+        None => keep(store, &name, key, &file, local::length(&file), bytes_max),
     }
 }
 
@@ -353,28 +352,22 @@ fn keep(
     name: &str,
     key: Box<str>,
     source: impl Read,
+    length: Option<u64>,
     bytes_max: u64,
 ) -> Result<Arc<Stored>, BootError> {
     let copy = || -> io::Result<Arc<Stored>> {
-        let mut draft: Draft = store.draft()?;
-        let mut source = source.take(bytes_max + 1);
-        let (mut sha256, mut bytes) = (Sha256::new(), 0);
-        let mut piece = vec![0; BUFFER_BYTES];
-        loop {
-            let count = source.read(&mut piece)?;
-            if count == 0 {
-                break;
-            }
-            bytes += count as u64;
-            sha256.update(&piece[..count]);
-            draft.write_all(&piece[..count])?;
-        }
+        let mut draft = store.draft(length.filter(|length| *length <= bytes_max))?;
+        let bytes = io::copy(
+            &mut BufReader::with_capacity(BUFFER_BYTES, source.take(bytes_max + 1)),
+            &mut draft,
+        )?;
         if bytes == 0 || bytes > bytes_max {
             return Err(io::Error::other(wrong_size(bytes_max)));
         }
+        let sha256 = sha256_of(draft.reader()?)?;
         draft.keep(Label {
             key,
-            sha256: HEXLOWER.encode(&sha256.finalize()).into(),
+            sha256,
             bytes,
             kind: "boot".into(),
             coding: Coding::Plain,

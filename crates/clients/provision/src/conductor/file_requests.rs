@@ -4,8 +4,10 @@
 //! until the work is done, and the receiver cancels work that nobody asks for any more.
 
 use super::Inner;
+use crate::image::{Image, Images};
 use baton_model::ids::ConductorId;
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::ConductorStatus;
 use baton_model::port::BoxFuture;
@@ -29,8 +31,7 @@ const WORK_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
 impl FileHandler for Inner {
     fn handle(self: Arc<Self>, request: FileRequest) -> BoxFuture<'static, FileResponse> {
-        let is_short = matches!(request, FileRequest::Name(_) | FileRequest::Read { .. });
-        if is_short {
+        if let FileRequest::Name(_) | FileRequest::Read { .. } | FileRequest::FilesUrl = request {
             return Box::pin(self.perform(request));
         }
         let begin = || Box::pin(Arc::clone(&self).perform(request.clone())) as _;
@@ -51,7 +52,10 @@ impl Inner {
     async fn perform(self: Arc<Self>, request: FileRequest) -> FileResponse {
         let images = &self.images;
         let response = match request {
-            FileRequest::Name(key) => images.file_name(&key).map(FileResponse::Name),
+            FileRequest::Name(key) => Ok(images.offer(&key)),
+            FileRequest::FilesUrl => Ok(FileResponse::FilesUrl(
+                self.records.options.files_url.clone(),
+            )),
             FileRequest::Read { key, offset } => {
                 let piece = images.read_piece(&key, offset).await;
                 piece.map(FileResponse::Bytes)
@@ -83,6 +87,42 @@ impl Inner {
             }
         };
         response.unwrap_or_else(|reason| FileResponse::Failed(reason.into()))
+    }
+
+    /// Has these conductors copy an image. The error describes a failure.
+    pub(super) async fn distribute(
+        self: &Arc<Self>,
+        images: &Images,
+        image: &Image,
+        to: &BTreeSet<ConductorId>,
+    ) -> Result<(), String> {
+        let Some(from) = images.peers.get().map(|peers| peers.me) else {
+            return Ok(());
+        };
+        let key = image.stored().label().key.clone();
+        let count = to.iter().filter(|to| **to != from).count() as u64;
+        let request = FileRequest::Copy { key, from };
+        let responses = images.observe_copies(image, count, self.request_all(to, &request));
+        failure(&responses.await, "get the image").map_or(Ok(()), Err)
+    }
+
+    /// Completes a verified image in the background, and has these conductors copy it. So the
+    /// conversion overlaps the boot, and a takeover needs no further one.
+    pub(super) fn complete_later(self: &Arc<Self>, image: Image, mut to: BTreeSet<ConductorId>) {
+        if !self.records.state.read().has(Feature::ImageCopies) {
+            to.clear();
+        }
+        let (this, key) = (Arc::clone(self), (image.ready_key().into(), to.clone()));
+        let work = async move {
+            let result = match Box::pin(this.images.complete(image)).await {
+                Ok(image) => this.distribute(&this.images, &image, &to).await,
+                Err(error) => Err(error.to_string()),
+            };
+            if let Err(error) = result {
+                tracing::warn!(error, "could not prepare an image in advance");
+            }
+        };
+        drop(self.completions.spawn(key, || Box::pin(work)));
     }
 
     /// Returns the final responses of conductors, with their host names. Conductors that deploy no
@@ -127,4 +167,17 @@ impl Inner {
         }
         FileResponse::NotDeploying
     }
+}
+
+/// Describes the first failure among the responses, with the names of all conductors that failed.
+pub(super) fn failure(responses: &[(Box<str>, FileResponse)], action: &str) -> Option<String> {
+    let failed = responses
+        .iter()
+        .filter_map(|(host, response)| match response {
+            FileResponse::Failed(reason) => Some((&**host, reason)),
+            _ => None,
+        });
+    let (hosts, reasons): (Vec<_>, Vec<_>) = failed.unzip();
+    let (hosts, reason) = (hosts.join(" and "), reasons.first()?);
+    Some(format!("conductor {hosts} cannot {action}: {reason}"))
 }

@@ -1,9 +1,10 @@
 //! Checks an image that is not assigned to a node yet, and has the conductors of the machines get
 //! it and their boot files. After that, a deployment needs neither the source nor this conductor.
 
+use super::file_requests::failure;
 use super::{Deployments, Inner};
 use crate::boot::BootImage;
-use crate::image::{Image, ImageError};
+use crate::image::{Image, ImageError, Images};
 use baton_model::authority::authors;
 use baton_model::causes::with_causes;
 use baton_model::ids::{ConductorId, NodeId};
@@ -17,11 +18,16 @@ use baton_model::port::BoxFuture;
 use baton_model::port::provision::{CheckedImage, FileRequest, FileResponse, ImageCheck, Targets};
 use baton_model::rollout::Unbootable;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Maximum number of different tenancies, and of different boot files, that are checked for one
 /// deployment. Each can take a download. Conductors fetch the rest when a machine needs it.
 const GROUPS_MAX: usize = 32;
+
+/// How often the client gets the progress. Work that is shorter shows none.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Nodes that need the same files.
 struct Group {
@@ -62,12 +68,19 @@ impl Inner {
         mut node: Box<NodeRecord>,
         targets: Targets,
     ) -> Result<CheckedImage, String> {
-        let checksum = Box::pin(self.images.checksum_of(&node)).await;
+        let Targets {
+            nodes,
+            author,
+            is_dry_run,
+            on_progress,
+        } = targets;
+        let images = &self.images.observed(PROGRESS_INTERVAL, on_progress);
+        let checksum = Box::pin(images.checksum_of(&node)).await;
         let mut digits = checksum.map_err(describe)?.map(|checksum| checksum.digits);
         set_checksum(&mut node, digits.as_deref());
-        let image = self.served_image(&node).await?;
+        let image = self.served_image(images, &node).await?;
         let facts = match &image {
-            Some(image) => self.images.facts(image).await.map_err(describe)?,
+            Some(image) => images.facts(image).await.map_err(describe)?,
             None => ImageFacts::default(),
         };
         let checked = |digits, (unbootable, doubtful)| CheckedImage {
@@ -79,7 +92,6 @@ impl Inner {
         if !self.records.state.read().has(Feature::ImageCopies) {
             return Ok(checked(digits, Default::default()));
         }
-        let Targets { nodes, author } = targets;
         let nodes: Arc<[_]> = nodes.into();
         let without_files = self.check_boot_files(&nodes).await?;
         let tenancy = |_: &Self, node: &NodeRecord| Some((node.owner.clone(), node.lessee.clone()));
@@ -89,19 +101,17 @@ impl Inner {
             if author.is_some() {
                 return Ok(checked(digits, without_files));
             }
-            if let (None, Some(image)) = (&digits, &image) {
+            if let (None, Some(image)) = (&digits, image) {
                 // Without a checksum in the records, a rebuild takes a newer version of the file.
-                let import = FileRequest::Import(format!("file://{}", path.display()).into());
-                let all = groups.iter().flat_map(|group| group.conductors.clone());
-                let found = self.request_all(&all.collect(), &import).await;
-                let same = FileResponse::Sha256(image.sha256().into());
-                if found.iter().all(|(_, response)| *response == same) {
+                if self.have_same_file(images, image, &path, &groups).await? {
                     return Ok(checked(digits, without_files));
                 }
-                digits = Some(self.images.sha256_of(path).await.map_err(describe)?.into());
+                digits = Some(images.sha256_of(path).await.map_err(describe)?);
                 set_checksum(&mut node, digits.as_deref());
             }
         }
+        // An older conductor cannot use an image that is not converted yet.
+        let may_defer = !is_dry_run && self.records.state.read().has(Feature::SharedWaves);
         for Group {
             first, conductors, ..
         } in groups
@@ -112,15 +122,23 @@ impl Inner {
                 (node.owner, node.lessee) = (first.owner.clone(), first.lessee.clone());
                 authors::attribute_all(&mut node, author.as_deref());
             }
-            if let Some(image) = self.served_image(&node).await? {
-                self.distribute(&image, &conductors).await?;
+            if let Some(mut image) = self.served_image(images, &node).await? {
+                if !may_defer {
+                    image = Box::pin(images.complete(image)).await.map_err(describe)?;
+                }
+                self.distribute(images, &image, &conductors).await?;
+                self.complete_later(image, conductors);
             }
         }
         Ok(checked(digits, without_files))
     }
 
-    /// Prepares the image of a node, unless its machine downloads it without a conductor.
-    async fn served_image(&self, node: &NodeRecord) -> Result<Option<Image>, String> {
+    /// Verifies the image of a node, unless its machine downloads it without a conductor.
+    async fn served_image(
+        &self,
+        images: &Images,
+        node: &NodeRecord,
+    ) -> Result<Option<Image>, String> {
         if Box::pin(self.direct.find(node))
             .await
             .map_err(describe)?
@@ -128,21 +146,30 @@ impl Inner {
         {
             return Ok(None);
         }
-        let image = Box::pin(self.images.prepare(node)).await;
+        let image = Box::pin(images.verify(node)).await;
         image.map(Some).map_err(describe)
     }
 
-    async fn distribute(
+    /// Whether the other conductors of these groups have `image` at `path` too.
+    async fn have_same_file(
         self: &Arc<Self>,
-        image: &Image,
-        to: &BTreeSet<ConductorId>,
-    ) -> Result<(), String> {
-        let Some(from) = self.images.peers.get().map(|peers| peers.me) else {
-            return Ok(());
-        };
-        let key = image.stored().label().key.clone();
-        let responses = self.request_all(to, &FileRequest::Copy { key, from }).await;
-        failure(&responses, "get the image").map_or(Ok(()), Err)
+        images: &Images,
+        image: Image,
+        path: &Path,
+        groups: &[Group],
+    ) -> Result<bool, String> {
+        let me = images.peers.get().map(|peers| peers.me);
+        let all = groups.iter().flat_map(|group| group.conductors.clone());
+        let others = all.filter(|one| Some(*one) != me).collect();
+        let import = FileRequest::Import(format!("file://{}", path.display()).into());
+        let found = self.request_all(&others, &import).await;
+        if found.is_empty() || failure(&found, "import it").is_some() {
+            self.complete_later(image, BTreeSet::new());
+            return Ok(found.is_empty());
+        }
+        let image = Box::pin(images.complete(image)).await.map_err(describe)?;
+        let same = FileResponse::Sha256(image.sha256().into());
+        Ok(found.iter().all(|(_, response)| *response == same))
     }
 
     /// Fails if a conductor lacks boot files that another has, or if no machine could boot. Files
@@ -215,17 +242,4 @@ impl Inner {
         let groups = tokio::task::spawn_blocking(group).await;
         groups.map_err(|error| format!("Internal error: {error}"))
     }
-}
-
-/// Describes the first failure among the responses, with the names of all conductors that failed.
-fn failure(responses: &[(Box<str>, FileResponse)], action: &str) -> Option<String> {
-    let failed = responses
-        .iter()
-        .filter_map(|(host, response)| match response {
-            FileResponse::Failed(reason) => Some((&**host, reason)),
-            _ => None,
-        });
-    let (hosts, reasons): (Vec<_>, Vec<_>) = failed.unzip();
-    let (hosts, reason) = (hosts.join(" and "), reasons.first()?);
-    Some(format!("conductor {hosts} cannot {action}: {reason}"))
 }

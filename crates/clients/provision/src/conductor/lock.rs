@@ -6,6 +6,7 @@ use baton_model::machine::{Call, CallResponse, ProvisionCall, ProvisionError};
 use baton_model::node::record::NodeRecord;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -51,7 +52,7 @@ impl Inner {
     /// Makes the call, and abandons it as soon as the operation has lost the node's lock, because
     /// further requests could undo the changes of the next operation.
     pub(super) async fn call_with_lock(
-        &self,
+        self: &Arc<Self>,
         node: &NodeRecord,
         call: ProvisionCall,
     ) -> Result<CallResponse, ProvisionError> {

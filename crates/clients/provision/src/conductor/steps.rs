@@ -7,7 +7,7 @@ use crate::agent::{
     Agent, Command, CommandFailure, CommandReport, CommandState, InstallContainer, NodeDocument,
     WriteImage,
 };
-use crate::image::{Image, ImageError, ImageRequest};
+use crate::image::{AgentImage, Image, ImageError, ImageRequest};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
@@ -51,6 +51,14 @@ const DOWNLOAD_ERRORS: [&str; 3] = [
 /// serves the drive has died. It also fails if the access key in the URL has changed, which happens
 /// when the cluster enables newer features after an upgrade.
 const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
+
+/// Where an agent gets its image.
+pub(super) enum DiskImage {
+    /// From the server of the image.
+    Direct(AgentImage),
+    /// From a conductor.
+    Served(Image),
+}
 
 /// The next action for a step.
 #[derive(Debug, PartialEq)]
@@ -354,26 +362,37 @@ impl Inner {
         Ok(exists.then(|| format!("{url}{}", Files::path(&attempt, item, image)).into()))
     }
 
-    /// Returns the arguments of the step `deploy.write_image`, after fetching the image if a
-    /// conductor serves it. Returns `None` for a container that `autodetect` leaves to `bootc`.
-    pub(super) async fn write_arguments(
+    /// Checks the image of a node, and fetches it if a conductor serves it. Returns `None` for a
+    /// container that `autodetect` leaves to `bootc`.
+    pub(super) async fn find_image(
         &self,
         node: &NodeRecord,
-    ) -> Result<Option<Json>, ProvisionError> {
+    ) -> Result<Option<DiskImage>, ProvisionError> {
+        if let Some(image) = self.direct.find(node).await? {
+            return Ok(Some(DiskImage::Direct(image)));
+        }
         // Conductors below feature level 3 could not take over the installation of a container.
         let detects_bootc = self.records.options.detects_bootc
             && node.interfaces.deploy == DeployInterface::Autodetect
             && self.records.state.read().has(Feature::Bootc);
-        let image = match self.direct.find(node).await? {
-            Some(image) => image,
-            None => match self.images.prepare(node).await {
-                Ok(image) => {
-                    let url = self.url_for_agent(node, Item::Image, Some(&image))?;
-                    image.served_at(url.unwrap_or_default())
-                }
-                Err(ImageError::Container { .. }) if detects_bootc => return Ok(None),
-                Err(error) => return Err(error.into()),
-            },
+        match self.images_for(node.id).verify(node).await {
+            Ok(image) => Ok(Some(DiskImage::Served(image))),
+            Err(ImageError::Container { .. }) if detects_bootc => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the arguments of the step `deploy.write_image`, once the image is ready; `None` like
+    /// [`Self::find_image`].
+    async fn write_arguments(&self, node: &NodeRecord) -> Result<Option<Json>, ProvisionError> {
+        let image = match self.find_image(node).await? {
+            None => return Ok(None),
+            Some(DiskImage::Direct(image)) => image,
+            Some(DiskImage::Served(image)) => {
+                let image = Box::pin(self.images_for(node.id).complete(image)).await?;
+                let url = self.url_for_agent(node, Item::Image, Some(&image))?;
+                image.served_at(url.unwrap_or_default())
+            }
         };
         let write = WriteImage {
             id: node.id.to_string().into(),

@@ -94,7 +94,7 @@ impl Images {
                 format: None,
                 image_type: ImageType::WholeDisk,
             };
-            let prepared = Box::pin(self.prepare_described(&spec, scope)).await;
+            let prepared = Box::pin(self.verify_described(&spec, scope)).await;
             if !matches!(prepared, Err(ImageError::Mismatch { .. })) {
                 return Ok(guess);
             }

@@ -5,6 +5,7 @@ use data_encoding::HEXLOWER;
 use md5::Digest as _;
 use ring::digest::{Context, SHA256, SHA512};
 use std::fmt;
+use std::io::{self, Read};
 
 /// A hash algorithm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,5 +104,16 @@ impl Digester {
         };
         let digits = digits.into();
         Checksum { algorithm, digits }
+    }
+}
+
+/// Returns the SHA-256 of a large file, in lower-case hex.
+pub(crate) fn sha256_of(mut content: impl Read) -> io::Result<Box<str>> {
+    let (mut digester, mut piece) = (Digester::new(Algorithm::Sha256), vec![0; 256 << 10]);
+    loop {
+        match content.read(&mut piece)? {
+            0 => return Ok(digester.finish().digits),
+            count => digester.update(&piece[..count]),
+        }
     }
 }

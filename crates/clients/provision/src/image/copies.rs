@@ -3,28 +3,36 @@
 //! A copy has the key of the original. That key contains the `Scope`, so a copy gives nobody an
 //! image that they could not get from the other conductor.
 
-use super::{Image, Images};
+use super::progress::{Meter, observe};
+use super::{Image, Images, sha256_of};
 use crate::background;
 use crate::file_calls;
-use crate::signing::digest_of;
-use crate::store::{Coding, Draft, Label};
+use crate::store::{Coding, Draft, Label, Stored};
 use baton_model::ids::ConductorId;
 use baton_model::level::Feature;
+use baton_model::node::record::NodeRecord;
 use baton_model::ownership::ConductorStatus;
+use baton_model::port::provision::PreparationStage::{Copying, Waiting};
 use baton_model::port::provision::{FilePeers, FileRequest, FileResponse};
 use baton_model::state::StateView;
 use flate2::read::GzDecoder;
-use sha2::Sha256;
+use futures_util::future::join_all;
 use std::io::{self, Read, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
 
 /// The size of one response. Only one is on its way at a time, so on a link of 1 Gbit/s it delays
 /// Raft's heartbeats by at most 8 ms.
 const PIECE_BYTES: u64 = 1 << 20;
 /// Timeout of one request: a piece at 1 Mbit/s, or the wait of a `FileHandler`, with a margin.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Timeout of a request without whose response the work only takes longer. A conductor responds
+/// from its memory.
+const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a conductor asks whether another has finished a file.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The other conductors.
 pub(crate) struct Peers {
@@ -44,6 +52,24 @@ impl Peers {
         response.map_err(|error| error.to_string())
     }
 
+    async fn try_request(&self, to: ConductorId, request: FileRequest) -> Option<FileResponse> {
+        let response = timeout(OPTIONAL_TIMEOUT, self.request(to, request)).await;
+        response.ok()?.ok()
+    }
+
+    /// Returns the URL at which another conductor that manages `node` serves files.
+    pub(crate) async fn files_url_of_owner(&self, node: &NodeRecord) -> Option<Box<str>> {
+        let owner = {
+            let state = self.state.read();
+            let owner = state.owner(node).filter(|owner| *owner != self.me);
+            owner.filter(|_| state.has(Feature::SharedWaves))?
+        };
+        match self.try_request(owner, FileRequest::FilesUrl).await? {
+            FileResponse::FilesUrl(url) => Some(url),
+            _ => None,
+        }
+    }
+
     fn running(&self) -> Vec<ConductorId> {
         let state = self.state.read();
         let all = state.conductors().iter();
@@ -52,39 +78,118 @@ impl Peers {
             .map(|(id, _)| *id)
             .collect()
     }
-}
 
-impl Images {
-    /// Copies the image with this key from the first conductor that has it.
-    pub(super) async fn copy_from_any(&self, key: &str) -> Option<Image> {
-        for from in self.peers.get()?.running() {
-            match self.copy_from(from, key).await {
-                Ok(image) => return Some(image),
-                Err(error) => tracing::debug!(conductor = %from, error, "got no copy of an image"),
+    /// Asks a conductor for the first of these files that it has or makes.
+    async fn look_up<'a>(&self, at: ConductorId, keys: &[&'a str]) -> Option<Offer<'a>> {
+        for key in keys {
+            match self
+                .try_request(at, FileRequest::Name((*key).into()))
+                .await?
+            {
+                FileResponse::Name(_) => return Some(Offer::Has(at, key)),
+                FileResponse::Pending => return Some(Offer::Makes(at)),
+                _ => {}
             }
         }
         None
     }
+}
 
-    /// Copies and verifies the image with this key, unless it is in the store.
-    pub(crate) async fn copy_from(&self, from: ConductorId, key: &str) -> Result<Image, String> {
-        if let Some(image) = self.find(key) {
-            return Ok(image);
+/// What a conductor says about a file.
+enum Offer<'a> {
+    Has(ConductorId, &'a str),
+    Makes(ConductorId),
+}
+
+impl Images {
+    /// Returns the file of one of these keys, from this store or from any conductor that has it.
+    pub(super) async fn copy_from_any(&self, keys: &[&str]) -> Option<Arc<Stored>> {
+        self.copy_or_find_maker(keys).await.ok()
+    }
+
+    /// Like [`Self::copy_from_any`]. The error has the lowest id of the conductors that make it.
+    async fn copy_or_find_maker(&self, keys: &[&str]) -> Result<Arc<Stored>, Option<ConductorId>> {
+        if let Some(stored) = self.find(keys) {
+            return Ok(stored);
         }
-        let peers = self.peers.get().ok_or("this conductor is starting")?;
-        let lost = || format!("{} does not have it", peers.state.read().host_of(from));
+        let peers = self.peers.get().ok_or(None)?;
+        let offers = peers
+            .running()
+            .into_iter()
+            .map(|at| peers.look_up(at, keys));
+        let mut maker = None;
+        for offer in join_all(offers).await.into_iter().flatten() {
+            match offer {
+                Offer::Makes(at) => maker = maker.or(Some(at)),
+                Offer::Has(from, key) => match self.copy_from(from, key).await {
+                    Ok(stored) => return Ok(stored),
+                    Err(error) => {
+                        tracing::debug!(conductor = %from, error, "got no copy of an image");
+                    }
+                },
+            }
+        }
+        Err(maker)
+    }
+
+    /// Like [`Self::copy_from_any`], and waits for a conductor that makes the file. After `None`,
+    /// this conductor has to make it. The others wait for as long as `meter` advances, which is
+    /// the meter of the first key.
+    ///
+    /// A conductor begins only if it has seen no other claim while it had one itself. Of several
+    /// claims, that of the lowest id stays.
+    pub(super) async fn copy_or_claim(&self, keys: &[&str], meter: &Meter) -> Option<Arc<Stored>> {
+        let (me, mut is_claimed) = (self.peers.get()?.me, true);
+        loop {
+            meter.begin(Waiting, None);
+            meter.set_claimed(is_claimed);
+            match self.copy_or_find_maker(keys).await {
+                Ok(stored) => return Some(stored),
+                Err(None) if is_claimed => return None,
+                Err(None) => is_claimed = true,
+                Err(Some(maker)) => {
+                    is_claimed &= me < maker;
+                    meter.set_claimed(is_claimed);
+                    sleep(POLL_INTERVAL).await;
+                }
+            }
+        }
+    }
+
+    /// Copies and verifies the image with this key, unless its content is in the store.
+    pub(crate) async fn copy_from(&self, from: ConductorId, key: &str) -> Copied {
+        if let Some(stored) = self.store.get(key) {
+            return Ok(stored);
+        }
+        let peers = self.peers.get().ok_or(STARTING)?;
         let label = match peers.request(from, FileRequest::Name(key.into())).await? {
             FileResponse::Name(name) => Label::parse(&name).filter(|label| *label.key == *key),
             _ => None,
         };
-        let label = label.ok_or_else(lost)?;
+        let label = label.ok_or_else(|| lost(peers, from))?;
+        let stored = match self.store.with_content(&label) {
+            Some(stored) => stored,
+            None => {
+                let (this, content) = (self.clone(), (from, label.sha256.clone()));
+                let transfer = async move { this.transfer(from, label).await };
+                self.transfers.join(content, || Box::pin(transfer)).await?
+            }
+        };
+        let linked = self.link(key, stored).await;
+        linked.map_err(|error| error.to_string())
+    }
+
+    async fn transfer(&self, from: ConductorId, label: Label) -> Copied {
+        let peers = self.peers.get().ok_or(STARTING)?;
         let _slot = self.download_slots.acquire().await;
-        let store = Arc::clone(&self.store);
+        let (store, key) = (Arc::clone(&self.store), label.key.clone());
+        let meter = self.meters.of(&key);
+        meter.begin(Copying, None);
         let (sender, mut pieces) = mpsc::channel::<Vec<u8>>(1);
         // The draft stays on one thread, because even dropping it is a file call. The store limits
         // its size. An empty piece is the last one.
         let write = background::run(move || {
-            let mut draft = store.draft()?;
+            let mut draft = store.draft(None)?;
             loop {
                 match pieces.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)? {
                     piece if piece.is_empty() => break,
@@ -96,30 +201,53 @@ impl Images {
         let read = async {
             let mut offset = 0;
             loop {
-                let key = key.into();
+                let key = key.clone();
                 let piece = match peers
                     .request(from, FileRequest::Read { key, offset })
                     .await?
                 {
                     FileResponse::Bytes(piece) => piece,
                     FileResponse::Failed(reason) => return Err(reason.into()),
-                    _ => return Err(lost()),
+                    _ => return Err(lost(peers, from)),
                 };
                 let is_last = piece.is_empty();
                 offset += piece.len() as u64;
+                meter.advance(piece.len() as u64);
                 if sender.send(piece).await.is_err() || is_last {
                     return Ok(());
                 }
             }
         };
         let write = async { write.await.flatten().map_err(|error| error.to_string()) };
-        Ok(Image::new(tokio::try_join!(read, write)?.1))
+        Ok(tokio::try_join!(read, write)?.1)
+    }
+
+    /// Runs `copies`, in which `count` conductors copy the image, and reports their progress.
+    pub(crate) async fn observe_copies<T>(
+        &self,
+        image: &Image,
+        count: u64,
+        copies: impl Future<Output = T>,
+    ) -> T {
+        let meter = self.sent(&image.stored.label().key);
+        meter.begin(Copying, Some(count * image.stored.disk_bytes()));
+        observe(self.observer.as_ref(), &meter, copies).await
+    }
+
+    /// Returns the meter of what other conductors have read of a file.
+    fn sent(&self, key: &str) -> Arc<Meter> {
+        self.meters.of(&format!("sent {key}"))
     }
 
     /// Responds to [`FileRequest::Name`].
-    pub(crate) fn file_name(&self, key: &str) -> Result<Box<str>, String> {
-        let stored = self.store.get(key).ok_or(MISSING)?;
-        Ok(stored.label().file_name().into())
+    pub(crate) fn offer(&self, key: &str) -> FileResponse {
+        // In this order, because the work stores its file before it ends.
+        let is_pending = self.meters.of(key).is_worth_waiting();
+        match self.store.get(key) {
+            Some(stored) => FileResponse::Name(stored.label().file_name().into()),
+            None if is_pending => FileResponse::Pending,
+            None => FileResponse::Failed(MISSING.into()),
+        }
     }
 
     /// Responds to [`FileRequest::Read`].
@@ -131,22 +259,30 @@ impl Images {
                 .read_to_end(&mut piece)
                 .map(|_| piece)
         };
-        file_calls::IMAGES
-            .run(read)
-            .await
-            .map_err(|error| error.to_string())
+        let piece = file_calls::IMAGES.run(read).await;
+        let piece = piece.map_err(|error| error.to_string())?;
+        self.sent(key).advance(piece.len() as u64);
+        Ok(piece)
     }
 }
 
+pub(super) type Copied = Result<Arc<Stored>, String>;
+
 const MISSING: &str = "the image has left the store of the other conductor";
+const STARTING: &str = "this conductor is starting";
+
+fn lost(peers: &Peers, from: ConductorId) -> String {
+    format!("{} does not have it", peers.state.read().host_of(from))
+}
 
 /// Compares a copy with the label of the original. A gzip file has its own CRC, which is much
 /// faster than SHA-256 over the empty space of a disk. The agent checks the SHA-256 in any case.
 fn verify(draft: &Draft, label: &Label) -> io::Result<()> {
     let is_same = match label.coding {
-        Coding::Plain => *digest_of::<Sha256>(draft.reader()?)? == *label.sha256,
+        Coding::Plain => sha256_of(draft.reader()?)? == label.sha256,
         Coding::Gzip => {
-            let mut content = GzDecoder::new(draft.reader()?).take(label.bytes.saturating_add(1));
+            let content = GzDecoder::new(draft.reader()?).take(label.bytes.saturating_add(1));
+            let mut content = io::BufReader::with_capacity(256 << 10, content);
             io::copy(&mut content, &mut io::sink())? == label.bytes
         }
     };
@@ -155,3 +291,6 @@ fn verify(draft: &Draft, label: &Label) -> io::Result<()> {
     }
     Err(io::Error::other("the copy differs from the verified image"))
 }
+
+#[cfg(test)]
+mod tests;

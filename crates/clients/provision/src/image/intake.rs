@@ -2,20 +2,27 @@
 //! saves the image. The import must run on a thread that is allowed to block.
 
 use super::ImageRules;
-use super::checksum::{Algorithm, Checksum, Digester};
+use super::checksum::{Algorithm, Checksum, Digester, sha256_of};
 use super::compression::Compression;
 use super::error::ImageError;
 use super::format::{self, Format, HEAD_BYTES, ImageType};
 use super::gzip::{Content, GzipWriter};
-use super::qcow2::Qcow2;
-use crate::signing::digest_of;
+use super::progress::Meter;
+use super::qcow2::{Allocated, Qcow2};
 use crate::store::{Coding, Draft, Label, Store, Stored};
-use std::io::{self, BufReader, Read, Seek as _, Write};
+use baton_model::port::provision::PreparationStage::{Checking, Converting, Downloading};
+use std::io::{self, BufReader, Read, Seek, Write};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// Size of the copy buffer.
 const BUFFER_BYTES: usize = 256 << 10;
+
+/// A qcow2 file is converted later only if the store has room for this many files of its size. The
+/// conversion must then not fail for lack of room. It is rarely a third larger than the file.
+const ROOM_FOR_FILES: u64 = 4;
+/// Compression shrinks the empty space of a disk by a factor of about twice this number.
+const ZEROS_RATIO: u64 = 500;
 
 /// The parameters for importing one image into the store.
 #[derive(Clone)]
@@ -23,12 +30,15 @@ pub(super) struct ImageImport {
     pub(super) store: Arc<Store>,
     /// The key of the image in the store.
     pub(super) key: Box<str>,
+    /// If set, a verified qcow2 file can be stored under this key, to be converted later.
+    pub(super) source_key: Option<Box<str>>,
     /// The name of the image in messages.
     pub(super) image: Box<str>,
     pub(super) expected: Option<Checksum>,
     pub(super) declared: Option<Box<str>>,
     pub(super) image_type: ImageType,
     pub(super) rules: Arc<ImageRules>,
+    pub(super) meter: Arc<Meter>,
     /// Cancelled when no caller waits for the image any more.
     pub(super) cancelled: CancellationToken,
 }
@@ -40,15 +50,13 @@ impl ImageImport {
         mut source: impl Read,
         length: Option<u64>,
     ) -> Result<Arc<Stored>, ImageError> {
+        self.meter.begin(Downloading, length);
         let head = self.head(&mut source)?;
         let Some(compression) = Compression::of(&head) else {
             return self.take(head, source, length);
         };
         // The checksum is that of the compressed file, so verify it before decompressing anything.
-        let mut packed = self
-            .store
-            .original(length)
-            .map_err(|error| self.stopped(&error))?;
+        let mut packed = self.draft(length)?;
         self.copy_checked(head.chain(source), &mut packed)?;
         let mut file = packed.reader().map_err(|error| self.stopped(&error))?;
         file.rewind().map_err(|error| self.stopped(&error))?;
@@ -57,7 +65,45 @@ impl ImageImport {
             expected: None,
             ..self.clone()
         };
+        self.meter.begin(Converting, None);
         checked.take(self.head(&mut content)?, content, None)
+    }
+
+    /// Only checks that `source` has the expected checksum.
+    pub(super) fn verify(&self, source: impl Read, length: Option<u64>) -> Result<(), ImageError> {
+        self.meter.begin(Downloading, length);
+        self.copy_checked(source, &mut io::sink()).map(drop)
+    }
+
+    /// Converts the qcow2 image in `file` to a compressed raw disk.
+    pub(super) fn convert(&self, file: impl Read + Seek) -> Result<Arc<Stored>, ImageError> {
+        let mut disk = self.open_qcow2(file)?;
+        let (mut packing, size) = (self.packing()?, disk.size());
+        self.meter.begin(Converting, Some(size));
+        let head = self.checked_head(&mut disk)?;
+        let copied = self.copy(head.chain(disk), &mut packing, |_| ())?;
+        debug_assert_eq!(copied, size, "a reader gives the whole disk");
+        let (draft, content) = packing.finish().map_err(|error| self.stopped(&error))?;
+        self.keep_packed(draft, content, Format::Qcow2)
+    }
+
+    fn open_qcow2<R: Read + Seek>(&self, file: R) -> Result<Qcow2<R>, ImageError> {
+        Qcow2::open(file, self.rules.bytes_max).map_err(|reason| self.refused(&reason))
+    }
+
+    fn checked_head(&self, disk: &mut impl Read) -> Result<Vec<u8>, ImageError> {
+        let head = self.head(disk)?;
+        format::check_type(&head, self.image_type).map_err(|reason| self.refused(reason))?;
+        Ok(head)
+    }
+
+    fn draft(&self, length: Option<u64>) -> Result<Draft, ImageError> {
+        let draft = self.store.draft(length);
+        draft.map_err(|error| self.stopped(&error))
+    }
+
+    fn packing(&self) -> Result<GzipWriter<Draft>, ImageError> {
+        GzipWriter::new(self.draft(None)?).map_err(|error| self.stopped(&error))
     }
 
     fn head(&self, source: &mut impl Read) -> Result<Vec<u8>, ImageError> {
@@ -90,8 +136,7 @@ impl ImageImport {
     }
 
     fn take_raw(&self, source: impl Read, format: Format) -> Result<Arc<Stored>, ImageError> {
-        let packing = self.store.draft().and_then(GzipWriter::new);
-        let mut packing = packing.map_err(|error| self.stopped(&error))?;
+        let mut packing = self.packing()?;
         // If the expected checksum is a SHA-256, compare it with the SHA-256 that `GzipWriter`
         // computes anyway. Hashing the image a second time would take as long as the compression.
         let expected = self.expected.as_ref();
@@ -115,44 +160,36 @@ impl ImageImport {
         source: impl Read,
         length: Option<u64>,
     ) -> Result<Arc<Stored>, ImageError> {
-        let mut original = self
-            .store
-            .original(length)
-            .map_err(|error| self.stopped(&error))?;
+        let mut original = self.draft(length)?;
         let (bytes, found) = self.copy_checked(source, &mut original)?;
-        let file = original.reader().map_err(|error| self.stopped(&error))?;
-        let mut disk =
-            Qcow2::open(file, self.rules.bytes_max).map_err(|reason| self.refused(&reason))?;
-        // Decide whether to store the qcow2 file unconverted, so that the deploy agent converts it
-        // to raw. Only the agent can convert zstd images, and only the conductor can convert images
+        let file = || original.reader().map_err(|error| self.stopped(&error));
+        let mut disk = self.open_qcow2(file()?)?;
+        let needed = ROOM_FOR_FILES * bytes + disk.size() / ZEROS_RATIO;
+        // Only the deploy agent can convert zstd images, and only the conductor can convert images
         // with subclusters. For all other images, `force_raw` decides.
-        if disk.header.is_zstd || !self.rules.force_raw && !disk.header.is_extended {
-            let sha256 = match found.algorithm {
-                Algorithm::Sha256 => Ok(found.digits),
-                _ => original
-                    .reader()
-                    .and_then(digest_of::<sha2::Sha256>)
-                    .map(Into::into),
-            };
-            let label = Label {
-                key: self.key.clone(),
-                sha256: sha256.map_err(|error| self.stopped(&error))?,
-                bytes,
-                kind: Format::Qcow2.name().into(),
-                coding: Coding::Plain,
-            };
-            return original.keep(label).map_err(|error| self.stopped(&error));
-        }
-        let packing = self.store.draft().and_then(GzipWriter::new);
-        let mut packing = packing.map_err(|error| self.stopped(&error))?;
-        let size = disk.header.size;
-        let head = self.head(&mut disk)?;
-        format::check_type(&head, self.image_type).map_err(|reason| self.refused(reason))?;
-        let copied = self.copy(head.chain(disk), &mut packing, |_| ())?;
-        debug_assert_eq!(copied, size, "a reader gives the whole disk");
-        drop(original);
-        let (draft, content) = packing.finish().map_err(|error| self.stopped(&error))?;
-        self.keep_packed(draft, content, Format::Qcow2)
+        let key = if disk.header.is_zstd || !self.rules.force_raw && !disk.header.is_extended {
+            &self.key
+        } else if let Some(key) = &self.source_key
+            && self.store.room().is_ok_and(|room| room >= needed)
+        {
+            self.meter.begin(Checking, None);
+            self.checked_head(&mut disk)?;
+            self.copy(Allocated(disk), &mut io::sink(), |_| ())?;
+            key
+        } else {
+            return self.convert(file()?);
+        };
+        let label = Label {
+            key: key.clone(),
+            sha256: match found.algorithm {
+                Algorithm::Sha256 => found.digits,
+                _ => sha256_of(file()?).map_err(|error| self.stopped(&error))?,
+            },
+            bytes,
+            kind: Format::Qcow2.name().into(),
+            coding: Coding::Plain,
+        };
+        original.keep(label).map_err(|error| self.stopped(&error))
     }
 
     fn keep_packed(
@@ -223,6 +260,7 @@ impl ImageImport {
             }
             let piece = &piece[..count];
             inspect(piece);
+            self.meter.advance(count as u64);
             to.write_all(piece).map_err(|error| self.stopped(&error))?;
         }
     }

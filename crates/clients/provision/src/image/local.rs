@@ -56,7 +56,7 @@ pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
     Ok(file)
 }
 
-pub(super) fn length(file: &File) -> Option<u64> {
+pub(crate) fn length(file: &File) -> Option<u64> {
     Some(file.metadata().ok()?.len())
 }
 

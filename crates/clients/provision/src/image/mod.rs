@@ -24,11 +24,14 @@ mod layout;
 mod listing;
 pub(crate) mod local;
 mod oci;
+mod pipeline;
+mod progress;
 mod qcow2;
 mod scope;
 mod spec;
 mod temp_url;
 
+pub(crate) use checksum::sha256_of;
 pub use checksum::{Algorithm, Checksum};
 pub(crate) use copies::Peers;
 pub use direct::DirectDownloads;
@@ -41,23 +44,23 @@ pub(crate) use spec::ImageRequest;
 
 use crate::background;
 use crate::flight::Flights;
-use crate::signing::{digest_of, sha256_hex};
 use crate::store::{Coding, Store, Stored};
-use crate::web::{Web, WebAddress, refetch};
+use crate::web::{Web, WebAddress};
 use baton_model::authority::authors;
+use baton_model::ids::ConductorId;
 use baton_model::image_facts::ImageFacts;
 use baton_model::machine::Tenant;
 use baton_model::node::record::NodeRecord;
-use baton_model::port::BoxFuture;
+use baton_model::port::provision::OnProgress;
 use error::invalid;
-use format::{Format, ImageType};
-use intake::ImageImport;
+use format::ImageType;
+use progress::{Meters, Observer};
 use scope::Scope;
 use spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 /// Maximum size of a checksum file. The checksum file of a whole Linux distribution has 100 KB.
@@ -120,22 +123,21 @@ pub struct AgentImage {
     pub layout: Option<Layout>,
 }
 
-/// An image that is ready to be written. Its file is not evicted from the store while this value
-/// exists.
+/// A verified image. Its file is not evicted from the store while this value exists.
 #[derive(Clone, Debug)]
 pub struct Image {
     stored: Arc<Stored>,
     name: Box<str>,
     layout: Option<Layout>,
+    /// Set if `stored` is a qcow2 file that still has to be converted: the key of the result.
+    converted_key: Option<Box<str>>,
 }
 
 impl Image {
-    fn new(stored: Arc<Stored>) -> Self {
-        Self {
-            name: stored.label().key.clone(),
-            stored,
-            layout: None,
-        }
+    /// Returns the key in the store that the image has once it is ready to be written.
+    pub(crate) fn ready_key(&self) -> &str {
+        let converted = self.converted_key.as_deref();
+        converted.unwrap_or(&self.stored.label().key)
     }
 
     /// Describes the image to an agent that downloads it from a conductor, at `url`.
@@ -193,11 +195,6 @@ impl Image {
     }
 }
 
-/// Identifies a download that concurrent callers share: the store key of the image and the format
-/// that the user declared. The format is included because a wrongly declared format fails the
-/// download, and that must not affect callers who declared the right one.
-type FlightKey = (Box<str>, Option<Box<str>>);
-
 /// Prepares images.
 #[derive(Clone)]
 pub struct Images {
@@ -207,7 +204,11 @@ pub struct Images {
     store: Arc<Store>,
     rules: Arc<ImageRules>,
     download_slots: Arc<Semaphore>,
-    flights: Arc<Flights<FlightKey, Result<Image, ImageError>>>,
+    flights: Arc<Flights<pipeline::FlightKey, pipeline::Found>>,
+    /// The running copies, by their conductor and the SHA-256 of their content.
+    transfers: Arc<Flights<(ConductorId, Box<str>), copies::Copied>>,
+    meters: Arc<Meters>,
+    observer: Option<Observer>,
     /// Set when the conductor starts.
     pub(crate) peers: Arc<OnceLock<Peers>>,
 }
@@ -231,7 +232,23 @@ impl Images {
             download_slots: Arc::new(Semaphore::new(rules.concurrency.max(1))),
             rules: Arc::new(rules),
             flights: Arc::default(),
+            transfers: Arc::default(),
+            meters: Arc::default(),
+            observer: None,
             peers: Arc::default(),
+        }
+    }
+
+    /// Returns a handle whose calls report their progress, at most once in `interval`.
+    #[must_use]
+    pub fn observed(&self, interval: Duration, on_progress: OnProgress) -> Self {
+        let observer = Some(Observer {
+            interval,
+            on_progress,
+        });
+        Self {
+            observer,
+            ..self.clone()
         }
     }
 
@@ -242,8 +259,17 @@ impl Images {
     /// # Errors
     /// See [`ImageError`]. All callers that share a download get the same error.
     pub async fn prepare(&self, node: &NodeRecord) -> Result<Image, ImageError> {
+        Box::pin(self.complete(self.verify(node).await?)).await
+    }
+
+    /// Like [`Self::prepare`], but returns as soon as nothing can refuse the image any more.
+    /// [`Self::complete`] does the rest.
+    ///
+    /// # Errors
+    /// Those of [`Self::prepare`].
+    pub async fn verify(&self, node: &NodeRecord) -> Result<Image, ImageError> {
         let request = ImageRequest::read(node.id, node.instance_info.summary(), &self.rules)?;
-        let attempt = || Box::pin(self.prepare_request(&request, node));
+        let attempt = || Box::pin(self.verify_request(&request, node));
         match attempt().await {
             // Try once more with a new login. The token for Glance or a registry can expire while
             // the download is queued, or before an interrupted transfer resumes.
@@ -256,7 +282,7 @@ impl Images {
         }
     }
 
-    async fn prepare_request(
+    async fn verify_request(
         &self,
         request: &ImageRequest,
         node: &NodeRecord,
@@ -275,7 +301,7 @@ impl Images {
             _ if spec.checksum == ChecksumSource::Unknown => Scope::OPERATOR,
             _ => Scope::of_projects(node),
         };
-        let image = images.prepare_described(&spec, &scope).await?;
+        let image = images.verify_described(&spec, &scope).await?;
         if let Some(layout) = &layout {
             layout.check_fits(image.bytes())?;
         }
@@ -311,9 +337,9 @@ impl Images {
     }
 
     /// Returns the SHA-256 of a local file.
-    pub(crate) async fn sha256_of(&self, path: PathBuf) -> Result<String, ImageError> {
+    pub(crate) async fn sha256_of(&self, path: PathBuf) -> Result<Box<str>, ImageError> {
         self.blocking(move |this| {
-            digest_of::<sha2::Sha256>(this.open(&path)?).map_err(|error| unreadable(&path, error))
+            sha256_of(this.open(&path)?).map_err(|error| unreadable(&path, error))
         })
         .await
     }
@@ -390,82 +416,6 @@ impl Images {
         glance.find(image, tenant).await
     }
 
-    async fn prepare_described(
-        &self,
-        spec: &ImageSpec,
-        scope: &Scope,
-    ) -> Result<Image, ImageError> {
-        let expected = self.expected(spec).await?;
-        let key = match (&expected, &spec.source) {
-            (Some(checksum), _) => format!("{}-{}", checksum.algorithm.name(), checksum.digits),
-            (None, ImageSource::File(path)) => {
-                let path = path.clone();
-                self.blocking(move |this| this.file_key(&path)).await?
-            }
-            (None, ImageSource::Web(_)) => {
-                return Err(invalid("image_checksum", "it is missing"));
-            }
-        };
-        // Use different store keys for the two image types, so that an image that was validated as
-        // a whole disk is not reused as a partition image, or vice versa.
-        let key = match spec.image_type {
-            ImageType::WholeDisk => key,
-            ImageType::Partition => format!("part-{key}"),
-        };
-        // Use different store keys depending on `force_raw`, because after a change of that option
-        // the store can hold both the converted and the original image.
-        let name: Box<str> = if self.rules.force_raw {
-            key
-        } else {
-            format!("original-{key}")
-        }
-        .into();
-        let key = scope.key(&name);
-        if let Some(image) = self.find(&key) {
-            return self.check_declared(spec, Image { name, ..image });
-        }
-        let begin = || -> BoxFuture<'static, _> {
-            let (this, spec, key) = (self.clone(), spec.clone(), key.clone());
-            Box::pin(async move {
-                let has_checksum = expected.is_some();
-                match this.fetch(&spec, expected, key.clone()).await {
-                    // The source has changed, or only other conductors can reach it.
-                    Err(
-                        error @ (ImageError::Web(_)
-                        | ImageError::File { .. }
-                        | ImageError::Mismatch { .. }),
-                    ) if has_checksum => this.copy_from_any(&key).await.ok_or(error),
-                    fetched => fetched,
-                }
-            })
-        };
-        let image = self
-            .flights
-            .join((key.clone(), spec.format.clone()), begin)
-            .await?;
-        self.check_declared(spec, Image { name, ..image })
-    }
-
-    /// Returns the image with this key, if it is in the store.
-    pub(crate) fn find(&self, key: &str) -> Option<Image> {
-        self.store.get(key).map(Image::new)
-    }
-
-    /// Checks the format that this request declares against the stored image. The check during the
-    /// import is not enough, because the image could have been imported for another request, which
-    /// declared the right format.
-    fn check_declared(&self, spec: &ImageSpec, image: Image) -> Result<Image, ImageError> {
-        let declared = spec.format.as_deref();
-        let format = Format::of_name(&image.stored.label().kind).unwrap_or(Format::Mbr);
-        match intake::check_format(format, declared, &self.rules.permitted_formats) {
-            Ok(()) => Ok(image),
-            Err(reason) => Err(ImageError::Refused {
-                image: name(&spec.source),
-                reason: reason.into(),
-            }),
-        }
-    }
-
     async fn expected(&self, spec: &ImageSpec) -> Result<Option<Checksum>, ImageError> {
         let (address, algorithm) = match &spec.checksum {
             ChecksumSource::Given(checksum) => return Ok(Some(checksum.clone())),
@@ -492,81 +442,8 @@ impl Images {
         Ok(Some(found))
     }
 
-    async fn fetch(
-        &self,
-        spec: &ImageSpec,
-        expected: Option<Checksum>,
-        key: Box<str>,
-    ) -> Result<Image, ImageError> {
-        let _slot = self
-            .download_slots
-            .acquire()
-            .await
-            .expect("it is never closed");
-        // When this future is dropped, the guard cancels the token, which stops the thread that
-        // imports the image.
-        let cancelled = CancellationToken::new();
-        let _guard = cancelled.clone().drop_guard();
-        let intake = Arc::new(ImageImport {
-            store: Arc::clone(&self.store),
-            key,
-            image: name(&spec.source),
-            expected,
-            declared: spec.format.clone(),
-            image_type: spec.image_type,
-            rules: Arc::clone(&self.rules),
-            cancelled,
-        });
-        let stored = match &spec.source {
-            ImageSource::File(path) => {
-                let path = path.clone();
-                let import = move |this: &Self| {
-                    let file = this.open(&path)?;
-                    intake.run(&file, local::length(&file))
-                };
-                self.blocking(import).await?
-            }
-            ImageSource::Web(address) => {
-                let fetch = || self.fetch_from_web(address, Arc::clone(&intake));
-                let is_interrupted =
-                    |error: &_| matches!(error, ImageError::Web(error) if error.is_interrupted);
-                refetch(fetch, is_interrupted).await?
-            }
-        };
-        Ok(Image::new(stored))
-    }
-
-    async fn fetch_from_web(
-        &self,
-        address: &WebAddress,
-        intake: Arc<ImageImport>,
-    ) -> Result<Arc<Stored>, ImageError> {
-        let download = self.web.get(address, true).await?;
-        if let Some(length) = download.length
-            && length > self.rules.bytes_max
-        {
-            let max = self.rules.bytes_max >> 20;
-            return Err(intake.refused(&format!(
-                "{} MiB large, and at most {max} are allowed (`image_size_max`)",
-                length >> 20
-            )));
-        }
-        let length = download.length;
-        download
-            .read_blocking(move |source| intake.run(source, length))
-            .await
-    }
-
     fn open(&self, path: &std::path::Path) -> Result<std::fs::File, ImageError> {
         local::open(path, &self.rules.allowed_paths).map_err(|reason| unreadable(path, reason))
-    }
-
-    /// Derives a store key from the file's metadata, so that the file is imported again only after
-    /// a change.
-    fn file_key(&self, path: &std::path::Path) -> Result<String, ImageError> {
-        let identity =
-            local::identity(&self.open(path)?).map_err(|error| unreadable(path, error))?;
-        Ok(format!("file-{}", sha256_hex(identity)))
     }
 
     /// Runs disk I/O on a thread that may block.
@@ -576,15 +453,19 @@ impl Images {
     ) -> Result<T, ImageError> {
         let this = self.clone();
         let done = background::run(move || work(&this)).await;
-        done.map_err(|error| ImageError::Store {
-            image: "the image".into(),
-            reason: error.to_string().into(),
-        })?
+        done.map_err(not_stored)?
+    }
+}
+
+fn not_stored(error: impl ToString) -> ImageError {
+    ImageError::Store {
+        image: "the image".into(),
+        reason: error.to_string().into(),
     }
 }
 
 /// Returns the name of an image for messages.
-fn name(source: &ImageSource) -> Box<str> {
+fn name_of(source: &ImageSource) -> Box<str> {
     match source {
         ImageSource::Web(address) => address.to_string().into(),
         ImageSource::File(path) => format!("file://{}", path.display()).into(),

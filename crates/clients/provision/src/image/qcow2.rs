@@ -268,6 +268,26 @@ impl<R: Read + Seek> Read for Qcow2<R> {
     }
 }
 
+/// Reads only the clusters that an image has. That finds each damage that reading the whole disk
+/// would find.
+pub(super) struct Allocated<R>(pub(super) Qcow2<R>);
+
+impl<R: Read + Seek> Read for Allocated<R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let disk = &mut self.0;
+        let bits = disk.header.cluster_bits;
+        while disk.position < disk.header.size && disk.entry(disk.position >> bits)?.0 == 0 {
+            // Without a second-level table, all clusters of that table are missing.
+            let skipped_bits = match disk.l2.is_empty() {
+                true => 2 * bits - 3 - u32::from(disk.header.is_extended),
+                false => bits,
+            };
+            disk.set_position(((disk.position >> skipped_bits) + 1) << skipped_bits);
+        }
+        disk.read(out)
+    }
+}
+
 fn damaged(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
 }

@@ -3,7 +3,7 @@
 //! A checksum is not secret, so knowing the checksum must not give access to a cached image. Each
 //! scope must therefore download an image once itself, from the URL that its users gave. A scope
 //! never waits for the download of another scope, and never gets the error of such a download. Even
-//! so, the image cache keeps only one copy of equal content.
+//! so, equal content is converted and stored only once.
 
 use crate::signing::sha256_hex;
 use crate::web::WebAddress;
@@ -17,6 +17,12 @@ pub(super) struct Scope(Option<String>);
 impl Scope {
     /// The scope for a local file without a checksum. Such a file is opened at each deployment.
     pub(super) const OPERATOR: Self = Self(None);
+
+    /// Returns the scope whose keys no user can name. It lets a further scope skip the conversion
+    /// of a file that it has downloaded and verified itself.
+    pub(super) fn shared() -> Self {
+        Self(Some("shared".to_owned()))
+    }
 
     /// Returns the scope for an image that a user described by URL and checksum. The scope consists
     /// of three projects: the one that set the URL, the node's owner, and the node's lessee. Owner

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use std::io::{self, Read};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 /// Size of one read. Each connection holds one such buffer.
@@ -30,6 +31,8 @@ pub struct Served {
     /// Called after each chunk of the body with the total number of bytes sent, and once more when
     /// the body is dropped.
     on_progress: Option<Box<dyn FnMut(u64, bool) + Send>>,
+    /// Counts the transfer for as long as it runs.
+    counted: Option<Arc<()>>,
 }
 
 enum State {
@@ -60,12 +63,19 @@ impl Served {
             buffer: Bytes::new(),
             is_chunked: false,
             on_progress: None,
+            counted: None,
         }
     }
 
     /// Hides the length, so that the body is sent in small chunks.
     pub(super) fn chunked(mut self) -> Self {
         self.is_chunked = true;
+        self
+    }
+
+    /// Keeps a clone until the transfer ends.
+    pub(super) fn holding(mut self, counted: Option<Arc<()>>) -> Self {
+        self.counted = counted;
         self
     }
 

@@ -132,10 +132,7 @@ impl Files {
         file: &FirmwareFile,
     ) -> Result<Arc<Stored>, Refusal> {
         let is_right = |stored: &Arc<Stored>| stored.label().sha256 == file.sha256;
-        let kept = self
-            .images
-            .find(&file.stored_as)
-            .map(|image| image.stored());
+        let kept = self.images.find(&[&file.stored_as]);
         if let Some(stored) = kept.filter(is_right) {
             return Ok(stored);
         }

@@ -34,6 +34,7 @@ use crate::store::{Coding, Stored};
 use crate::web::Web;
 use baton_model::ids::NodeId;
 use baton_model::machine::{FirmwareFile, FirmwareSource};
+use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_model::secret::{Secret, is_same};
@@ -41,7 +42,7 @@ pub use baton_model::timeline::Item;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use hyper::header::{self, HeaderMap, HeaderValue};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode, Uri};
 use media::Media;
 use range::RequestedRange;
 use std::io::{self, Read};
@@ -51,6 +52,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// Bytes between two progress reports of one transfer: half a minute if 400 machines share
 /// 1 Gbit/s. A boot without reports is restarted.
 const REPORT_BYTES: u64 = 8 << 20;
+/// From this number of running ramdisk downloads on, a machine is sent to the conductor of its node.
+/// All machines of a wave come to the conductor whose DHCP server is the quickest. On 10 Gbit/s,
+/// these downloads take 3 s.
+const RAMDISKS_MAX: usize = 8;
 /// Maximum number of MAC addresses in one request.
 const MACS_MAX: usize = 32;
 
@@ -138,6 +143,8 @@ pub struct Files {
     /// next deployment must not reuse that preparation.
     preparations: Flights<Box<str>, Result<Image, ImageError>>,
     checksums: firmware::Checksums,
+    /// Each running download of a ramdisk has a clone.
+    ramdisks: Arc<()>,
 }
 
 /// An error response: the status, and a message that may appear on the machine's console.
@@ -182,6 +189,7 @@ impl Files {
             media: Mutex::default(),
             preparations: Flights::default(),
             checksums: firmware::Checksums::default(),
+            ramdisks: Arc::default(),
         }
     }
 
@@ -241,6 +249,14 @@ impl Files {
             return Err(gone());
         };
         let node = NodeId(node.parse().map_err(|_| gone())?);
+        let mut counted = None;
+        if *name == ["ramdisk"] {
+            let is_busy = Arc::strong_count(&self.ramdisks) > RAMDISKS_MAX;
+            if is_busy && let Some(redirect) = self.redirect(node, key, request.uri()).await {
+                return Ok(redirect);
+            }
+            counted = Some(Arc::clone(&self.ramdisks));
+        }
         let accepts_gzip = accepts_gzip(request.headers());
         let file = match self.file(node, key, name, accepts_gzip).await {
             Err(Refusal(StatusCode::NOT_FOUND, _)) => {
@@ -249,7 +265,31 @@ impl Files {
             }
             found => found,
         };
-        Ok(self.send(node, peer, request, file?))
+        let response = self.send(node, peer, request, file?);
+        Ok(response.map(|body| body.holding(counted)))
+    }
+
+    /// Sends a machine to the conductor of its node for the agent's ramdisk, unless the request
+    /// has a query. The query marks a second attempt, or a request that was redirected already.
+    async fn redirect(&self, node: NodeId, key: &str, uri: &Uri) -> Option<Response<Served>> {
+        let record = self.attempts.record(node)?;
+        if uri.query().is_some()
+            || !Ramdisk::is_booting(&record)
+            || !self.attempts.is_current(node, key)
+        {
+            return None;
+        }
+        let url = self.images.peers.get()?.files_url_of_owner(&record).await?;
+        // Many builds of iPXE have no TLS.
+        let url = url
+            .starts_with("http://")
+            .then(|| format!("{url}{}?direct", uri.path()))?;
+        let mut response = text("");
+        *response.status_mut() = StatusCode::FOUND;
+        response
+            .headers_mut()
+            .insert(header::LOCATION, url.try_into().ok()?);
+        Some(response)
     }
 
     /// Returns the file `name` of a node, if `key` gives access to it.
@@ -386,15 +426,10 @@ impl Files {
     /// reach a conductor that does not manage the node and has to download the image first. That
     /// download continues if the agent disconnects, because the agent will retry.
     async fn image(&self, attempt: &Attempt, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
-        let mut is_new = false;
-        let preparation = self.preparations.join(attempt.key.clone(), || {
-            is_new = true;
+        let preparation = self.preparations.spawn(attempt.key.clone(), || {
             let images = self.images.clone();
             Box::pin(async move { images.prepare(&node).await })
         });
-        if is_new {
-            tokio::spawn(preparation.clone());
-        }
         let image = preparation.await;
         image.map_err(|error| Refusal(StatusCode::BAD_GATEWAY, error.to_string()))
     }

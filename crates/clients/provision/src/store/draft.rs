@@ -9,17 +9,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A draft reserves disk space in portions of this size, and the free space is checked for each
-/// portion. The file is also synced after each portion to limit the amount of dirty data, because a
-/// sync of the Raft log on the same disk has to wait for all dirty data. A slow disk needs 0.1 s to
-/// write these 8 MiB.
-const GRANT_BYTES: u64 = 8 << 20;
+/// The free space is checked for each portion of this size. The file is also synced after each
+/// portion to limit the amount of dirty data, because a sync of the Raft log on the same disk has
+/// to wait for all dirty data. A slow disk needs 0.1 s to write these 8 MiB.
+const PORTION_BYTES: u64 = 8 << 20;
 
 /// The number of the next draft of this process.
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
-/// A file that is being written. Dropping the `Draft` without calling `keep` removes the file. All
-/// methods block.
+/// A file that is being written. It counts toward the size of the store only when it is kept, so a
+/// file that fails evicts nothing. Dropping the `Draft` without calling `keep` removes the file.
+/// All methods block.
 pub(crate) struct Draft {
     store: Arc<Store>,
     file: File,
@@ -27,9 +27,6 @@ pub(crate) struct Draft {
     written: u64,
     /// Up to this size, the disk has room.
     checked: u64,
-    /// Its share of the store's size.
-    granted: u64,
-    is_counted: bool,
     is_kept: bool,
 }
 
@@ -48,16 +45,8 @@ impl Draft {
             path,
             written: 0,
             checked: 0,
-            granted: 0,
-            is_counted: true,
             is_kept: false,
         })
-    }
-
-    /// Leaves the file out of the store's size until it is kept.
-    pub(super) const fn uncounted(mut self) -> Self {
-        self.is_counted = false;
-        self
     }
 
     /// Opens the written data for reading from the start.
@@ -68,10 +57,6 @@ impl Draft {
     /// Makes the file part of the store.
     pub(crate) fn keep(mut self, label: Label) -> io::Result<Arc<Stored>> {
         self.file.sync_all()?;
-        if !self.is_counted {
-            self.store.grant(self.written, 0)?;
-            self.granted = self.written;
-        }
         let path = self.store.options.path.join(label.file_name());
         let stored = Stored {
             label,
@@ -82,7 +67,6 @@ impl Draft {
         };
         let stored = self.store.insert(&self.path, stored)?;
         self.is_kept = true;
-        self.store.release(self.granted);
         Ok(stored)
     }
 }
@@ -90,12 +74,13 @@ impl Draft {
 impl Write for Draft {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let end = self.written + bytes.len() as u64;
+        if end > self.store.options.bytes_max {
+            return Err(self.store.too_large("more"));
+        }
         while end > self.checked {
             self.file.sync_data()?;
-            let share = if self.is_counted { GRANT_BYTES } else { 0 };
-            self.store.grant(share, GRANT_BYTES)?;
-            self.checked += GRANT_BYTES;
-            self.granted += share;
+            self.store.make_room_on_disk(PORTION_BYTES)?;
+            self.checked += PORTION_BYTES;
         }
         self.file.write_all(bytes)?;
         self.written = end;
@@ -111,7 +96,6 @@ impl Drop for Draft {
     fn drop(&mut self) {
         if !self.is_kept {
             super::remove(&self.path);
-            self.store.release(self.granted);
         }
     }
 }

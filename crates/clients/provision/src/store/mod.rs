@@ -89,7 +89,7 @@ pub struct Store {
 #[derive(Default)]
 struct Files {
     by_key: BTreeMap<Box<str>, Arc<Stored>>,
-    /// Total size of all files, plus the space reserved for drafts.
+    /// Total size of all files.
     used: u64,
     /// The files that have left `by_key`, and are still in the directory.
     evicted: Vec<Arc<Stored>>,
@@ -200,38 +200,67 @@ impl Store {
         Some(stored)
     }
 
-    /// Starts a new file, after evicting expired ones.
-    pub(crate) fn draft(self: &Arc<Self>) -> io::Result<Draft> {
+    /// Returns a file with the content that `label` describes.
+    pub(crate) fn with_content(&self, label: &Label) -> Option<Arc<Stored>> {
+        let files = self.lock();
+        let mut all = files.by_key.values();
+        all.find(|one| one.label.has_content_of(label)).cloned()
+    }
+
+    /// Starts a new file, after evicting expired ones. If its `length` is known and cannot fit, the
+    /// file is refused at once.
+    pub(crate) fn draft(self: &Arc<Self>, length: Option<u64>) -> io::Result<Draft> {
         if let Err(error) = self.opened.wait() {
             return Err(io::Error::other(error.clone()));
         }
         self.clean_up();
+        let (length, room) = (length.unwrap_or_default(), self.room()?);
+        let size = format!("{} MiB", length.div_ceil(1 << 20));
+        if length > self.options.bytes_max {
+            return Err(self.too_large(&size));
+        } else if length > room {
+            let text = format!("has room for {} MiB on its disk", room >> 20);
+            return Err(self.full(&format!("{text}, and the file has {size}")));
+        }
         Draft::begin(Arc::clone(self))
     }
 
-    /// Starts a file that is usually converted and then dropped. It counts toward `bytes_max` only
-    /// if it is kept. If it is known to be too long, it is refused before it evicts anything.
-    pub(crate) fn original(self: &Arc<Self>, length: Option<u64>) -> io::Result<Draft> {
-        let (draft, length) = (self.draft()?.uncounted(), length.unwrap_or_default());
+    /// Gives the content of `stored` a further key.
+    pub(crate) fn link(
+        self: &Arc<Self>,
+        key: &str,
+        stored: Arc<Stored>,
+    ) -> io::Result<Arc<Stored>> {
+        let label = Label {
+            key: key.into(),
+            ..stored.label.clone()
+        };
+        if let Some(linked) = self.link_locked(&self.lock_directory(), &label) {
+            return Ok(linked);
+        }
+        // The file system has no hard links.
+        let mut draft = self.draft(Some(stored.disk_bytes))?;
+        io::copy(&mut stored.reader(0), &mut draft)?;
+        draft.keep(label)
+    }
+
+    /// Returns how many bytes the store could hold if it evicted all files.
+    pub(crate) fn room(&self) -> io::Result<u64> {
         let on_disk = free(&self.options.path)?.saturating_add(self.used());
         let on_disk = on_disk.saturating_sub(self.options.reserve);
-        let (room, limit) = if on_disk < self.options.bytes_max {
-            (on_disk, "the free space of its disk")
-        } else {
-            (self.options.bytes_max, "`image_cache_size`")
-        };
-        if length <= room {
-            return Ok(draft);
-        }
-        let (path, mib, room) = (
-            self.options.path.display(),
-            length.div_ceil(1 << 20),
-            room >> 20,
-        );
-        let text = format!(
-            "it has {mib} MiB, and the image store {path} has room for {room} MiB ({limit})"
-        );
-        Err(io::Error::new(io::ErrorKind::StorageFull, text))
+        Ok(on_disk.min(self.options.bytes_max))
+    }
+
+    fn full(&self, state: &str) -> io::Error {
+        let text = format!("the image store {} {state}", self.options.path.display());
+        io::Error::new(io::ErrorKind::StorageFull, text)
+    }
+
+    fn too_large(&self, size: &str) -> io::Error {
+        let max = self.options.bytes_max >> 20;
+        self.full(&format!(
+            "may have {max} MiB (`image_cache_size`), and the file has {size}"
+        ))
     }
 
     /// Evicts the files that were last used more than `age_max` ago, and then others until the
@@ -284,76 +313,71 @@ impl Store {
         }
     }
 
-    /// Returns the size of the store, including the space reserved for drafts.
+    /// Returns the size of the store.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.lock().used
     }
 
-    /// Reserves `bytes` of the store's size for a draft, and checks that the disk can take
-    /// `disk_bytes` more. Evicts the least recently used files if necessary.
-    fn grant(&self, bytes: u64, disk_bytes: u64) -> io::Result<()> {
+    /// Checks that the disk can take `bytes` more. Evicts the least recently used files if
+    /// necessary.
+    fn make_room_on_disk(&self, bytes: u64) -> io::Result<()> {
         let _directory = self.lock_directory();
         loop {
-            let free = free(&self.options.path)?;
-            let refusal = if self.used().saturating_add(bytes) > self.options.bytes_max {
-                format!(
-                    "may have {} MiB (`image_cache_size`)",
-                    self.options.bytes_max >> 20
-                )
-            } else if free < self.options.reserve.saturating_add(disk_bytes) {
-                let reserve = self.options.reserve >> 20;
-                format!(
-                    "is on a disk with {} MiB free, of which {reserve} MiB are kept for the conductor itself",
-                    free >> 20
-                )
-            } else {
-                self.lock().used += bytes;
+            let (free, reserve) = (free(&self.options.path)?, self.options.reserve);
+            if free >= reserve.saturating_add(bytes) {
                 return Ok(());
-            };
-            if !self.evict(|_| true) {
-                let path = self.options.path.display();
-                let text =
-                    format!("the image store {path} {refusal}, and all files in it are in use");
-                return Err(io::Error::new(io::ErrorKind::StorageFull, text));
+            } else if !self.evict(|_| true) {
+                return Err(self.full(&format!(
+                    "is on a disk with {} MiB free, of which {} MiB are kept for the conductor itself, and all files in it are in use",
+                    free >> 20,
+                    reserve >> 20
+                )));
             }
         }
-    }
-
-    /// Releases the space that `grant` reserved for a draft.
-    fn release(&self, bytes: u64) {
-        let mut files = self.lock();
-        files.used = files.used.saturating_sub(bytes);
     }
 
     /// Publishes a draft by renaming it, or by linking to a file with the same content. The lock of
     /// the directory is held throughout, because an older file can have the same name, and a
     /// concurrent eviction of the older file would remove the new one.
-    fn insert(&self, draft: &Path, mut stored: Stored) -> io::Result<Arc<Stored>> {
-        let _directory = self.lock_directory();
-        let all = Vec::from_iter(self.lock().by_key.values().cloned());
-        let known = all.iter().find(|known| known.label.key == stored.label.key);
-        if let Some(known) = known.filter(|known| known.label == stored.label) {
-            let now = stored.used_at.load(Ordering::Relaxed);
-            known.used_at.store(now, Ordering::Relaxed);
+    fn insert(&self, draft: &Path, stored: Stored) -> io::Result<Arc<Stored>> {
+        let directory = self.lock_directory();
+        if let Some(linked) = self.link_locked(&directory, &stored.label) {
             remove(draft);
-            return Ok(Arc::clone(known));
+            return Ok(linked);
         }
-        match all
-            .iter()
-            .find(|other| other.label.has_content_of(&stored.label))
-        {
-            // Link to the file with the same content. If the file system has no hard links, the
-            // next arm keeps the draft as a second copy.
-            Some(other) if fs::hard_link(&other.path, &stored.path).is_ok() => {
-                (stored.file, stored.disk_bytes) = (Arc::clone(&other.file), other.disk_bytes);
-                remove(draft);
-            }
-            Some(_) | None => fs::rename(draft, &stored.path)?,
+        let others_max = self.options.bytes_max.saturating_sub(stored.disk_bytes);
+        let in_use = self.lock().bytes_in_use();
+        if in_use > others_max {
+            let (size, in_use) = (stored.disk_bytes.div_ceil(1 << 20), in_use >> 20);
+            return Err(self.too_large(&format!("{size} MiB, beside {in_use} MiB that are in use")));
         }
+        while self.used() > others_max && self.evict(|_| true) {}
+        fs::rename(draft, &stored.path)?;
+        Ok(self.publish(stored))
+    }
+
+    /// Returns the file with this label, if it exists or can be a hard link to another file.
+    fn link_locked(&self, _directory: &MutexGuard<'_, u64>, label: &Label) -> Option<Arc<Stored>> {
+        if let Some(known) = self.get(&label.key).filter(|known| known.label == *label) {
+            return Some(known);
+        }
+        let other = self.with_content(label)?;
+        let path = self.options.path.join(label.file_name());
+        fs::hard_link(&other.path, &path).ok()?;
+        Some(self.publish(Stored {
+            label: label.clone(),
+            path,
+            disk_bytes: other.disk_bytes,
+            used_at: AtomicU64::new(self.clock.wall().0),
+            file: Arc::clone(&other.file),
+        }))
+    }
+
+    fn publish(&self, stored: Stored) -> Arc<Stored> {
         let stored = self.lock().insert(stored);
         self.remove_evicted();
-        Ok(stored)
+        stored
     }
 
     fn lock_directory(&self) -> MutexGuard<'_, u64> {
@@ -376,6 +400,14 @@ impl Files {
             self.delete(old);
         }
         stored
+    }
+
+    /// Returns the size of the files that cannot be evicted.
+    fn bytes_in_use(&self) -> u64 {
+        let all = self.by_key.values();
+        let in_use = all.filter(|stored| Arc::strong_count(stored) > 1);
+        let by_file = in_use.map(|stored| (Arc::as_ptr(&stored.file), stored.disk_bytes));
+        BTreeMap::from_iter(by_file).values().sum()
     }
 
     /// Schedules the deletion of a file that has already been removed from `by_key`.

@@ -30,7 +30,7 @@ fn label(key: &str) -> Label {
 }
 
 fn put(store: &Arc<Store>, key: &str, bytes: u64) -> io::Result<Arc<Stored>> {
-    let mut draft = store.draft()?;
+    let mut draft = store.draft(None)?;
     for _ in 0..bytes / MIB {
         draft.write_all(&[1; 1 << 20])?;
     }
@@ -47,17 +47,19 @@ fn options(path: &Path) -> StoreOptions {
 }
 
 #[test]
-fn an_original_leaves_room_for_its_conversion_and_evicts_nothing_if_it_is_too_long() {
+fn only_a_file_that_stays_evicts_others() {
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(options(dir.path()), Arc::new(ManualClock::default())).unwrap();
     drop(put(&store, "a", 5 * MIB).unwrap());
-    let error = store.original(Some(31 * MIB)).err().unwrap().to_string();
+    let error = store.draft(Some(31 * MIB)).err().unwrap().to_string();
     assert!(
         error.contains("31 MiB") && error.contains("image_cache_size"),
         "{error}"
     );
+    let error = put(&store, "unknown-length", 31 * MIB).unwrap_err();
+    assert!(error.to_string().ends_with("has more"), "{error}");
 
-    let mut original = store.original(Some(22 * MIB)).unwrap();
+    let mut original = store.draft(Some(22 * MIB)).unwrap();
     original.write_all(&vec![1; 22 << 20]).unwrap();
     drop(put(&store, "b", 22 * MIB).unwrap());
     assert!(store.get("a").is_some());
@@ -85,8 +87,8 @@ fn the_longest_unused_file_makes_room_and_one_in_use_never_goes() {
     let error = put(&store, "e", 29 * MIB).err().unwrap();
     assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     assert!(error.to_string().contains("image_cache_size"), "{error}");
-    assert!(held.read_at(&mut [0], 0).is_ok() && store.get("a").is_none());
-    assert_eq!(store.used(), 10 * MIB);
+    assert!(held.read_at(&mut [0], 0).is_ok() && store.get("a").is_some());
+    assert_eq!(store.used(), 24 * MIB);
 
     clock.0.store(5000, Ordering::Relaxed);
     store.clean_up();
@@ -174,7 +176,7 @@ fn the_same_content_is_stored_once_and_stays_until_its_last_name_goes() {
     let store = Store::open(options(dir.path()), clock.clone()).unwrap();
     drop(put(&store, "a", MIB).unwrap());
     for key in ["b", "b", "c"] {
-        let mut draft = store.draft().unwrap();
+        let mut draft = store.draft(None).unwrap();
         draft.write_all(&vec![1; 1 << 20]).unwrap();
         let key = key.into();
         drop(draft.keep(Label { key, ..label("a") }).unwrap());

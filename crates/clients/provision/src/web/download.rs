@@ -8,6 +8,7 @@ use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Maximum number of times that one download is resumed. A server restart causes one interruption,
@@ -72,7 +73,8 @@ impl Download {
             let elapsed = now - self.begun;
             let expected = elapsed.as_secs_f64() * f64::from(options.speed_min);
             let is_slow = elapsed > options.silence_max && (self.received as f64) < expected;
-            if is_slow || elapsed >= options.duration_max {
+            let limit = options.duration_max + Duration::from_micros(self.received);
+            if is_slow || elapsed >= limit {
                 let seconds = elapsed.as_secs();
                 let reason = format!(
                     "{} bytes came in {seconds} s, which is too slow",
@@ -80,7 +82,7 @@ impl Download {
                 );
                 return Err(WebError::new(&self.address, &reason));
             }
-            let read_timeout = options.silence_max.min(options.duration_max - elapsed);
+            let read_timeout = options.silence_max.min(limit - elapsed);
             let frame =
                 tokio::time::timeout(read_timeout, self.http.response.body_mut().frame()).await;
             let reason = match frame {

@@ -57,8 +57,8 @@ pub struct WebOptions {
     /// `[DEFAULT]webserver_connection_timeout`: the timeout for connecting and receiving the
     /// response headers. It is also the maximum pause between two chunks of the body.
     pub silence_max: Duration,
-    /// Timeout for downloading one whole file. At 10 MB/s, the default of an hour is enough for 36
-    /// GB.
+    /// Timeout for downloading one whole file. Each megabyte that has arrived adds a second, so
+    /// that a large file does not fail while it advances.
     pub duration_max: Duration,
     /// Minimum average speed in bytes per second. Without this limit, a very slow transfer would
     /// occupy one of the slots for concurrent downloads until `duration_max`, by default an hour.

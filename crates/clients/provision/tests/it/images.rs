@@ -370,6 +370,48 @@ async fn a_qcow2_image_becomes_the_disk_that_is_in_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
+async fn a_qcow2_image_is_refused_before_its_conversion_and_converted_once_for_all_projects() {
+    let rig = Fixture::new(short_timeouts());
+    let dir = rig.dir.path();
+    std::fs::write(dir.join("raw"), disk()).unwrap();
+    let file = sh(dir, "qemu-img convert -c -O qcow2 raw qcow2 && cat qcow2");
+    // The last cluster is at the end of the file.
+    let damaged = [&file[..file.len() - 512], &[0xff; 512]].concat();
+    let server = FileServer::start([
+        ("/good", Page::File(file.clone().into())),
+        ("/damaged", Page::File(damaged.clone().into())),
+    ])
+    .await;
+    let verify = async |project: &str, path: &str, content: &[u8]| {
+        let info = json!({ "image_source": server.url(path), "image_checksum": sha256(content) });
+        let mut node = node(&info);
+        node.lessee = Some(project.into());
+        rig.images.verify(&node).await
+    };
+    refused(verify("red", "/damaged", &damaged).await, "a damaged image");
+    let red = verify("red", "/good", &file).await.unwrap();
+    assert_eq!(rig.store.used(), file.len() as u64, "not converted yet");
+    refused(verify("blue", "/damaged", &file).await, "does not match");
+    let blue = verify("blue", "/good", &file).await.unwrap();
+    assert_eq!(
+        rig.images.complete(red).await.unwrap().sha256(),
+        sha256(&disk())
+    );
+
+    // A second conversion would fail now.
+    sh(dir, "truncate -s 0 store/*.plain");
+    let blue = rig.images.complete(blue).await.unwrap();
+    let green = verify("green", "/good", &file).await.unwrap();
+    for image in [blue, rig.images.complete(green).await.unwrap()] {
+        assert_eq!(
+            (image.sha256(), image.disk_format()),
+            (&*sha256(&disk()), "raw")
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_checksum_is_found_beside_an_image() {
     let sum = sha256(&disk());
     let list = format!("{}  other.raw\n{sum} *a.raw\n", "0".repeat(64));

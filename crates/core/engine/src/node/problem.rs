@@ -3,10 +3,10 @@
 
 use super::NodeCore;
 use crate::interface::{CallerId, Context, Effect, LogEvent};
-use crate::work::BootWatch;
+use crate::work::{BootWatch, WorkEvent};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::port::power::LiveProblem;
-use baton_model::timeline::{Entry, EntryKind};
+use baton_model::timeline::{Entry, EntryKind, Item};
 
 impl NodeCore {
     /// Takes a message about the machine from any conductor.
@@ -17,6 +17,13 @@ impl NodeCore {
         entry: Entry,
         out: &mut Vec<Effect>,
     ) {
+        if let EntryKind::Fetched {
+            item: Item::Image, ..
+        } = entry.kind
+            && let Some(work) = self.phase.take_work_if(|_| true)
+        {
+            self.drive_work(context, work, WorkEvent::ImageProgress, out);
+        }
         let watch = &mut self.contact.boot;
         // An agent can also be refused after its boot, or while the node expects none.
         if matches!(entry.kind, EntryKind::AgentRefused | EntryKind::WrongToken) {

@@ -9,11 +9,12 @@ pub use summary::pattern;
 use crate::backend::Backend;
 use crate::kind::Failure;
 use crate::places::Widening;
-use crate::runner::{BACKLOG_MAX, Origin, Runner, send_progress};
-use baton_admin_types::{BulkLine, MachineResult};
+use crate::runner::{BACKLOG_MAX, Origin, Runner, send_progress, send_unless_behind};
+use baton_admin_types::{BulkLine, ImageProgress, MachineResult, StageTime};
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
+use baton_model::port::provision::{OnProgress, Preparation};
 use baton_model::precondition::Confirmation;
 use baton_model::rollout::Counts;
 use baton_model::state::ClusterState;
@@ -88,6 +89,8 @@ pub struct Operation<T> {
     counts: watch::Sender<Counts>,
     /// Replaces `at_once` of `limits`. The function returns the node of an item.
     widening: Option<(Arc<Widening>, NodeOf<T>)>,
+    /// Called at the end, for the summary.
+    stage_times: Box<dyn FnOnce() -> Vec<StageTime> + Send + Sync>,
 }
 
 type NodeOf<T> = fn(&T) -> NodeId;
@@ -125,6 +128,7 @@ impl<T> Operation<T> {
                 lines,
                 counts,
                 widening: None,
+                stage_times: Box::new(Vec::new),
             },
             receiver,
         )
@@ -145,6 +149,31 @@ impl<T> Operation<T> {
     /// Sends the client a line about one machine.
     pub fn report(&self, node: &NodeRecord, text: &str) {
         send_progress(&self.lines, node.label(), text);
+    }
+
+    /// Returns a callback that sends the client a line about the work on the image.
+    #[must_use]
+    pub fn image_reporter(&self) -> OnProgress {
+        // The callback can outlive the operation, and must not keep the response open.
+        let lines = self.lines.downgrade();
+        Arc::new(move |now: Preparation| {
+            let line = BulkLine::Image(ImageProgress {
+                image: now.stage.as_str().into(),
+                bytes: now.bytes,
+                length: now.length,
+            });
+            if let Some(lines) = lines.upgrade() {
+                send_unless_behind(&lines, line);
+            }
+        })
+    }
+
+    /// Sets what gives the summary its times.
+    pub fn set_stage_times(
+        &mut self,
+        times: impl FnOnce() -> Vec<StageTime> + Send + Sync + 'static,
+    ) {
+        self.stage_times = Box::new(times);
     }
 
     /// Fails all machines for one cause.
@@ -239,6 +268,7 @@ impl<T> Operation<T> {
         let is_stopped = summary.counted > limits.failures;
         let mut line = summary.line(total, is_stopped);
         line.cancelled = self.backend.stop_reason().filter(|_| line.done < total);
+        line.stages = (self.stage_times)();
         drop(self.lines.try_send(BulkLine::Summary(line)));
     }
 }

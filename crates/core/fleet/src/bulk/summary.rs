@@ -62,6 +62,7 @@ impl Summary {
             causes: causes.collect(),
             rollout: None,
             cancelled: None,
+            stages: Vec::new(),
         }
     }
 }

@@ -4,6 +4,7 @@ use super::BoxFuture;
 use super::peer::PeerCallError;
 use crate::ids::{ConductorId, NodeId};
 use crate::image_facts::ImageFacts;
+use crate::level::Since;
 use crate::machine::{CallResponse, ProvisionCall, ProvisionError};
 use crate::node::record::NodeRecord;
 use crate::rollout::Unbootable;
@@ -42,6 +43,53 @@ pub struct Targets {
     pub nodes: Vec<Arc<NodeRecord>>,
     /// The project that will write the image into these records; `None` for an operator.
     pub author: Option<Box<str>>,
+    /// Whether no machine waits, so that the check also waits for the conversion of the image.
+    pub is_dry_run: bool,
+    /// Gets the progress about once a second.
+    pub on_progress: OnProgress,
+}
+
+/// A callback for the progress of the work on an image. It must not block.
+pub type OnProgress = Arc<dyn Fn(Preparation) + Send + Sync>;
+
+/// How far the work on an image has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Preparation {
+    /// What is being done.
+    pub stage: PreparationStage,
+    /// The bytes of this stage that are done.
+    pub bytes: u64,
+    /// The bytes of the whole stage, if they are known.
+    pub length: Option<u64>,
+}
+
+/// A part of the work on an image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PreparationStage {
+    /// Another conductor works on the same image.
+    Waiting,
+    /// The file is read from its source, and its checksum is calculated.
+    Downloading,
+    /// The clusters of a qcow2 image are read, to find a damaged one.
+    Checking,
+    /// The file for the agents is made.
+    Converting,
+    /// The file goes from one conductor to others.
+    Copying,
+}
+
+impl PreparationStage {
+    /// Returns the name in messages and in the admin API.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Downloading => "downloading",
+            Self::Checking => "checking",
+            Self::Converting => "converting",
+            Self::Copying => "copying",
+        }
+    }
 }
 
 /// The result of [`ImageCheck::check`].
@@ -61,7 +109,8 @@ pub struct CheckedImage {
 /// [`Feature::ImageCopies`](crate::level::Feature::ImageCopies).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FileRequest {
-    /// Asks for the name of the file with this key in the image store.
+    /// Asks for the name of the file with this key in the image store. [`FileResponse::Pending`]
+    /// means that the receiver is making the file.
     Name(Box<str>),
     /// Asks for the next bytes of a file in the image store.
     Read {
@@ -81,6 +130,9 @@ pub enum FileRequest {
     Import(Box<str>),
     /// Has the receiver fetch the kernel and the ramdisk of this node.
     PrepareBoot(NodeId),
+    /// Asks for the URL at which the receiver serves machines.
+    #[serde(serialize_with = "Since::<7>::unit_variant")]
+    FilesUrl,
 }
 
 /// The response to a [`FileRequest`].
@@ -100,6 +152,9 @@ pub enum FileResponse {
     Bytes(Vec<u8>),
     /// To [`FileRequest::Import`].
     Sha256(Box<str>),
+    /// To [`FileRequest::FilesUrl`].
+    #[serde(serialize_with = "Since::<7>::variant")]
+    FilesUrl(Box<str>),
 }
 
 /// Sends requests about files to other conductors. Implemented by `baton-cluster`.

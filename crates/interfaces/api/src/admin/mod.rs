@@ -47,6 +47,7 @@ mod scrape;
 mod select;
 mod sensor_metrics;
 mod sensors;
+mod stage_times;
 mod staleness;
 mod token;
 mod trouble;
@@ -101,6 +102,7 @@ use baton_model::state::StateView;
 use bytes::Bytes;
 use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::registry::Registry;
+use stage_times::StageTimes;
 use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -193,6 +195,7 @@ struct Admin {
     watchers: Arc<Semaphore>,
     scrapes: Arc<Semaphore>,
     operations: Arc<operations::Running>,
+    stage_times: Arc<StageTimes>,
     qualifications: Arc<baton_fleet::qualify::Claims>,
     login_tests: Semaphore,
     refused_tests: bmcs::RefusedTests,
@@ -282,7 +285,14 @@ impl AdminApi {
     #[must_use]
     pub fn new(ports: ApiPorts, token: AdminToken, registry: Arc<Mutex<Registry>>) -> Self {
         let gate = Arc::new(token);
+        let stage_times = Arc::new(StageTimes::new(
+            ports.cluster.report().me,
+            ports.state.clone(),
+            Arc::clone(&ports.env.clock),
+            &mut registry.lock().unwrap_or_else(PoisonError::into_inner),
+        ));
         let admin = Arc::new(Admin {
+            stage_times,
             detector: Arc::new(Detector::new(Arc::clone(&ports.machines))),
             ports,
             registry,
@@ -359,6 +369,12 @@ impl AdminApi {
         async move {
             tokio::join!(driver.run(), restoring);
         }
+    }
+
+    /// Returns the future that measures the stages of deployments. It never ends.
+    pub fn measure_stages(&self) -> impl Future<Output = ()> + use<> {
+        let times = Arc::clone(&self.admin.stage_times);
+        async move { times.keep_sampling().await }
     }
 
     /// Checks that the caller has the right of the route; see [`AdminToken::admit`].

@@ -1,7 +1,7 @@
 //! How a simulated machine loads the ramdisk of the deploy agent: from a virtual CD, or over the
 //! network through iPXE scripts.
 
-use baton_http::{NoResponse, Transport};
+use baton_http::{HttpResponse, NoResponse, Transport};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::{Method, Request, Uri};
@@ -51,6 +51,16 @@ pub(super) async fn send_request(
     body: Option<&Value>,
     declares: bool,
 ) -> Result<(u16, Bytes), String> {
+    let response = exchange(method, url, body, declares).await?;
+    Ok((response.status, response.body))
+}
+
+async fn exchange(
+    method: Method,
+    url: &str,
+    body: Option<&Value>,
+    declares: bool,
+) -> Result<HttpResponse, String> {
     // Like most BMCs, the machine accepts any certificate.
     let tls = baton_config::tls::client(None, true).map_err(|error| error.to_string())?;
     let client = Transport::new(
@@ -69,14 +79,19 @@ pub(super) async fn send_request(
         .body(Full::new(text))
         .map_err(|error| format!("{url}: {error}"))?;
     match client.exchange(request).await {
-        Ok(response) => Ok((response.status, response.body)),
+        Ok(response) => Ok(response),
         Err(NoResponse::Timeout(_)) => Err(format!("{url}: no answer")),
         Err(error) => Err(format!("{url}: {error}")),
     }
 }
 
+/// Fetches a file, and follows one redirect to an absolute URL.
 pub(super) async fn get(url: &str) -> Result<Bytes, String> {
-    match send_request(Method::GET, url, None, true).await? {
+    let mut response = exchange(Method::GET, url, None, true).await?;
+    if let Some(Ok(other)) = response.headers.get("location").map(|url| url.to_str()) {
+        response = exchange(Method::GET, other, None, true).await?;
+    }
+    match (response.status, response.body) {
         (200, body) => Ok(body),
         (status, body) => Err(format!(
             "{url}: {status} {}",
@@ -191,6 +206,8 @@ async fn chained(first: &str, macs: &[String]) -> Result<Target, String> {
         .parse::<Uri>()
         .map_err(|error| format!("{kernel}: {error}"))?;
     get(&kernel).await?;
-    get(&ramdisk).await?;
+    if get(&ramdisk).await.is_err() {
+        get(&format!("{ramdisk}?direct")).await?;
+    }
     Ok(Target::Kernel(Kernel::read(line)))
 }

@@ -118,9 +118,12 @@ proptest! {
             file[at] = byte;
         }
         file.truncate(end);
-        if let Ok(disk) = content(&file) {
-            prop_assert!(disk.len() <= 1 << 20);
-        }
+        let disk = content(&file);
+        prop_assert!(disk.iter().all(|disk| disk.len() <= 1 << 20));
+        // The check before the conversion refuses exactly what the conversion would.
+        let checked = Qcow2::open(Cursor::new(&file), 1 << 20)
+            .is_ok_and(|reader| io::copy(&mut Allocated(reader), &mut io::sink()).is_ok());
+        prop_assert_eq!(checked, disk.is_ok());
     }
 }
 
@@ -168,5 +171,10 @@ fn images_of_qemu_are_read_byte_by_byte() {
         let mut read = Vec::new();
         reader.read_to_end(&mut read).unwrap();
         assert!(read == disk, "{options:?}");
+        reader.set_position(0);
+        read.clear();
+        Allocated(reader).read_to_end(&mut read).unwrap();
+        let data = |bytes: &[u8]| bytes.iter().filter(|byte| **byte != 0).count();
+        assert_eq!(data(&read), data(&disk), "{options:?}");
     }
 }

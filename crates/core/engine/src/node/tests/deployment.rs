@@ -7,6 +7,7 @@ use baton_model::machine::{
 };
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
 use baton_model::object::ObjectCommand;
+use baton_model::port::provision::{Preparation, PreparationStage};
 use baton_model::settings::CleaningRunbooks;
 use baton_model::timeline::{Entry, EntryKind};
 use serde_json::json;
@@ -77,6 +78,9 @@ impl Agent {
                 if self.fails == Some("prepare") =>
             {
                 return Err(ProvisionError::permanent("no such image").into());
+            }
+            ProvisionCall::PrepareImage if self.fails == Some("slow image") => {
+                return Err(CallError::Postponed("no response yet".into()));
             }
             ProvisionCall::PrepareImage | ProvisionCall::PrepareLive { .. } => self.prepared += 1,
             ProvisionCall::PrepareRamdisk if self.fails == Some("ramdisk") => {
@@ -359,6 +363,25 @@ fn a_machine_that_is_loading_its_boot_files_is_not_restarted() {
             "{item:?}: {restarted_s}"
         );
     }
+}
+
+#[test]
+fn the_preparation_of_an_image_times_out_only_without_progress() {
+    let mut world = World::deployable(|_| {});
+    world.agent.fails = Some("slow image");
+    world.verb(Verb::Deploy, json!({})).expect("accepted");
+    for bytes in 1..=4 {
+        world.advance(Duration::from_secs(1500));
+        assert_eq!(world.state(), ProvisionState::Deploying);
+        let entry = Entry::prepared(Preparation {
+            stage: PreparationStage::Converting,
+            bytes: bytes << 30,
+            length: None,
+        });
+        world.request(8, NodeRequest::Observed(entry));
+    }
+    world.advance(Duration::from_secs(1900));
+    assert_eq!(world.state(), ProvisionState::DeployFailed);
 }
 
 #[test]

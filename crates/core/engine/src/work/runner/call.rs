@@ -91,6 +91,11 @@ impl Poll {
         now >= self.deadline
     }
 
+    /// Restarts the timeout after a sign of progress. It only limits the time without one.
+    pub(super) fn extend(&mut self, now: Mono) {
+        self.deadline = now + self.limit;
+    }
+
     /// Extends the original deadline if the last read has long been due or in flight.
     fn extend_if_unobserved(&mut self, now: Mono) -> bool {
         let (PollNext::At(due) | PollNext::InFlight(_, due)) = self.next;
@@ -365,9 +370,7 @@ impl Work {
         if let (CallResponse::Running(status), WorkState::Calling { poll, .. }) =
             (&response, &mut self.state)
         {
-            // The polled operation is still running. Restart the timeout, which only limits the
-            // time without a response.
-            poll.deadline = ctx.now() + poll.limit;
+            poll.extend(ctx.now());
             return self.schedule_next_call(status.clone(), ctx);
         }
         let (WorkState::Calling { poll, call, .. }, Some(kind)) = (&self.state, self.kind.clone())

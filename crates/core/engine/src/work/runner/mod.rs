@@ -103,6 +103,8 @@ pub(crate) enum WorkEvent {
     /// The deploy agent or the network service has called baton, which usually means that it has
     /// finished something. The work should poll now.
     PollNow,
+    /// The preparation or the download of the image has advanced.
+    ImageProgress,
     /// The work only waits, and has to give up its lock for this reason.
     Interrupted(&'static str),
 }
@@ -312,6 +314,17 @@ impl Work {
                 self.apply_next(Next::Save(changes), ctx)
             }
             WorkEvent::Interrupted(reason) => self.fail(reason, false, ctx),
+            WorkEvent::ImageProgress => {
+                if let WorkState::Calling {
+                    call: Call::Provision(_),
+                    poll,
+                    ..
+                } = &mut self.state
+                {
+                    poll.extend(ctx.now());
+                }
+                Transition::Wait
+            }
             WorkEvent::PollNow => match &self.state {
                 WorkState::Calling { poll, .. } if !poll.is_in_flight() => self.make_call(ctx),
                 _ => Transition::Wait,

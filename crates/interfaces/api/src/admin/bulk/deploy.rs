@@ -5,7 +5,7 @@ use crate::admin::caller::Caller;
 use crate::admin::error::AdminError;
 use crate::admin::rollouts::create;
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult};
-use baton_admin_types::{BulkRequest, UserData, UserDataWarnings};
+use baton_admin_types::{BulkQuery, BulkRequest, UserData, UserDataWarnings};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
 use baton_fleet::kinds::deploy::{self, ConductorHosts, Deploy};
@@ -45,6 +45,7 @@ pub(in crate::admin) async fn check_user_data(
 pub(super) struct Checked {
     wanted: Deployment,
     is_dry_run: bool,
+    reports_image: bool,
     images: Arc<dyn ImageCheck>,
     /// A node that has the image.
     sample: Box<NodeRecord>,
@@ -66,7 +67,7 @@ impl Checked {
         nodes: &[Arc<NodeRecord>],
         confirmation: Confirmation,
         bulk: &BulkRequest,
-        may_widen: bool,
+        query: &BulkQuery,
     ) -> Result<Self, AdminError> {
         let admin = &caller.admin;
         let missing = r#"Send "deploy": {"image": "<URL>", "ssh_keys": ["<key>"]}."#;
@@ -95,7 +96,7 @@ impl Checked {
         sample.properties = first.properties.clone();
         sample.instance_info = Json::from_map(&deploy::instance_info(&wanted)).into();
         let at_once = bulk.at_once.clamp(1, AT_ONCE_MAX);
-        let widens = may_widen && !request.overwrite && !request.canary && !request.dry_run;
+        let widens = query.widen && !request.overwrite && !request.canary && !request.dry_run;
         let widened = widens.then(|| site_limit(caller, nodes).max(at_once));
         let (mut rollout, mut widening) = (None, None);
         if request.detach {
@@ -129,6 +130,7 @@ impl Checked {
         Ok(Self {
             wanted,
             is_dry_run: request.dry_run,
+            reports_image: query.progress,
             images,
             sample: Box::new(sample),
             nodes: nodes.to_vec(),
@@ -146,8 +148,20 @@ impl Checked {
         let targets = Targets {
             nodes: self.nodes.clone(),
             author: caller.author().filter(|_| self.rollout.is_none()),
+            is_dry_run: self.is_dry_run,
+            on_progress: match self.reports_image {
+                true => operation.image_reporter(),
+                false => Arc::new(drop),
+            },
         };
+        let (began, times) = (caller.now(), Arc::clone(&caller.admin.stage_times));
         let image = self.images.check(*self.sample, targets).await?;
+        if !self.is_dry_run {
+            let check = times.image_checked(began, self.nodes.len());
+            let nodes = self.nodes.iter().map(|node| node.id).collect();
+            operation
+                .set_stage_times(move || [vec![check], times.summary(&nodes, began..)].concat());
+        }
         for (cause, ids) in &image.doubtful {
             for node in self.nodes.iter().filter(|node| ids.contains(&node.id)) {
                 operation.report(node, &format!("{NEEDS_PXE_SERVER}: {cause}"));

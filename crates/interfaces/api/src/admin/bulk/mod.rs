@@ -106,16 +106,18 @@ impl Plan {
                 let mut words = select.split([' ', ',']);
                 words.any(|word| names.contains(&word.to_lowercase()))
             };
+            let mut warnings = Vec::from_iter(warning);
             nodes.retain(|node| match conductors.on(records, node) {
                 Some(conductor) if !is_named(node) => {
                     let name = node.label();
-                    warning = Some(format!(
+                    warnings.push(format!(
                         "{name} is the host of the conductor {conductor}, and is left out unless you name it"
                     ));
                     false
                 }
                 _ => true,
             });
+            warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         }
         Ok(Self {
             skipped: all - nodes.len(),
@@ -255,9 +257,8 @@ pub(super) async fn run(
         _ if request.dry_run => Limits::NONE,
         _ => Limits::new(request.at_once, request.failures),
     };
-    let checked = (action == Action::Deploy).then(|| {
-        blocking(|| Checked::new(&caller, &plan.nodes, plan.confirmed, &request, query.widen))
-    });
+    let checked = (action == Action::Deploy)
+        .then(|| blocking(|| Checked::new(&caller, &plan.nodes, plan.confirmed, &request, &query)));
     let checked = checked.transpose()?;
     let items = blocking(|| {
         plan.nodes

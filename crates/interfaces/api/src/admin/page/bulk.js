@@ -23,7 +23,7 @@ const NAMES = 20;
 
 /**
  * @typedef {{ title: string, note?: string, yes?: string, did?: string, first?: string }} Texts
- * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, form?: Form } & Dangers} Action
+ * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, form?: Form, query?: string } & Dangers} Action
  * @typedef {{ isEmergency?: boolean, destroys?: boolean }} Dangers
  */
 
@@ -119,7 +119,8 @@ export const run = async (action, select, onStart, chosen = new Set()) => {
     reason: needsReason ? agreed : undefined,
   };
   /** @type {Send} */
-  const send = (fields, warning) => follow({ ...action, warning }, `/admin/v1/bulk/${name}`, { ...body, ...fields }, plan.matching);
+  const send = (fields, warning) =>
+    follow({ ...action, warning }, `/admin/v1/bulk/${name}${action.query ?? ''}`, { ...body, ...fields }, plan.matching);
   return form ? form.submit(send) : send();
 };
 

@@ -137,5 +137,6 @@ export const DEPLOY = {
   yes: YES,
   did: 'deployed',
   first: 'Checking the image…',
+  query: '?widen=true&progress=true',
   form,
 };

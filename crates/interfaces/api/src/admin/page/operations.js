@@ -6,6 +6,7 @@
 import { get, post } from './api.js';
 import { ACTIONS } from './bulk.js';
 import { confirm, count, drawer, el, heading, machines, node, prose, section, table, tag, trouble } from './draw.js';
+import { stageTimes } from './progress.js';
 
 /** An older rollout is listed only until it ends. */
 const RECENT = 10;
@@ -105,13 +106,14 @@ const rolloutSection = () => {
       return [el('p', { class: 'none' }, purpose(one)), one.status === 'stopped' ? el('p', { class: 'warning' }, stopped) : ''];
     });
     drawButtons([one.id, one.status], () => (isOpen(one) ? buttons(one) : []));
-    drawMachines([one.id, one.machines], () => {
+    drawMachines([one.id, one.machines, one.stages], () => {
       const failedFirst = [...one.machines].sort((a, b) => Number(!a.error) - Number(!b.error));
       const rows = failedFirst.slice(0, MACHINES_SHOWN).map(machineRow);
       const more = `Not listed: ${machines(one.total - rows.length)}. See \`baton rollout show ${one.id}\`.`;
       return [
         table([['Node'], ['Stage'], ['Error', 'wrap wide'], ['Since']], rows, 'No machine is in progress or has failed.'),
         rows.length < one.total ? el('p', { class: 'none' }, prose(more)) : '',
+        stageTimes(one.stages),
       ];
     });
   };

@@ -28,6 +28,18 @@ const cause = (name, text, nodes) => el('li', {},
   el('h3', {}, el('b', {}, count(nodes.length)), prose(text)),
   el('p', {}, nodes.slice(0, NAMES_MAX).map((one) => [name(one), ' ']), nodes.length > NAMES_MAX && `and ${count(nodes.length - NAMES_MAX)} more`));
 
+const mebibytes = (bytes) => count(Math.floor(bytes / 2 ** 20));
+
+const seconds = (ms) => `${count(Math.round(ms / 1000))} s`;
+
+const imageProgress = ({ image, bytes, length }) => `Image: ${image}, ${mebibytes(bytes)}${length ? ` of ${mebibytes(length)}` : ''} MiB…`;
+
+/** How long the machines of a deployment took for each stage. */
+export const stageTimes = (stages = []) => {
+  const rows = stages.map((one) => [one.stage.replace('_', ' '), count(one.machines), seconds(one.median_ms), seconds(one.slowest_ms), one.slowest ? node(one.slowest) : '']);
+  return rows.length > 0 ? table([['Stage'], ['Machines'], ['Median'], ['Slowest'], ['Slowest machine']], rows) : '';
+};
+
 /**
  * Runs an action, and shows its progress in `panels`. `did` is the word for a success. `first` is shown until a machine
  * reports, and `next` at the end if one has succeeded. `hasNodes` is false if a machine can fail before it has a node.
@@ -47,7 +59,7 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
 
   const name = (text) => (hasNodes ? node(text) : el('span', { class: 'mono' }, text));
   const [latest, errors] = [new Map(), new Map()];
-  let [done, failed, summary, timer] = [0, 0, null, null];
+  let [done, failed, summary, timer, untilFirst] = [0, 0, null, null, first];
   const draw = () => {
     clearTimeout(timer);
     timer = null;
@@ -55,10 +67,11 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
     bar.value = done + failed;
     const shown = [...latest].filter(([, [status]]) => status !== DONE || latest.size <= ROWS_MAX).slice(0, ROWS_MAX);
     rows.hidden = shown.length === 0 && (latest.size > 0 || !close.hidden);
-    rows.replaceChildren(table([['Machine'], ['Progress', 'wrap wide']], shown.map(([one, [status, text]]) => [name(one), marked(status, prose(text))]), first));
+    rows.replaceChildren(table([['Machine'], ['Progress', 'wrap wide']], shown.map(([one, [status, text]]) => [name(one), marked(status, prose(text))]), untilFirst));
   };
   const onLine = (line) => {
     if ('total' in line) [summary, done, failed] = [line, line.done, line.failed];
+    else if ('image' in line) untilFirst = imageProgress(line);
     else if (!('error' in line)) latest.set(line.node, [RUNNING, line.progress]);
     else if (line.error === null) {
       done += 1;
@@ -89,6 +102,7 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
   note.replaceChildren(...[problem && el('span', { class: 'bad-text', role: 'alert' }, prose(problem), ' '), done > 0 && next].filter(Boolean));
   note.hidden = !note.hasChildNodes();
   causes.replaceChildren(...(summary?.causes ?? []).slice(0, ROWS_MAX).map((one) => cause(name, example(one, errors), one.nodes)));
+  if (done > 0) panel.append(stageTimes(summary?.stages));
   if (summary?.rollout) headline.replaceChildren(`${title}: started as `, el('a', { href: `#/operations/${summary.rollout}` }, `rollout ${summary.rollout}`));
   return { summary, refusal };
 };

@@ -59,6 +59,14 @@ impl Admin {
         Ok(summary(state.rollouts(), rollout))
     }
 
+    fn stage_times_of(&self, id: u32) -> Option<Vec<wire::StageTime>> {
+        let state = self.ports.state.copy();
+        let rollout = state.rollouts().get(id)?;
+        let nodes = state.rollouts().machines(id).map(|one| one.selected.node);
+        let during = rollout.created_at..=rollout.updated_at;
+        Some(self.stage_times.summary(&nodes.collect(), during))
+    }
+
     /// Pauses the running rollouts of a user, and returns their ids.
     pub(super) async fn pause_rollouts_of(&self, user: &str) -> Result<Vec<u32>, AdminError> {
         let state = self.ports.state.copy();
@@ -127,7 +135,13 @@ pub(super) async fn show(
         }
     };
     let machines = machines.into_iter().map(row).collect();
-    Ok(JsonReply::of(&RolloutDetail { rollout, machines }))
+    let has_times = rollout.image.is_some() && rollout.running == 0;
+    let stages = has_times.then(|| admin.stage_times_of(rollout.id));
+    Ok(JsonReply::of(&RolloutDetail {
+        rollout,
+        machines,
+        stages: stages.flatten().unwrap_or_default(),
+    }))
 }
 
 /// `POST /admin/v1/rollouts/{rollout}/pause`, `…/resume` and `…/cancel`

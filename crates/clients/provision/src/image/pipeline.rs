@@ -1,0 +1,307 @@
+//! Brings an image into the store with as little work as possible, in two parts.
+//!
+//! The first part does all that can refuse the image. It usually ends with the file for the agents.
+//! For a qcow2 image, it ends with the verified *source*, and the second part converts that while
+//! the machines boot.
+//!
+//! Each part first looks for its result at the other conductors, and under the keys that all scopes
+//! share.
+
+use super::checksum::{Algorithm, Checksum};
+use super::error::{ImageError, invalid};
+use super::format::{Format, ImageType};
+use super::intake::{self, ImageImport};
+use super::progress::{Meter, observe};
+use super::scope::Scope;
+use super::spec::{ImageSource, ImageSpec};
+use super::{Image, Images, local, name_of, unreadable};
+use crate::signing::sha256_hex;
+use crate::store::Stored;
+use crate::web::refetch;
+use baton_model::port::BoxFuture;
+use std::io::Read;
+use std::sync::Arc;
+use tokio::sync::SemaphorePermit;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+/// Identifies work that concurrent callers share: the store key of the image and the format that
+/// the user declared. The format is included because a wrongly declared format fails the download,
+/// and that must not affect callers who declared the right one.
+pub(super) type FlightKey = (Box<str>, Option<Box<str>>);
+
+pub(super) type Found = Result<Arc<Stored>, ImageError>;
+
+/// The keys of an image in one scope.
+#[derive(Clone)]
+struct Keys {
+    /// Of the file for the agents.
+    ready: Box<str>,
+    /// Of a qcow2 file that is verified, and not converted yet.
+    source: Box<str>,
+}
+
+impl Keys {
+    fn new(name: &str, scope: &Scope) -> Self {
+        Self {
+            ready: scope.key(name),
+            source: scope.key(&format!("source-{name}")),
+        }
+    }
+
+    const fn both(&self) -> [&str; 2] {
+        [&self.ready, &self.source]
+    }
+
+    /// Returns the key for a file that has one of the keys `of`.
+    fn matching(&self, of: &Self, stored: &Stored) -> &str {
+        if stored.label().key == of.source {
+            &self.source
+        } else {
+            &self.ready
+        }
+    }
+}
+
+/// Returns the part of a name that identifies the content.
+fn identity_of(checksum: &Checksum) -> String {
+    format!("{}-{}", checksum.algorithm.name(), checksum.digits)
+}
+
+impl Images {
+    /// Does the first part.
+    pub(super) async fn verify_described(
+        &self,
+        spec: &ImageSpec,
+        scope: &Scope,
+    ) -> Result<Image, ImageError> {
+        let expected = self.expected(spec).await?;
+        let identity = match (&expected, &spec.source) {
+            (Some(checksum), _) => identity_of(checksum),
+            (None, ImageSource::File(path)) => {
+                let path = path.clone();
+                self.blocking(move |this| this.file_identity(&path)).await?
+            }
+            (None, ImageSource::Web(_)) => {
+                return Err(invalid("image_checksum", "it is missing"));
+            }
+        };
+        let name = self.name(identity, spec.image_type);
+        let keys = Keys::new(&name, scope);
+        // Two different files can be made to have the same MD5.
+        let is_unique = expected.iter().any(|sum| sum.algorithm != Algorithm::Md5);
+        let shared = is_unique.then(|| Keys::new(&name, &Scope::shared()));
+        let import = |this: Self, meter| -> BoxFuture<'static, _> {
+            let (spec, keys) = (spec.clone(), keys.clone());
+            Box::pin(async move { this.import(&spec, expected, &keys, shared, meter).await })
+        };
+        let stored = match self.find(&keys.both()) {
+            Some(stored) => stored,
+            None => self.join(&keys.ready, spec.format.clone(), import).await?,
+        };
+        // The image could have been imported for another request, which declared the right format.
+        let format = Format::of_name(&stored.label().kind).unwrap_or(Format::Mbr);
+        let (declared, permitted) = (spec.format.as_deref(), &self.rules.permitted_formats);
+        intake::check_format(format, declared, permitted).map_err(|reason| {
+            ImageError::Refused {
+                image: name_of(&spec.source),
+                reason: reason.into(),
+            }
+        })?;
+        Ok(Image {
+            converted_key: (stored.label().key == keys.source).then_some(keys.ready),
+            stored,
+            name,
+            layout: None,
+        })
+    }
+
+    /// Converts an image that [`Images::verify`] has returned, unless it is ready.
+    ///
+    /// # Errors
+    /// The store cannot take the result.
+    pub async fn complete(&self, mut image: Image) -> Result<Image, ImageError> {
+        let Some(key) = image.converted_key.take() else {
+            return Ok(image);
+        };
+        let checksum = Checksum {
+            algorithm: Algorithm::Sha256,
+            digits: image.sha256().into(),
+        };
+        let shared = Scope::shared().key(&self.name(identity_of(&checksum), ImageType::WholeDisk));
+        let convert = |this: Self, meter: Arc<Meter>| -> BoxFuture<'static, _> {
+            let (source, shared) = (image.stored(), shared.clone());
+            Box::pin(async move {
+                if let Some(copied) = this.copy_or_claim(&[&shared], &meter).await {
+                    return Ok(copied);
+                }
+                let (import, _running) = this.begin_import(shared, meter).await;
+                this.blocking(move |_| import.convert(source.reader(0)))
+                    .await
+            })
+        };
+        let converted = match self.find(&[&key, &shared]) {
+            Some(stored) => stored,
+            None => self.join(&shared, None, convert).await?,
+        };
+        image.stored = self.link(&key, converted).await?;
+        Ok(image)
+    }
+
+    /// Returns the name of an image in URLs, from which its keys are derived.
+    fn name(&self, identity: String, image_type: ImageType) -> Box<str> {
+        // An image that was validated as a whole disk must not be reused as a partition image, or
+        // vice versa.
+        let name = match image_type {
+            ImageType::WholeDisk => identity,
+            ImageType::Partition => format!("part-{identity}"),
+        };
+        // After a change of `force_raw`, the store can hold both the converted and the original
+        // image.
+        match self.rules.force_raw {
+            true => name.into(),
+            false => format!("original-{name}").into(),
+        }
+    }
+
+    /// Identifies a file by its metadata, so that the file is imported again only after a change.
+    fn file_identity(&self, path: &std::path::Path) -> Result<String, ImageError> {
+        let identity =
+            local::identity(&self.open(path)?).map_err(|error| unreadable(path, error))?;
+        Ok(format!("file-{}", sha256_hex(identity)))
+    }
+
+    /// Returns the file of the first key that the store has.
+    pub(crate) fn find(&self, keys: &[&str]) -> Option<Arc<Stored>> {
+        keys.iter().find_map(|key| self.store.get(key))
+    }
+
+    pub(super) async fn link(&self, key: &str, stored: Arc<Stored>) -> Found {
+        if *stored.label().key == *key {
+            return Ok(stored);
+        }
+        let key = key.to_owned();
+        self.blocking(move |this| this.store.link(&key, stored).map_err(super::not_stored))
+            .await
+    }
+
+    /// Joins the work for `key`, or starts it with `begin`.
+    async fn join(
+        &self,
+        key: &str,
+        format: Option<Box<str>>,
+        begin: impl FnOnce(Self, Arc<Meter>) -> BoxFuture<'static, Found>,
+    ) -> Found {
+        let meter = self.meters.of(key);
+        let begin = || begin(self.clone(), Arc::clone(&meter));
+        let flight = self.flights.join((key.into(), format), begin);
+        observe(self.observer.as_ref(), &meter, flight).await
+    }
+
+    /// Waits for a slot. Dropping the second value frees the slot, and stops the import's thread.
+    async fn begin_import(
+        &self,
+        key: Box<str>,
+        meter: Arc<Meter>,
+    ) -> (ImageImport, (SemaphorePermit<'_>, DropGuard)) {
+        let slot = self.download_slots.acquire().await;
+        let cancelled = CancellationToken::new();
+        let running = (
+            slot.expect("it is never closed"),
+            cancelled.clone().drop_guard(),
+        );
+        let import = ImageImport {
+            store: Arc::clone(&self.store),
+            key,
+            source_key: None,
+            // Several projects can share a conversion, and must not learn each other's URLs.
+            image: "the image".into(),
+            expected: None,
+            declared: None,
+            image_type: ImageType::WholeDisk,
+            rules: Arc::clone(&self.rules),
+            meter,
+            cancelled,
+        };
+        (import, running)
+    }
+
+    async fn import(
+        &self,
+        spec: &ImageSpec,
+        expected: Option<Checksum>,
+        keys: &Keys,
+        shared: Option<Keys>,
+        meter: Arc<Meter>,
+    ) -> Found {
+        // Without a checksum, the key describes a file of this host.
+        if expected.is_some()
+            && let Some(copied) = self.copy_or_claim(&keys.both(), &meter).await
+        {
+            return Ok(copied);
+        }
+        let mut known = None;
+        if let Some(shared) = &shared {
+            known = self.copy_from_any(&shared.both()).await.zip(Some(shared));
+        }
+        let (import, _running) = self.begin_import(keys.ready.clone(), meter).await;
+        let import = ImageImport {
+            // The size of a partition image is compared with that of its partition.
+            source_key: (spec.image_type == ImageType::WholeDisk).then(|| keys.source.clone()),
+            image: name_of(&spec.source),
+            expected,
+            declared: spec.format.clone(),
+            image_type: spec.image_type,
+            ..import
+        };
+        if let Some((known, shared)) = known {
+            let verify =
+                |import: &ImageImport, file: &mut dyn Read, length| import.verify(file, length);
+            self.read(&spec.source, import, verify).await?;
+            return self.link(keys.matching(shared, &known), known).await;
+        }
+        let run = |import: &ImageImport, file: &mut dyn Read, length| import.run(file, length);
+        let stored = self.read(&spec.source, import, run).await?;
+        if let Some(shared) = &shared {
+            let key = shared.matching(keys, &stored);
+            // Without the link, a further scope only takes longer.
+            drop(self.link(key, Arc::clone(&stored)).await);
+        }
+        Ok(stored)
+    }
+
+    /// Runs `work` on a thread of its own, with the content of `source` and its length.
+    async fn read<T: Send + 'static>(
+        &self,
+        source: &ImageSource,
+        import: ImageImport,
+        work: fn(&ImageImport, &mut dyn Read, Option<u64>) -> Result<T, ImageError>,
+    ) -> Result<T, ImageError> {
+        let address = match source {
+            ImageSource::Web(address) => address,
+            ImageSource::File(path) => {
+                let path = path.clone();
+                let read = move |this: &Self| {
+                    let file = this.open(&path)?;
+                    work(&import, &mut &file, local::length(&file))
+                };
+                return self.blocking(read).await;
+            }
+        };
+        let fetch = || async {
+            let (download, import) = (self.web.get(address, true).await?, import.clone());
+            let (length, max) = (download.length, self.rules.bytes_max);
+            if let Some(length) = length.filter(|length| *length > max) {
+                return Err(import.refused(&format!(
+                    "{} MiB large, and at most {} are allowed (`image_size_max`)",
+                    length >> 20,
+                    max >> 20
+                )));
+            }
+            let read = download.read_blocking(move |mut file| work(&import, &mut file, length));
+            read.await
+        };
+        let is_interrupted =
+            |error: &_| matches!(error, ImageError::Web(error) if error.is_interrupted);
+        refetch(fetch, is_interrupted).await
+    }
+}
