@@ -8,6 +8,9 @@
 //! another conductor, the TLS handshakes take seconds, and API calls must not queue behind the
 //! handshakes. With separate pools, the kernel's scheduler gives CPU time to each pool.
 //!
+//! Machines download their files from threads of their own too. A wave keeps these busy for
+//! minutes, and each step of an API request would wait for a piece of every download.
+//!
 //! The pool for BMCs has only half as many threads as there are cores. With fewer threads, tasks
 //! move between threads less often. When there is no contention, these moves are the main cost of
 //! reading a BMC.
@@ -18,10 +21,14 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// Raft has few tasks that can be busy at once: its core, `apply`, a connection and a snapshot.
 const RAFT_THREADS_MAX: usize = 4;
 
-/// The tokio runtimes for Raft, HTTP and calls to BMCs. The actors have a separate runtime.
+/// One thread sends about 10 Gbit/s, or half of that with TLS.
+const FILE_THREADS_MAX: usize = 16;
+
+/// The tokio runtimes for Raft, HTTP, downloads and calls to BMCs. The actors have a separate runtime.
 pub(crate) struct Runtimes {
     raft: Runtime,
     io: Runtime,
+    files: Runtime,
     bmc: Runtime,
 }
 
@@ -31,6 +38,7 @@ impl Runtimes {
         Ok(Self {
             raft: threads("baton-raft", cores().min(RAFT_THREADS_MAX))?,
             io: threads("baton-io", cores())?,
+            files: threads("baton-files", cores().min(FILE_THREADS_MAX))?,
             bmc: threads("baton-bmc", cores() / 2)?,
         })
     }
@@ -45,6 +53,11 @@ impl Runtimes {
         self.io.handle()
     }
 
+    /// Returns the runtime for the requests of machines.
+    pub(crate) fn files(&self) -> &Handle {
+        self.files.handle()
+    }
+
     /// Returns the runtime for calls to BMCs.
     pub(crate) fn bmc(&self) -> &Handle {
         self.bmc.handle()
@@ -53,6 +66,7 @@ impl Runtimes {
     /// Drops whatever still runs, without waiting for it.
     pub(crate) fn shut_down(self) {
         self.bmc.shutdown_background();
+        self.files.shutdown_background();
         self.io.shutdown_background();
         self.raft.shutdown_background();
     }

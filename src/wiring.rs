@@ -167,7 +167,7 @@ impl Process {
         }
         let images = deployments.clone().map(|images| Arc::new(images) as _);
         let files = deployments.map(|deployments| {
-            MachineFiles::new(move |peer, request| {
+            MachineFiles::new(runtimes.files().clone(), move |peer, request| {
                 let deployments = deployments.clone();
                 async move { deployments.serve(peer, &request).await }
             })

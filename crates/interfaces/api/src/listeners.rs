@@ -37,6 +37,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -85,23 +86,25 @@ impl Certificates {
 
 /// The handler that serves boot files and images to machines.
 #[derive(Clone)]
-pub struct MachineFiles(Arc<FileHandler>);
+pub struct MachineFiles(Arc<FileHandler>, Handle);
 
 type FileHandler = dyn Fn(IpAddr, Request<()>) -> BoxFuture<'static, Response> + Send + Sync;
 
 impl MachineFiles {
-    /// Wraps `handler`, which gets the client's address and the request.
-    pub fn new<F, A, B>(handler: F) -> Self
+    /// Wraps `handler`, which gets the client's address and the request. The listeners for machines
+    /// run on `runtime`.
+    pub fn new<F, A, B>(runtime: Handle, handler: F) -> Self
     where
         F: Fn(IpAddr, Request<()>) -> A + Send + Sync + 'static,
         A: Future<Output = hyper::Response<B>> + Send + 'static,
         B: hyper::body::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<axum::BoxError>,
     {
-        Self(Arc::new(move |peer, request| {
+        let handler: Arc<FileHandler> = Arc::new(move |peer, request| {
             let response = handler(peer, request);
             Box::pin(async move { response.await.map(Body::new) })
-        }))
+        });
+        Self(handler, runtime)
     }
 }
 
@@ -345,6 +348,7 @@ impl Listeners {
             };
             let operators = AdminApi::new(ports, token, Arc::new(Mutex::new(metrics)));
             let rollouts = operators.drive_audited(api.clone(), audit.clone());
+            let stages = operators.measure_stages();
             let (shared_api, shared_observer) = (api.clone(), observer.clone());
             let is_open = config.default.auth_strategy == AuthStrategy::NoAuth;
             let on_api_port = (config.admin.on_api_port && !is_open).then(|| operators.clone());
@@ -382,11 +386,12 @@ impl Listeners {
             });
             let mut servers = vec![public_server];
             if let (Some(address), Some(files)) = (config.deploy.listen, files) {
-                let files = move |request: Request<Incoming>| {
-                    (files.0)(peer_of(&request), request.map(drop))
-                };
+                let MachineFiles(files, runtime) = files;
+                let serving = |tls| ServeOptions::deploy(tls, runtime.clone());
+                let files =
+                    move |request: Request<Incoming>| files(peer_of(&request), request.map(drop));
                 if let Some(address) = config.deploy.bmc_listen {
-                    let (option, options) = ("[deploy] bmc_listen", ServeOptions::deploy(None));
+                    let (option, options) = ("[deploy] bmc_listen", serving(None));
                     servers.push(
                         listen(address, option, options, files.clone(), &stop)
                             .await?
@@ -422,18 +427,11 @@ impl Listeners {
                             }
                         }
                     };
-                    let (_, server) =
-                        listen(address, option, ServeOptions::deploy(tls), handler, &stop).await?;
+                    let (_, server) = listen(address, option, serving(tls), handler, &stop).await?;
                     servers.push(server);
                 }
-                let (_, server) = listen(
-                    address,
-                    "[deploy] listen",
-                    ServeOptions::deploy(None),
-                    handler,
-                    &stop,
-                )
-                .await?;
+                let (_, server) =
+                    listen(address, "[deploy] listen", serving(None), handler, &stop).await?;
                 servers.push(server);
             }
             probes.set_started(api.clone(), admin_handler);
@@ -442,6 +440,7 @@ impl Listeners {
                 tokio::select! {
                     () = rollouts => {}
                     () = members => {}
+                    () = stages => {}
                     _ = stopping.wait_for(|stop| *stop) => {}
                 }
             }));
@@ -510,14 +509,17 @@ where
         option,
         source,
     };
-    let listener = TcpListener::bind(address).await.map_err(failed)?;
+    let runtime = options.runtime.clone().unwrap_or_else(Handle::current);
+    // A socket belongs to the runtime that has opened it.
+    let opened = runtime.spawn(TcpListener::bind(address)).await;
+    let listener = opened.map_err(io::Error::from).flatten().map_err(failed)?;
     let bound = listener.local_addr().map_err(failed)?;
     let mut stopping = stop.subscribe();
     let shutdown = async move {
         drop(stopping.wait_for(|stop| *stop).await);
     };
     let server = serve(listener, handler, options, shutdown);
-    Ok((bound, tokio::spawn(server)))
+    Ok((bound, runtime.spawn(server)))
 }
 
 fn peer_of(request: &Request<Incoming>) -> IpAddr {

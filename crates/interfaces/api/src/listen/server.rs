@@ -18,6 +18,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -37,6 +38,8 @@ pub struct ServeOptions {
     pub send_timeout: Option<Duration>,
     /// How long running requests may take to end at shutdown before their connections are cut.
     pub drain: Duration,
+    /// The runtime of the listener, if that is not the one that opens it.
+    pub runtime: Option<Handle>,
 }
 
 impl Default for ServeOptions {
@@ -49,6 +52,7 @@ impl Default for ServeOptions {
             header_timeout: Duration::from_secs(30),
             send_timeout: None,
             drain: Duration::from_secs(10),
+            runtime: None,
         }
     }
 }
@@ -66,8 +70,11 @@ impl ServeOptions {
     }
 
     /// The limits for one of the two deploy listeners.
-    pub(crate) fn deploy(tls: Option<Arc<Certificate>>) -> Self {
-        Self::with_files(tls, FileShares::of_process().deploy / 2)
+    pub(crate) fn deploy(tls: Option<Arc<Certificate>>, runtime: Handle) -> Self {
+        Self {
+            runtime: Some(runtime),
+            ..Self::with_files(tls, FileShares::of_process().deploy / 2)
+        }
     }
 
     fn with_files(tls: Option<Arc<Certificate>>, files: usize) -> Self {
