@@ -61,6 +61,13 @@ fn template(site: &Site, layout: &Layout) -> String {
         }
         false => "",
     };
+    let limits = match site.has_fleet_limits {
+        true => {
+            "# `baton deploy` takes this many machines at once, after the first has succeeded.\n\
+             max_concurrent_deploy = 1000\nmax_concurrent_clean = 1000\n"
+        }
+        false => "",
+    };
     let mut by_arch = String::new();
     if site.arm_agent_sources.is_some() {
         for (kind, path) in ["kernel", "ramdisk"].into_iter().zip(layout.arm_agent()) {
@@ -90,7 +97,7 @@ enabled_inspect_interfaces = ["redfish", "agent", "no-inspect"]
 deploy_kernel = "file://{kernel}"
 deploy_ramdisk = "file://{ramdisk}"
 {by_arch}file_url_allowed_paths = ["{images}"]
-
+{limits}
 [cluster]
 data_dir = "{data}"
 listen = "{address}:{cluster}"

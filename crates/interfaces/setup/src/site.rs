@@ -174,6 +174,9 @@ pub(super) struct Site {
     /// `[DEFAULT] site_defaults`
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) has_site_defaults: bool,
+    /// Whether a whole fleet may be cleaned and deployed at once.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) has_fleet_limits: bool,
     /// The branch of the published deploy agent. `None` is `master`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) agent_branch: Option<String>,
@@ -207,6 +210,7 @@ impl Site {
             bmc_address: None,
             boots_known_only: true,
             has_site_defaults: true,
+            has_fleet_limits: true,
             agent_branch: Some(STABLE_BRANCH.to_owned()),
             agent_sources: None,
             arm_agent_sources: None,
