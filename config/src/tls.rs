@@ -6,8 +6,8 @@
 //! callers need not select one.
 
 use crate::text_file;
-use rustls::client::WantsClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WantsClientCert, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -140,10 +140,84 @@ pub fn client(cafile: Option<&Path>, insecure: bool) -> Result<Trust, Certificat
     }))
 }
 
-/// Starts a client configuration that trusts these CAs.
+/// Starts a client configuration that trusts these CAs, also as servers.
 #[must_use]
 pub fn trusting(roots: RootCertStore) -> Trust {
-    ClientConfig::builder().with_root_certificates(roots)
+    let roots = Arc::new(roots);
+    match WebPkiServerVerifier::builder(Arc::clone(&roots)).build() {
+        Ok(chain) => ClientConfig::builder()
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(Trusted { chain, roots })),
+        // There is no CA.
+        Err(_) => ClientConfig::builder().with_root_certificates(roots),
+    }
+}
+
+/// The usual verifier, which also accepts a trusted CA itself as a server, as curl does.
+/// `openssl req -x509` marks each self-signed certificate as a CA.
+#[derive(Debug)]
+struct Trusted {
+    chain: Arc<WebPkiServerVerifier>,
+    roots: Arc<RootCertStore>,
+}
+
+impl Trusted {
+    /// Whether a certificate has the name and the key of a CA that could sign for any server.
+    fn is_authority(&self, certificate: &CertificateDer<'_>) -> bool {
+        let mut own = RootCertStore::empty();
+        own.add_parsable_certificates([certificate.clone()]);
+        let mut own = own.roots.iter();
+        own.any(|own| own.name_constraints.is_none() && self.roots.roots.contains(own))
+    }
+}
+
+impl ServerCertVerifier for Trusted {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        match self
+            .chain
+            .verify_server_cert(end_entity, intermediates, name, ocsp, now)
+        {
+            // The dates are checked first, and have errors of their own.
+            Err(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_)))
+                if self.is_authority(end_entity) =>
+            {
+                verify_server_name(&end_entity.try_into()?, name)
+                    .map(|()| ServerCertVerified::assertion())
+            }
+            verified => verified,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.chain
+            .verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.chain
+            .verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chain.supported_verify_schemes()
+    }
 }
 
 /// A verifier that accepts every certificate. It does not verify handshake signatures either, for

@@ -3,18 +3,20 @@
 //! Each caller chooses its limits and the certificates that it trusts, and decides about retries.
 //! The transport connects to any address without a check, so it must not be used for URLs from node
 //! records, which API users can set. The crates `bmc` and `provision` have their own clients, which
-//! check such URLs.
+//! check such URLs, and `provision` then uses [`first_connection`].
 
+mod connect;
 mod json;
 
+pub use connect::{connect, first_connection};
 pub use json::{error_text, json_request};
 
 use bytes::Bytes;
+use connect::Connector;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request, Response};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::{self, Client};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use rustls::pki_types::ServerName;
@@ -75,7 +77,7 @@ pub enum NoResponse {
 /// An HTTP/1.1 client. Clones share their connections.
 #[derive(Clone, Debug)]
 pub struct Transport {
-    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    client: Client<HttpsConnector<Connector>, Full<Bytes>>,
     timeout: Duration,
     response_bytes_max: usize,
 }
@@ -91,10 +93,6 @@ impl Transport {
         timeout: Duration,
         response_bytes_max: usize,
     ) -> Self {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(timeout));
         let mut connector = HttpsConnectorBuilder::new()
             .with_tls_config(tls)
             .https_or_http();
@@ -104,7 +102,7 @@ impl Transport {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_MAX)
-            .build(connector.enable_http1().wrap_connector(tcp));
+            .build(connector.enable_http1().wrap_connector(Connector));
         Self {
             client,
             timeout,

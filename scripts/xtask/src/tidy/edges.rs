@@ -44,7 +44,10 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("baton-openstack-sim", &["baton-config"]),
-    ("baton-provision", &["baton-model", "baton-config"]),
+    (
+        "baton-provision",
+        &["baton-model", "baton-config", "baton-http"],
+    ),
     ("baton-cluster", &["baton-model", "baton-config"]),
     (
         "baton-actors",

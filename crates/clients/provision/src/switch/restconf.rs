@@ -19,7 +19,6 @@ use rustls::pki_types::ServerName;
 use serde_json::Value;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
@@ -127,11 +126,8 @@ impl Client {
             })?;
         let lost =
             |reason: String| ProvisionError::transient(format!("no answer from {at}: {reason}"));
-        let tcp = TcpStream::connect(at).await;
+        let tcp = baton_http::connect(at).await;
         let tcp = tcp.map_err(|error| lost(error.to_string()))?;
-        // Disable Nagle's algorithm, which could delay the request until the switch has
-        // acknowledged the last message of the TLS handshake.
-        drop(tcp.set_nodelay(true));
         let tls = self.tls.connect(self.name.clone(), tcp).await;
         let tls = tls.map_err(|error| match error.downcast::<rustls::Error>() {
             Ok(error) => ProvisionError::permanent(format!(

@@ -2,7 +2,11 @@
 
 use baton_model::url::Url;
 use hyper::Uri;
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
 use std::fmt;
+
+/// What a request line cannot contain, besides the bytes that are not ASCII.
+const UNSENDABLE: &AsciiSet = &CONTROLS.add(b' ');
 
 /// Maximum length of a URL. Signed URLs have up to 2 KB, and web servers refuse more than 8 KB.
 const CHARS_MAX: usize = 8192;
@@ -66,9 +70,20 @@ impl WebAddress {
         self.0.parse().expect("it was checked when it was made")
     }
 
-    /// `user:password` before the host.
-    pub(super) fn credentials(&self) -> Option<&str> {
-        Url::split(&self.0).login
+    /// Returns `user:password` from before the host, decoded. A user without a password has an
+    /// empty one.
+    pub(super) fn credentials(&self) -> Option<Vec<u8>> {
+        let login = Url::split(&self.0).login?;
+        let colon = (!login.contains(':')).then_some(b':');
+        Some(percent_decode_str(login).chain(colon).collect())
+    }
+
+    /// Returns the path and the query for a request.
+    pub(super) fn target(&self) -> String {
+        let uri = self.uri();
+        let query = uri.query().map(|query| format!("?{query}"));
+        let target = format!("{}{}", without_dots(uri.path()), query.unwrap_or_default());
+        percent_encode(target.as_bytes(), UNSENDABLE).to_string()
     }
 
     pub(crate) fn has_tls(&self) -> bool {
@@ -87,7 +102,9 @@ impl WebAddress {
     }
 
     /// Resolves a `Location` header relative to this URL (RFC 9110 §10.2.2).
-    pub(super) fn join(&self, location: &str) -> Result<Self, &'static str> {
+    pub(super) fn join(&self, location: &[u8]) -> Result<Self, &'static str> {
+        // Some servers send file names as they are.
+        let location = &percent_encode(location, UNSENDABLE).to_string();
         if location
             .split(['/', '?', '#'])
             .next()
@@ -106,10 +123,25 @@ impl WebAddress {
         } else if location.starts_with('?') {
             format!("{scheme}://{host}{path}{location}")
         } else {
+            let path = without_dots(path);
             let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
             format!("{scheme}://{host}{folder}/{location}")
         })
     }
+}
+
+/// Resolves the segments `.` and `..` (RFC 3986 §5.2.4). Object stores would take them literally.
+fn without_dots(path: &str) -> String {
+    let mut kept = Vec::new();
+    for segment in path.split('/').skip(1) {
+        match segment {
+            "." => {}
+            ".." => drop(kept.pop()),
+            _ => kept.push(segment),
+        }
+    }
+    kept.extend((path.ends_with("/.") || path.ends_with("/..")).then_some(""));
+    format!("/{}", kept.join("/"))
 }
 
 impl fmt::Display for WebAddress {
@@ -140,7 +172,7 @@ mod tests {
             format!("{address} {address:?}"),
             "https://images.example/a/b.raw https://images.example/a/b.raw"
         );
-        assert_eq!(address.credentials(), Some("me:pw"));
+        assert_eq!(address.credentials().unwrap(), b"me:pw");
         assert_eq!(address.path(), "/a/b.raw");
         assert_eq!(WebAddress::parse("http://h").unwrap().path(), "/");
         assert_eq!(WebAddress::parse("http://h/a?b=://").unwrap().path(), "/a");
@@ -174,8 +206,12 @@ mod tests {
             ("x/y:z", "http://h:8080/a/x/y:z"),
             ("?y", "http://h:8080/a/b?y"),
         ] {
-            assert_eq!(from.join(location).unwrap().expose(), to, "{location}");
+            assert_eq!(
+                from.join(location.as_bytes()).unwrap().expose(),
+                to,
+                "{location}"
+            );
         }
-        assert!(from.join("file:///etc/passwd").is_err());
+        assert!(from.join(b"file:///etc/passwd").is_err());
     }
 }

@@ -39,8 +39,9 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-/// Maximum number of IP addresses tried for one host name: two for each address family.
-const ADDRESSES_MAX: usize = 4;
+/// Some mirrors refuse requests without this header.
+const USER_AGENT: HeaderValue =
+    HeaderValue::from_static(concat!("baton/", env!("CARGO_PKG_VERSION")));
 /// The initial backoff before a retry. It doubles each time, up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
@@ -325,11 +326,8 @@ impl Web {
                 }
                 return Ok((http, paths));
             };
-            let next = location
-                .to_str()
-                .map_err(|_| "the redirect names no address");
-            at = next
-                .and_then(|next| at.join(next))
+            at = at
+                .join(location.as_bytes())
                 .map_err(|reason| wrong(&format!("{at} redirects, and {reason}")))?;
             paths.push(at.path());
         }
@@ -354,15 +352,18 @@ impl Web {
             && (endpoint.port == chosen.port || matches!(endpoint.port, 80 | 443));
         let transient = |reason: &str| AttemptError::Transient(WebError::new(named, reason));
 
-        let path = uri.path_and_query().map_or("/", |path| path.as_str());
-        *request.uri_mut() = path.parse().expect("a part of a valid address");
+        *request.uri_mut() = at.target().parse().expect("a part of a valid address");
+        request.headers_mut().insert(header::USER_AGENT, USER_AGENT);
         let host = HeaderValue::try_from(at.host()).expect("a part of a valid address");
         request.headers_mut().insert(header::HOST, host);
         let identity = HeaderValue::from_static("identity");
         request
             .headers_mut()
             .insert(header::ACCEPT_ENCODING, identity);
-        if let Some(value) = at.credentials().and_then(basic) {
+        let login = at
+            .credentials()
+            .or_else(|| named.credentials().filter(|_| endpoint == origin));
+        if let Some(value) = login.and_then(basic) {
             request.headers_mut().insert(header::AUTHORIZATION, value);
         }
         if endpoint == origin {
@@ -430,30 +431,28 @@ impl Web {
             None => "",
         };
         let found = tokio::net::lookup_host((&*endpoint.host, endpoint.port)).await;
-        let found: Vec<SocketAddr> = found
-            .map_err(|error| {
-                ConnectFailure::Failed(format!("the name does not resolve ({error}){hint}"))
-            })?
-            .take(ADDRESSES_MAX)
-            .collect();
-        let mut last = ConnectFailure::Failed("the name resolves to no address".to_owned());
+        let found = found.map_err(|error| {
+            ConnectFailure::Failed(format!("the name does not resolve ({error}){hint}"))
+        })?;
+        let mut refusal = ConnectFailure::Failed("the name resolves to no address".to_owned());
+        let mut allowed = Vec::new();
         for address in found {
-            if let Err(reason) = self.options.reach.allows(address.ip(), redirected) {
-                last = ConnectFailure::Forbidden(reason);
-                continue;
+            match self.options.reach.allows(address.ip(), redirected) {
+                Ok(()) => allowed.push(address),
+                Err(reason) => refusal = ConnectFailure::Forbidden(reason),
             }
-            last = match proxy {
-                Some(proxy) => match proxy::tunnel(&proxy.url, &address.to_string()).await {
-                    Ok(tunnel) => return Ok(tunnel),
-                    Err(failure) => failure,
-                },
-                None => match TcpStream::connect(address).await {
-                    Ok(tcp) => return Ok(Box::new(tcp)),
-                    Err(error) => ConnectFailure::Failed(format!("{address}: {error}")),
-                },
-            };
         }
-        Err(last)
+        let open = |address: SocketAddr| async move {
+            match proxy {
+                Some(proxy) => proxy::tunnel(&proxy.url, &address.to_string()).await,
+                None => match TcpStream::connect(address).await {
+                    Ok(tcp) => Ok(Box::new(tcp) as _),
+                    Err(error) => Err(ConnectFailure::Failed(format!("{address}: {error}"))),
+                },
+            }
+        };
+        let opened = baton_http::first_connection(allowed, open).await;
+        opened.unwrap_or(Err(refusal))
     }
 
     async fn start_tls(

@@ -15,7 +15,7 @@ use hyper::client::conn::http1;
 use hyper::{Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use std::time::Duration;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio_util::task::AbortOnDropHandle;
 
 /// Behind a proxy, DNS queries for public names may get no response. Internal names resolve sooner.
@@ -61,7 +61,9 @@ pub(super) async fn tunnel(
     proxy: &ProxyUrl,
     target: &str,
 ) -> Result<Box<dyn Duplex>, ConnectFailure> {
-    let request = Request::connect(target).header(header::HOST, target);
+    let request = Request::connect(target)
+        .header(header::HOST, target)
+        .header(header::USER_AGENT, super::USER_AGENT);
     let mut request = request.body(Full::default()).map_err(failed)?;
     let io = TokioIo::new(open(proxy, &mut request).await?);
     let (mut sender, connection) = http1::handshake(io).await.map_err(failed)?;
@@ -92,7 +94,7 @@ async fn open(
             .headers_mut()
             .insert(header::PROXY_AUTHORIZATION, login);
     }
-    let tcp = TcpStream::connect((&*proxy.host, proxy.port)).await;
+    let tcp = baton_http::connect((&*proxy.host, proxy.port)).await;
     Ok(Box::new(tcp.map_err(failed)?))
 }
 

@@ -6,6 +6,7 @@
 )]
 
 mod agent;
+mod curl;
 mod direct;
 mod drives;
 mod fake_agent;

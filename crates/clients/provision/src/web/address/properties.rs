@@ -27,7 +27,8 @@ proptest! {
         let before_host = login.as_ref().map(|login| format!("{login}@")).unwrap_or_default();
         let address = WebAddress::parse(&format!("{scheme}://{before_host}{host}{path}{end}"));
         let address = address.unwrap();
-        prop_assert_eq!(address.credentials(), login.as_deref());
+        let with_colon = |login: String| if login.contains(':') { login } else { login + ":" };
+        prop_assert_eq!(address.credentials(), login.map(|login| with_colon(login).into_bytes()));
         prop_assert_eq!(address.has_tls(), scheme == "https");
         prop_assert_eq!(address.to_string(), format!("{scheme}://{host}{path}"));
         prop_assert_eq!((address.host(), address.path()), (host, path));
@@ -57,7 +58,7 @@ proptest! {
         location in "(https://|//)?[a-z/?#@:.]{0,8}",
     ) {
         let from = WebAddress::parse(&format!("https://{login}@{host}{path}?SIGNATURE")).unwrap();
-        if let Ok(to) = from.join(&location) {
+        if let Ok(to) = from.join(location.as_bytes()) {
             prop_assert!(!has_secret(to.expose()) && to.has_tls(), "{}", to.expose());
             if !location.starts_with("https://") && !location.starts_with("//") {
                 prop_assert_eq!(to.host(), host);
