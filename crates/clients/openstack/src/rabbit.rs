@@ -126,7 +126,7 @@ impl RabbitClient {
         &mut self,
         host: &TransportHost,
         batch: &[Message],
-    ) -> Result<usize, RabbitError> {
+    ) -> Result<Vec<usize>, RabbitError> {
         let mut link = match self.link.take().filter(|link| link.connection.is_open()) {
             Some(link) => link,
             None => within(CONNECT_LIMIT, self.connect(host)).await?,
@@ -146,7 +146,10 @@ impl RabbitClient {
 }
 
 impl Broker for RabbitClient {
-    fn publish<'a>(&'a mut self, batch: &'a [Message]) -> BoxFuture<'a, Result<usize, String>> {
+    fn publish<'a>(
+        &'a mut self,
+        batch: &'a [Message],
+    ) -> BoxFuture<'a, Result<Vec<usize>, String>> {
         Box::pin(async move {
             let mut errors = Vec::new();
             for host in self.url.hosts.clone() {

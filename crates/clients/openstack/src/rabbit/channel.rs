@@ -47,8 +47,8 @@ impl From<Error> for RabbitError {
 struct Confirms {
     /// The delivery tags of the unconfirmed messages.
     open: BTreeSet<u64>,
-    /// The number of messages in the current batch that a queue rejected.
-    rejected: usize,
+    /// The delivery tags of the messages in the current batch that a queue rejected.
+    rejected: BTreeSet<u64>,
     refusal: Option<(u16, String)>,
     is_closed: bool,
 }
@@ -100,21 +100,22 @@ impl Channel {
         }
     }
 
-    /// Publishes all messages, waits for their confirms, and returns the number of rejected
-    /// messages.
+    /// Publishes all messages, waits for their confirms, and returns the positions of the
+    /// rejected messages.
     pub(super) async fn publish(
         &mut self,
         exchange: &str,
         batch: &[Message],
-    ) -> Result<usize, RabbitError> {
+    ) -> Result<Vec<usize>, RabbitError> {
         let properties = BasicProperties::default()
             .with_content_type("application/json")
             .with_content_encoding("utf-8")
             .with_persistence(true)
             .finish();
+        let tags = (self.published + 1..).take(batch.len());
         self.confirms.send_modify(|answers| {
-            answers.open = (self.published + 1..).take(batch.len()).collect();
-            answers.rejected = 0;
+            answers.open = tags.clone().collect();
+            answers.rejected.clear();
         });
         for message in batch {
             self.published += 1;
@@ -139,7 +140,12 @@ impl Channel {
             .map_err(|_| RabbitError::Lost)?;
         match confirms.refusal.clone() {
             Some((code, text)) => Err(RabbitError::Refused(code, text)),
-            None if confirms.open.is_empty() => Ok(confirms.rejected),
+            None if confirms.open.is_empty() => {
+                let rejected = tags
+                    .enumerate()
+                    .filter(|(_, tag)| confirms.rejected.contains(tag));
+                Ok(rejected.map(|(position, _)| position).collect())
+            }
             None => Err(RabbitError::Lost),
         }
     }
@@ -147,10 +153,10 @@ impl Channel {
 
 impl Confirms {
     /// Marks message `number` as confirmed, and with `multiple` all earlier messages too. Returns
-    /// how many were still unconfirmed.
-    fn settle(&mut self, number: u64, multiple: bool) -> usize {
+    /// those that were still unconfirmed.
+    fn settle(&mut self, number: u64, multiple: bool) -> Vec<u64> {
         let first = if multiple { 0 } else { number };
-        self.open.extract_if(first..=number, |_| true).count()
+        self.open.extract_if(first..=number, |_| true).collect()
     }
 }
 
@@ -194,7 +200,8 @@ impl ChannelCallback for Callback {
 
     async fn publish_nack(&mut self, _: &Amqp, nack: Nack) {
         self.0.send_modify(|confirms| {
-            confirms.rejected += confirms.settle(nack.delivery_tag(), nack.multiple());
+            let rejected = confirms.settle(nack.delivery_tag(), nack.multiple());
+            confirms.rejected.extend(rejected);
         });
     }
 

@@ -27,6 +27,7 @@ use baton_model::state::Change;
 use envelope::{Envelope, level};
 use metrics::NotificationMetrics;
 use sensors::SensorData;
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -47,6 +48,10 @@ const INBOX_BYTES_MAX: usize = 128 << 20;
 /// whole batch together. After a lost connection the batch is sent again, so its messages can be
 /// delivered twice.
 const BATCH_MAX: usize = 200;
+
+/// How long rejected messages are sent again. RabbitMQ rejects them while the server of a classic
+/// queue restarts. It also does so for a full queue, which must not hold up the other queues.
+const REJECTING_MAX: Duration = Duration::from_secs(30);
 
 /// Capacity of the queue of sensor reads; one read has all sensors of one machine. If 10,000
 /// machines are read per minute, the queue holds the reads of 12 s. A full queue takes about 10
@@ -271,9 +276,11 @@ impl Backlog {
     ) {
         // Send an empty batch first, so that wrong credentials for the broker are logged at
         // startup.
-        deliver(&mut broker, &[]).await;
+        deliver(&mut broker, &[], &mut None).await;
         // After a failure to send readings, the time until which they are paused.
         let mut paused = None;
+        // Since when each batch has had a rejected message.
+        let mut rejecting = None;
         loop {
             let (mut batch, mut reads) = (Vec::new(), Vec::new());
             let next_reads = async {
@@ -290,7 +297,7 @@ impl Backlog {
                 1.. = next_reads => {}
             }
             let lost = if reads.is_empty() {
-                let rejected = deliver(&mut broker, &batch).await;
+                let rejected = deliver(&mut broker, &batch, &mut rejecting).await;
                 for message in &batch {
                     self.free_bytes.fetch_add(message.body.len(), Relaxed);
                     self.metrics.waiting.dec();
@@ -307,7 +314,7 @@ impl Backlog {
                     tracing::warn!(event = "notifications_failing", %error, "could not send sensor readings to RabbitMQ");
                 }
                 paused = result.is_err().then(|| Instant::now() + PAUSE_MAX);
-                result.unwrap_or(batch.len())
+                result.map_or(batch.len(), |rejected| rejected.len())
             };
             self.metrics.dropped.inc_by(lost as u64);
             self.metrics.sent.inc_by((batch.len() - lost) as u64);
@@ -315,16 +322,25 @@ impl Backlog {
     }
 }
 
-/// Retries a batch until the broker responds. Returns the number of rejected messages.
-async fn deliver(broker: &mut impl Broker, batch: &[Message]) -> usize {
-    let (mut pause, mut logged) = (PAUSE_MIN, None);
+/// Retries a batch until the broker responds, and its rejected messages until the broker has been
+/// `rejecting` for too long. Returns the number of messages that stay rejected.
+async fn deliver(
+    broker: &mut impl Broker,
+    batch: &[Message],
+    rejecting: &mut Option<Instant>,
+) -> usize {
+    let (mut batch, mut pause, mut logged) = (Cow::Borrowed(batch), PAUSE_MIN, None);
     loop {
-        match broker.publish(batch).await {
+        match broker.publish(&batch).await {
             Ok(rejected) => {
-                if logged.is_some() {
+                if logged.take().is_some() {
                     tracing::info!("RabbitMQ accepts notifications again");
                 }
-                return rejected;
+                *rejecting = (!rejected.is_empty()).then(|| rejecting.unwrap_or_else(Instant::now));
+                if rejecting.is_none_or(|since| since.elapsed() >= REJECTING_MAX) {
+                    return rejected.len();
+                }
+                batch = rejected.into_iter().map(|at| batch[at].clone()).collect();
             }
             Err(error) if logged.as_ref() == Some(&error) => {}
             Err(error) => {
@@ -334,5 +350,48 @@ async fn deliver(broker: &mut impl Broker, batch: &[Message]) -> usize {
         }
         sleep(pause).await;
         pause = PAUSE_MAX.min(pause * 2);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::port::BoxFuture;
+
+    /// Rejects the last message of each batch until a certain time, and counts the others.
+    struct Rejecting {
+        until: Instant,
+        accepted: usize,
+    }
+
+    impl Broker for Rejecting {
+        fn publish<'a>(
+            &'a mut self,
+            batch: &'a [Message],
+        ) -> BoxFuture<'a, Result<Vec<usize>, String>> {
+            let rejected = Vec::from_iter((Instant::now() < self.until).then(|| batch.len() - 1));
+            self.accepted += batch.len() - rejected.len();
+            Box::pin(async { Ok(rejected) })
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn rejected_messages_outlast_a_restart_and_a_full_queue_delays_only_one_batch() {
+        let message = Message {
+            queue: "q".into(),
+            body: String::new(),
+        };
+        let batch = [message.clone(), message];
+        for (seconds, lost) in [(20, 0), (3600, 1)] {
+            let until = Instant::now() + Duration::from_secs(seconds);
+            let (mut broker, mut since) = (Rejecting { until, accepted: 0 }, None);
+            assert_eq!(deliver(&mut broker, &batch, &mut since).await, lost);
+            let began = Instant::now();
+            assert_eq!(deliver(&mut broker, &batch, &mut since).await, lost);
+            assert_eq!(
+                (began.elapsed(), broker.accepted),
+                (Duration::ZERO, 4 - 2 * lost)
+            );
+        }
     }
 }
