@@ -57,6 +57,13 @@ pub(crate) struct Process {
     is_draining: Arc<AtomicBool>,
 }
 
+/// Adds to the options what the vendor files say.
+fn settings(config: &Config) -> Settings {
+    let mut settings = Settings::from(config);
+    settings.nodes.makers_without_disk_override = Vendor::makers_without_disk_override();
+    settings
+}
+
 impl Process {
     /// Starts everything. The conductor's actors run on the calling thread, and the rest on
     /// `runtimes`.
@@ -133,7 +140,7 @@ impl Process {
             runtime: runtimes.raft().clone(),
             bmc_runtime: runtimes.bmc().clone(),
         };
-        let conductor = Conductor::start(parts, Settings::from(config));
+        let conductor = Conductor::start(parts, settings(config));
         let power_off = emergency.start(
             &conductor,
             member.clone(),
@@ -220,7 +227,7 @@ impl Process {
     /// below, to check that together they cover every reloadable option.
     pub(crate) fn reload(&self, config: &Config) {
         self.reloaded.send_replace(Arc::new(config.clone()));
-        self.conductor.reload(Settings::from(config));
+        self.conductor.reload(settings(config));
         self.listeners.set_options(ApiOptions::from(config));
         self.redfish.set_periods(&RedfishConfig::from(config));
     }

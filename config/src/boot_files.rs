@@ -54,7 +54,9 @@ impl BootFiles {
     /// Returns the name of iPXE's file, for the DHCP options in Neutron.
     #[must_use]
     pub fn network_loader(&self, cpu_arch: Option<&str>, mode: BootMode) -> &str {
-        let own = cpu_arch.and_then(|arch| self.pxe.ipxe_bootfile_name_by_arch.get(arch));
+        let by_arch = &self.pxe.ipxe_bootfile_name_by_arch;
+        let for_mode = |arch| by_arch.get(&format!("{arch}-{}", mode.as_str()));
+        let own = cpu_arch.and_then(|arch| for_mode(arch).or_else(|| by_arch.get(arch)));
         own.unwrap_or(match mode {
             BootMode::Uefi => &self.pxe.uefi_ipxe_bootfile_name,
             BootMode::Bios => &self.pxe.ipxe_bootfile_name,

@@ -78,6 +78,7 @@ impl Config {
         NodeSettings {
             sync_interval: conductor.sync_power_state_interval,
             sync_retries_max: conductor.power_state_sync_max_retries,
+            makers_without_disk_override: Vec::new(),
             force: conductor.force_power_state_during_sync,
             safeguards: Safeguards {
                 limit: conductor.power_sync_brake.then(|| Limit {
@@ -266,6 +267,19 @@ impl Config {
             },
             endpoint_override: own.endpoint_override,
             cafile: own.cafile.or(nova.cafile),
+            // A key belongs to its certificate.
+            keyfile: if own.certfile.is_some() {
+                own.keyfile
+            } else {
+                nova.keyfile
+            },
+            certfile: own.certfile.or(nova.certfile),
+            insecure: own.insecure || nova.insecure,
+            timeout: if own.timeout == default.timeout {
+                nova.timeout
+            } else {
+                own.timeout
+            },
             ..nova
         })
     }
@@ -430,6 +444,20 @@ fn boxed(raw: &Raw) -> Option<Box<str>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_section_that_borrows_its_login_keeps_its_timeout_and_its_trust() {
+        let mut config = Config::default();
+        config.nova.auth_url = Some("https://identity.example".into());
+        config.nova.timeout = std::time::Duration::from_secs(1);
+        assert_eq!(config.volume_login().unwrap().timeout, config.nova.timeout);
+        (config.cinder.timeout, config.cinder.insecure) = (config.nova.timeout * 7, true);
+        let login = config.volume_login().unwrap();
+        assert_eq!(
+            (login.timeout, login.insecure),
+            (config.cinder.timeout, true)
+        );
+    }
 
     #[test]
     fn the_defaults_of_the_table_are_those_of_model() {

@@ -67,7 +67,14 @@ fn a_machine_is_in_the_networks_of_its_tenant_and_in_no_others() {
 
     let error = client.refused(&["node", "vif", "attach", &name, "mistyped"]);
     assert!(error.contains("Neutron has no port mistyped"), "{error}");
-    client.run(&["node", "vif", "attach", &name, &cloud.user_port(&home)]);
+    // Nova attaches a VIF, and detaches it again if it takes another machine.
+    let first = cloud.user_port(&home);
+    for (verb, count) in [("attach", 1), ("detach", 0), ("attach", 1)] {
+        client.run(&["node", "vif", verb, &name, &first]);
+        let has_address = cloud.ports()[0]["mac_address"] == card["address"];
+        assert_eq!((bound().len(), has_address), (count, count == 1), "{verb}");
+        assert_eq!(cloud.ports()[0]["binding:profile"], json!({}));
+    }
 
     // The machine is not started before its switch port is configured.
     cloud.fault(|faults| faults.switches_wait = true);
@@ -227,7 +234,9 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     set(&node, "/maintenance", true.into());
     set(&port, "/address", "02:00:00:00:ff:ff".into());
     assert_eq!(vif_now()["mac_address"], "02:00:00:00:ff:ff");
-    assert_eq!(vif_now()["status"], "ACTIVE");
+    assert_eq!(vif_now()["binding:host_id"], card["node_uuid"]);
+    // With a profile, a driver of Neutron would change the switch.
+    assert_eq!(vif_now()["binding:profile"], json!({}));
     dev.stop();
 }
 

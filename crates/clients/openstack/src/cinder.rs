@@ -24,6 +24,7 @@ const CINDER: Dialect = Dialect {
     // (`attachment_deletion_allowed` in `volume/api.py`). In a cloud without Nova, that check fails
     // with HTTP 500.
     asks_nova: true,
+    roles: "the role `admin`",
 };
 
 /// A client of Cinder that implements `Volumes`.

@@ -8,6 +8,7 @@
 //! `binding:host_id`. So any conductor can continue or clean up.
 
 mod dhcp;
+mod network_data;
 mod ramdisk;
 
 use crate::login::ServiceLogin;
@@ -33,6 +34,8 @@ const NEUTRON: Dialect = Dialect {
         "PortBound",
     ],
     asks_nova: false,
+    // The default policy lets only `service` write `binding:profile`, and `admin` does not imply it.
+    roles: "the roles `service` and `admin`",
 };
 
 /// The `device_owner` of ramdisk ports, the same as in Ironic (`common/neutron.py`).
@@ -54,7 +57,11 @@ fn binding(request: &Connection, card: &Card, port: &Value) -> Value {
     if let Some(network) = &card.physical_network {
         profile["physical_network"] = (**network).into();
     }
-    let mut all = json!({"binding:vnic_type": "baremetal", "binding:host_id": request.node.to_string(), "binding:profile": profile});
+    let mut all =
+        json!({"binding:vnic_type": "baremetal", "binding:host_id": request.node.to_string()});
+    if !card.links.is_empty() || card.group.is_some() || card.physical_network.is_some() {
+        all["binding:profile"] = profile;
+    }
     if let Some(address) = &card.address {
         all["mac_address"] = (**address).into();
     }
@@ -192,15 +199,14 @@ impl NeutronClient {
         Ok(all)
     }
 
-    /// Unbinds a user's port from the machine, without deleting the port.
-    async fn free(&self, port: &Value) -> Result<(), ProvisionError> {
+    /// Unbinds a user's port from the machine, without deleting the port. If the port can have the
+    /// MAC address of a NIC, it gets a new one. Otherwise the machine's next user could not give
+    /// that address to their own port.
+    async fn free(&self, port: &Value, resets_address: bool) -> Result<(), ProvisionError> {
         let unbound = json!({"binding:host_id": "", "binding:profile": {}});
-        // The second change resets the port's MAC address. Otherwise the port would keep the NIC's
-        // address, and the machine's next user could not give that address to their own port.
-        for change in [
-            with_options(unbound, dhcp::changes(port, None)),
-            json!({"mac_address": null}),
-        ] {
+        let unbound = with_options(unbound, dhcp::changes(port, None));
+        let reset = resets_address.then(|| json!({"mac_address": null}));
+        for change in [unbound].into_iter().chain(reset) {
             self.0
                 .call_if_exists("PUT", &path_of(port), json!({"port": change}))
                 .await?;
@@ -276,6 +282,37 @@ impl Rewiring<'_> {
         Ok(port)
     }
 
+    /// Whether a port has the node as its host, and the MAC address of the NIC.
+    fn is_reserved(&self, port: &Value, card: &Card) -> bool {
+        port["binding:host_id"] == self.request.node.to_string()
+            && (card.address.is_none() || has_address(port, card))
+    }
+
+    /// Does for one port what [`Networks::reserve`] describes. A port that is still in use
+    /// elsewhere stays as it is: it only has to be free at the deployment.
+    async fn reserve(&self, Vif { id, card, .. }: &Vif) -> Result<(), ProvisionError> {
+        let port = self.usable(self.client.port(id).await?, id).ok();
+        let Some(port) = port.filter(|port| !self.is_reserved(port, card)) else {
+            return Ok(());
+        };
+        if port["binding:host_id"] != "" {
+            self.client.free(&port, false).await?;
+        }
+        let host = self.request.node.to_string();
+        let mut wanted = json!({"binding:vnic_type": "baremetal", "binding:host_id": host});
+        // With fast track, the running agent's port can have the address in the same network.
+        let holders = self.client.holders(card).await?;
+        let is_free = |other: &Value| other["network_id"] != port["network_id"];
+        if let Some(address) = card
+            .address
+            .as_deref()
+            .filter(|_| holders.iter().all(is_free))
+        {
+            wanted["mac_address"] = address.into();
+        }
+        self.client.change(&port, wanted).await.map(drop)
+    }
+
     /// Binds a port of the instance to the machine.
     async fn bind(&self, Vif { id, card, .. }: &Vif) -> Result<Value, ProvisionError> {
         let port = self.usable(self.client.port(id).await?, id)?;
@@ -283,8 +320,9 @@ impl Rewiring<'_> {
             text(&port["binding:host_id"]),
             binding(self.request, card, &port),
         );
-        if wanted["binding:host_id"] == host && (card.address.is_none() || has_address(&port, card))
-        {
+        // A reserved port has its host and its address, but no switch port yet.
+        let has_switch = port["binding:profile"]["local_link_information"][0].is_object();
+        if self.is_reserved(&port, card) && (has_switch || card.links.is_empty()) {
             return self.keep(port).await;
         }
         self.delete_leftovers(card).await?;
@@ -353,7 +391,8 @@ impl Rewiring<'_> {
                 && (port["binding:host_id"] == self.request.node.to_string()
                     || has_address(&port, &vif.card))
             {
-                self.client.free(&port).await?;
+                // A bond without an address has that of its port, in the installed system too.
+                self.client.free(&port, vif.card.address.is_some()).await?;
             }
         }
         if self.request.leaves_all {
@@ -362,7 +401,7 @@ impl Rewiring<'_> {
                 if ![OWNER, SUBPORT].contains(&text(&port["device_owner"]))
                     && !wanted.any(|vif| port["id"] == *vif.id)
                 {
-                    self.client.free(&port).await?;
+                    self.client.free(&port, true).await?;
                 }
             }
         }
@@ -400,6 +439,28 @@ impl Networks for NeutronClient {
                 .filter(|_| request.awaits_switch)
                 .try_for_each(check_active)
         })
+    }
+
+    fn reserve<'a>(
+        &'a self,
+        request: Connection,
+        is_node: IsNode<'a>,
+    ) -> BoxFuture<'a, Result<(), ProvisionError>> {
+        Box::pin(async move {
+            let rewiring = Rewiring {
+                client: self,
+                request: &request,
+                is_node,
+            };
+            for vif in &request.vifs {
+                rewiring.reserve(vif).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn network_data(&self, vifs: Vec<Vif>) -> BoxFuture<'_, Result<Option<Value>, ProvisionError>> {
+        Box::pin(async move { self.describe(&vifs).await })
     }
 
     fn find_vif(

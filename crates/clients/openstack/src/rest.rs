@@ -33,6 +33,8 @@ pub(crate) struct Dialect {
     /// Whether the service asks Nova before it deletes a resource, as Cinder does for attachments.
     /// The service skips that check if the request has a service token (`X-Service-Token`).
     pub(crate) asks_nova: bool,
+    /// What the service's default policy demands of baton's user, for the error after HTTP 403.
+    pub(crate) roles: &'static str,
 }
 
 /// A JSON client of Neutron or Cinder that limits the number of concurrent requests.
@@ -134,6 +136,7 @@ impl Rest {
             microversion,
             transient_conflicts,
             asks_nova,
+            roles,
         } = self.dialect;
         let make = |token: Option<&Token>| {
             let base = self.login.endpoint(token).trim_end_matches('/');
@@ -178,9 +181,14 @@ impl Rest {
                 let message = error.map_or("", |error| text(error.get("message").unwrap_or(error)));
                 let message: String = message.chars().take(MESSAGE_MAX).collect();
                 let kind = error.map_or("", |error| text(&error["type"]));
+                let hint =
+                    (status == 403).then(|| format!(" Check that baton's user has {roles}."));
+                let hint = hint.unwrap_or_default();
                 Err(ProvisionError {
-                    text: format!("{name} refused {method} {path} with HTTP {status}: {message}")
-                        .into(),
+                    text: format!(
+                        "{name} refused {method} {path} with HTTP {status}: {message}{hint}"
+                    )
+                    .into(),
                     is_final: match status {
                         409 => !transient_conflicts.contains(&kind),
                         408 | 429 => false,

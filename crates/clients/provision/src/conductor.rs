@@ -211,6 +211,7 @@ impl Deployments {
         let records = Arc::new(Records {
             cluster: OnceLock::new(),
             state,
+            neutron: services.neutron.clone(),
             cinder: services.cinder,
             reporter: BootReporter::new(Arc::clone(&nodes), env.clock.clone()),
             options: Options {
@@ -357,8 +358,8 @@ impl Inner {
                 Ok(CallResponse::Done)
             }
             ProvisionCall::PrepareLive { is_served } => {
-                self.prepare_live(node, is_served).await?;
-                Ok(CallResponse::Done)
+                let source = self.prepare_live(node, is_served).await?;
+                Ok(CallResponse::LiveSource(Box::new(source)))
             }
             ProvisionCall::PrepareRamdisk => {
                 if is_found_by_bmc(&self.records.state.read(), node) {
@@ -438,17 +439,27 @@ impl Inner {
         stored.await.map_err(ProvisionError::permanent)
     }
 
-    async fn prepare_live(&self, node: &NodeRecord, is_served: bool) -> Result<(), ProvisionError> {
-        let source = Source::of(node);
-        let source = source.ok_or_else(|| ProvisionError::permanent("the node has no boot_iso"))?;
-        if !is_served {
+    /// Fetches or checks the files of a live instance, and returns them.
+    async fn prepare_live(
+        &self,
+        node: &NodeRecord,
+        is_served: bool,
+    ) -> Result<Source, ProvisionError> {
+        let source = match Source::of(node) {
+            None => return Err(ProvisionError::permanent("the node has no boot_iso")),
+            Some(Source::Image(id)) => self.images.live_source(id, node).await?,
+            Some(source) => source,
+        };
+        if is_served {
+            let (token, source) = (String::new(), source.clone());
+            let served = baton_model::node::live::Served { token, source };
+            let attempt = live::attempt(node, served, &self.records.options.append);
+            self.prepare_boot(node, attempt).await?;
+        } else {
             let checked = live::check_direct(&self.web, &source).await;
-            return checked.map_err(ProvisionError::permanent);
+            checked.map_err(ProvisionError::permanent)?;
         }
-        let token = String::new();
-        let served = baton_model::node::live::Served { token, source };
-        let attempt = live::attempt(node, served, &self.records.options.append);
-        self.prepare_boot(node, attempt).await
+        Ok(source)
     }
 
     /// Fetches the files that the machine will boot. An error is permanent, because the HTTP client

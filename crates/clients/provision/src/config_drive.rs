@@ -3,10 +3,13 @@
 //!
 //! A drive is validated when the user submits it, but is built only when the agent fetches it, so
 //! the node record holds just one copy of the data. The user's content is never changed, except
-//! that `uuid` and `name` are added to metadata that lacks them.
+//! that `uuid` and `name` are added to metadata that lacks them, and that the addresses of the VIFs
+//! replace network data that is empty.
 //!
 //! Decoding or compressing a drive of the maximum size takes up to half a second, so call these
 //! functions only where blocking is allowed.
+
+mod network_data;
 
 use crate::iso::{Iso, IsoFile};
 use crate::web::WebAddress;
@@ -129,6 +132,42 @@ impl ConfigDrive {
             }
         }
     }
+}
+
+impl ConfigDrive {
+    /// Whether the drive says nothing about networks, and has a place for that.
+    pub(crate) fn lacks_network_data(&self) -> bool {
+        match self {
+            Self::Address(_) => false,
+            Self::Encoded(text) => !network_data::empty_records(&unpack(text)).is_empty(),
+            Self::Files(files) => files
+                .network_data
+                .as_deref()
+                .is_none_or(network_data::is_empty),
+        }
+    }
+
+    /// Gives network data to a drive that lacks it.
+    pub(crate) fn with_network_data(mut self, data: &Value) -> Result<Self, ConfigDriveError> {
+        match &mut self {
+            Self::Address(_) => {}
+            Self::Encoded(text) => {
+                let mut drive = unpack(text);
+                network_data::fill(&mut drive, &json(data));
+                *text = pack(&drive)?;
+            }
+            Self::Files(files) => files.network_data = Some(json(data)),
+        }
+        Ok(self)
+    }
+}
+
+/// Returns the file system of a drive that has passed `check`.
+fn unpack(text: &[u8]) -> Vec<u8> {
+    let (packed, mut drive) = (decode(text).unwrap_or_default(), Vec::new());
+    let mut unpacked = GzDecoder::new(&*packed).take(DRIVE_BYTES_MAX as u64);
+    drop(unpacked.read_to_end(&mut drive));
+    drive
 }
 
 /// Converts a downloaded drive to the agent's format, which is base64 of a gzipped file system. The
@@ -272,6 +311,9 @@ impl DriveFiles {
         });
         let iso = Iso {
             label: LABEL,
+            // A ramdisk with simple-init takes a drive without a publisher for its own boot medium,
+            // and would apply the one that the last instance has left on the disk.
+            publisher: "baton",
             files: files.collect(),
             boot: None,
             padding: 0,
@@ -310,13 +352,6 @@ mod tests {
 
     const NODE: NodeId = NodeId(Uuid::from_u128(7));
 
-    fn unpack(text: &[u8]) -> Vec<u8> {
-        let mut drive = Vec::new();
-        let packed = STANDARD.decode(text).unwrap();
-        GzDecoder::new(&packed[..]).read_to_end(&mut drive).unwrap();
-        drive
-    }
-
     fn files(value: Value) -> DriveFiles {
         match ConfigDrive::read(&value) {
             Ok(ConfigDrive::Files(files)) => files,
@@ -353,6 +388,7 @@ mod tests {
             String::from_utf8(output.stdout).unwrap()
         };
         assert!(isoinfo(&["-d"]).contains("Volume id: config-2\n"));
+        assert!(isoinfo(&["-d"]).contains("Publisher id: baton\n"));
         for version in VERSIONS {
             let read = |name| isoinfo(&["-R", "-x", &format!("/openstack/{version}/{name}")]);
             assert_eq!(read("user_data"), script);
@@ -363,6 +399,71 @@ mod tests {
             );
             assert!(read("network_data.json").contains("links"));
             assert_eq!(read("vendor_data2.json"), "");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs programs"]
+    fn empty_network_data_is_replaced_in_each_version_and_directory_tree() {
+        let (dir, data) = (
+            tempfile::tempdir().unwrap(),
+            json!({"links": [{"id": "a"}]}),
+        );
+        let sh = |script: &str| {
+            let mut shell = Command::new("sh");
+            let output = shell
+                .args(["-ec", script])
+                .current_dir(&dir)
+                .output()
+                .unwrap();
+            assert!(output.status.success(), "{script}: {output:?}");
+            output.stdout
+        };
+        sh(
+            r#"for version in 2018-08-27 latest; do mkdir -p d/openstack/$version
+              echo '{"links": [], "networks": [], "services": []}' >d/openstack/$version/network_data.json
+              echo '{}' >d/openstack/$version/vendor_data.json; done"#,
+        );
+        let own = files(json!({"network_data": {"links": []}}));
+        // Nova's options, and the shortest names.
+        let nova = sh("genisoimage -ldots -allow-lowercase -allow-multidot -l -quiet -J -r d");
+        for iso in [
+            nova,
+            sh("genisoimage -quiet -J -r d"),
+            own.iso(NODE, None).unwrap(),
+        ] {
+            let drive = ConfigDrive::Encoded(pack(&iso).unwrap());
+            assert!(drive.lacks_network_data());
+            let drive = drive.with_network_data(&data).unwrap();
+            assert!(!drive.lacks_network_data());
+            let ConfigDrive::Encoded(text) = drive else {
+                panic!("another form");
+            };
+            std::fs::write(dir.path().join("iso"), unpack(&text)).unwrap();
+            for tree in ["-R", "-J"] {
+                let all = format!(
+                    "for file in $(isoinfo {tree} -f -i iso | grep network_data)
+                                   do isoinfo {tree} -i iso -x $file; done"
+                );
+                assert_eq!(sh(&all), json(&data).repeat(2), "{tree}");
+            }
+        }
+        assert!(ConfigDrive::Files(files(json!({}))).lacks_network_data());
+        assert!(!ConfigDrive::Files(files(json!({"network_data": data}))).lacks_network_data());
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn damaged_directories_cause_no_panic(
+            damage in proptest::collection::vec((16..36_usize, 0..256_usize, 0..=255_u8), 1..30),
+        ) {
+            let mut iso = files(json!({"network_data": {}})).iso(NODE, None).unwrap();
+            let length = iso.len();
+            for (sector, at, byte) in damage {
+                iso[(sector * 2048 + at) % length] = byte;
+            }
+            network_data::fill(&mut iso, b"{}");
+            proptest::prop_assert_eq!(iso.len(), length + 2048);
         }
     }
 

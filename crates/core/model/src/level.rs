@@ -256,6 +256,10 @@ features! {
         DeployPlans,
         /// Conductors take copies of unconverted images, and machines that another one redirects.
         SharedWaves,
+        /// A VIF gets its addresses when it is attached to a node without an instance.
+        ReservedVifs,
+        /// A live instance can be an image of Glance that names its files.
+        LiveGlanceImages,
     }
 }
 

@@ -205,8 +205,12 @@ impl Conversation<'_> {
     /// Switches secure boot on or off.
     pub(super) async fn set_secure_boot(&mut self, on: bool) -> Result<(), BmcError> {
         let system = self.read_system().await?;
-        let path = decode::link_at(&system, "/SecureBoot")
-            .ok_or_else(|| self.unsupported("its system has no SecureBoot"))?;
+        let path = match decode::link_at(&system, "/SecureBoot") {
+            Some(path) => path,
+            None if on => return Err(self.unsupported("its system has no SecureBoot")),
+            // An error would also fail the undeployment of the instance that has asked for it.
+            None => return Ok(()),
+        };
         let body = json!({ "SecureBootEnable": on });
         self.change_unread(&path, &body).await
     }

@@ -202,7 +202,8 @@ impl Conversation<'_> {
         let media = self.media().await?;
         let fitness = |drive: &Value| drive::fitness(drive, "CD");
         let mut drives: Vec<&Value> = media.iter().filter(|one| fitness(one).is_some()).collect();
-        drives.sort_by_key(|drive| fitness(drive));
+        let first = self.link.vendor.first_drive.as_deref();
+        drives.sort_by_key(|drive| (fitness(drive), first.is_some_and(|id| drive["Id"] != id)));
         let mut refusal = None;
         for drive in drives {
             match self.insert_into(drive, image).await {

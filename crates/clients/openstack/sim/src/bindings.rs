@@ -179,7 +179,7 @@ mod tests {
             method: "PUT".to_owned(),
             path: format!("/ports/{port}"),
             query: String::new(),
-            body: json!({"port": {"binding:host_id": host}}),
+            body: json!({"port": {"binding:host_id": host, "binding:profile": {"local_link_information": []}}}),
             sender: [127, 0, 0, 1].into(),
         }
     }

@@ -42,4 +42,6 @@ pub struct Faults {
     pub switches_wait: bool,
     /// The network service sends only the first half of each response body.
     pub half_answers: bool,
+    /// The user lacks the role `service`, which the network service demands for `binding:profile`.
+    pub lacks_service_role: bool,
 }

@@ -2,7 +2,7 @@
 //! affect baton (`db_base_plugin_v2.py` and `ml2/plugin.py`). A MAC address is unique within a
 //! network, and cannot change while the port is bound. Binding fails for a port that names no
 //! switch. A port gets an IP address in the first subnet of its network, unless it names its
-//! `fixed_ips` (`ipam_pluggable_backend.py`).
+//! `fixed_ips`. In a routed network, it gets one only with its host (`ipam_pluggable_backend.py`).
 
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,13 +51,15 @@ impl Networks {
         made["port"]["id"].as_str().unwrap_or_default().to_owned()
     }
 
-    /// Returns the host and the network name of every bound port, without duplicates.
+    /// Returns the host and the network name of every port that is bound to a switch port, without
+    /// duplicates.
     pub(super) fn bound(&self) -> BTreeSet<(String, String)> {
         let of = |port: &Map<String, Value>| {
             let host = port["binding:host_id"].as_str()?;
             let network = port["network_id"].as_str()?.parse().ok()?;
             let name = self.networks.get(&network)?;
-            (!host.is_empty()).then(|| (host.to_owned(), name.clone()))
+            let has_profile = port["binding:profile"] != json!({});
+            (!host.is_empty() && has_profile).then(|| (host.to_owned(), name.clone()))
         };
         self.ports.values().filter_map(of).collect()
     }
@@ -86,6 +88,9 @@ impl Networks {
                 let all = self.networks.iter().map(|(id, name)| self.show(id, name));
                 (200, json!({"networks": filtered(all, query)}))
             }
+            ("GET", "networks", Some(id)) if let Some(name) = self.networks.get(&id) => {
+                (200, json!({"network": self.show(&id, name)}))
+            }
             ("GET", "ports", None) => {
                 let all = self.ports.values().map(|port| Value::Object(port.clone()));
                 (200, json!({"ports": filtered(all, query)}))
@@ -110,7 +115,7 @@ impl Networks {
     /// Returns the JSON of a network. A network with several segments lists them in `segments`, and
     /// has no `provider:physical_network` of its own.
     fn show(&self, id: &Uuid, name: &str) -> Value {
-        let mut network = json!({"id": id, "name": name, "project_id": "tenant"});
+        let mut network = json!({"id": id, "name": name, "project_id": "tenant", "mtu": 1500});
         let added = self
             .segments
             .values()
@@ -152,7 +157,25 @@ impl Networks {
             .subnets
             .values()
             .find(|one| one["network_id"] == port["network_id"]);
-        let first = Vec::from_iter(first.map(|subnet| json!({"subnet_id": subnet["id"]})));
+        let first = first.map(|one| {
+            (
+                json!({"subnet_id": one["id"]}),
+                one["segment_id"].is_string(),
+            )
+        });
+        if first.as_ref().is_some_and(|(_, is_routed)| *is_routed)
+            && !port.contains_key("fixed_ips")
+        {
+            port.insert("ip_allocation".to_owned(), "deferred".into());
+            port.insert("fixed_ips".to_owned(), json!([]));
+        }
+        let is_due = port
+            .get("ip_allocation")
+            .is_some_and(|kind| kind == "deferred");
+        if is_due && port["binding:host_id"] != "" && port["fixed_ips"] == json!([]) {
+            port.remove("fixed_ips");
+        }
+        let first = Vec::from_iter(first.map(|(first, _)| first));
         let all = port.entry("fixed_ips").or_insert_with(|| first.into());
         for ip in all.as_array_mut().into_iter().flatten() {
             if ip.is_object() && ip["ip_address"].is_null() {

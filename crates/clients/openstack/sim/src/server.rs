@@ -368,6 +368,11 @@ async fn networks(
         sender,
     };
     let state = &mut *shared.state();
+    if state.faults.lacks_service_role && request.body["port"]["binding:profile"].is_object() {
+        let message = "rule:update_port:binding:profile is disallowed by policy";
+        let error = json!({"type": "PolicyNotAuthorized", "message": message, "detail": ""});
+        return Some(reply(403, &json!({"NeutronError": error})));
+    }
     let wait = state.faults.switches_wait;
     state.networks.hold_switches(wait);
     let (status, response_body) = state.bindings.receive(&mut state.networks, request)?;

@@ -6,7 +6,7 @@ use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::machine::{ProvisionError, Tenant};
 use baton_model::port::network::{
-    Card, Connection, Loader, NetworkBoot, Networks as _, RamdiskNetwork, Vif,
+    Bond, Card, Connection, Loader, NetworkBoot, Networks as _, RamdiskNetwork, Vif,
 };
 use baton_model::secret::Secret;
 use baton_openstack::{ComputeOptions, NeutronClient, ServiceLogin};
@@ -66,6 +66,7 @@ fn connection(ramdisk: Option<&str>, vif: Option<&str>, has_instance: bool) -> C
         vifs: Vec::from_iter(vif.map(|id| Vif {
             id: id.into(),
             card: card(),
+            bond: None,
             is_wanted: has_instance,
         })),
         checks_vifs: false,
@@ -384,12 +385,10 @@ async fn a_vif_in_a_routed_network_fits_the_segment_of_its_address_only() {
         &json!({"network_id": network, "physical_network": "right"}),
     );
     let without_address = simulator.user_port(&network);
-    create(
-        &simulator,
-        "subnet",
-        &json!({"network_id": network, "segment_id": segment, "ip_version": 4}),
-    );
-    let with_address = simulator.user_port(&network);
+    let subnet = json!({"network_id": network, "segment_id": segment, "ip_version": 4});
+    let ips = json!([{"subnet_id": create(&simulator, "subnet", &subnet)}]);
+    let with_address = json!({"network_id": network, "fixed_ips": ips});
+    let with_address = create(&simulator, "port", &with_address);
     let client = client(&simulator);
     let find = |vif: String| client.0.find_vif(vif.into(), Tenant::default());
     assert_eq!(find(with_address).await, Ok(vec!["right".into()]));
@@ -476,4 +475,87 @@ async fn http_boot_gets_a_url_and_its_vendor_class_and_nothing_of_tftp() {
             expected
         );
     }
+}
+
+fn linked(mut request: Connection) -> Connection {
+    request.vifs[0].card.links = vec![Json::parse(r#"{"port_id": "7"}"#).expect("JSON")];
+    request
+}
+
+#[tokio::test]
+async fn a_bond_without_an_address_keeps_that_of_its_vif_through_a_rebuild() {
+    let simulator = simulator().await;
+    let user = simulator.user_port(&simulator.network("racks").to_string());
+    let (client, before) = (client(&simulator), simulator.ports().remove(0));
+    for has_instance in [true, false, true] {
+        let ramdisk = (!has_instance).then_some("racks");
+        let mut request = linked(connection(ramdisk, Some(&user), has_instance));
+        request.vifs[0].card.address = None;
+        assert_eq!(client.connect(request).await, Ok(()));
+        let now = simulator.ports().remove(0);
+        assert_eq!(now["mac_address"], before["mac_address"]);
+        assert_eq!(now["status"] == "ACTIVE", has_instance);
+    }
+}
+
+#[tokio::test]
+async fn a_reserved_vif_has_its_addresses_for_the_config_drive_and_no_switch_port_yet() {
+    let simulator = simulator().await;
+    let network = simulator.network("routed").to_string();
+    let subnet = json!({
+        "network_id": network, "segment_id": "right", "ip_version": 4, "cidr": "192.0.2.0/25", "enable_dhcp": false,
+        "gateway_ip": "192.0.2.126", "dns_nameservers": ["198.51.100.53"],
+    });
+    create(&simulator, "subnet", &subnet);
+    let user = simulator.user_port(&network);
+    let (client, mut request) = (
+        client(&simulator),
+        linked(connection(None, Some(&user), true)),
+    );
+    assert_eq!(client.0.network_data(request.vifs.clone()).await, Ok(None));
+    for _ in 0..2 {
+        assert_eq!(client.0.reserve(request.clone(), &|_| true).await, Ok(()));
+        let port = simulator.ports().remove(0);
+        assert_eq!(
+            (&port["mac_address"], &port["binding:profile"]),
+            (&json!(MAC), &json!({}))
+        );
+    }
+    request.vifs[0].bond = Some(Bond {
+        members: vec![MAC.into(), "52:54:00:00:00:02".into()],
+        options: Json::parse(r#"{"bond_mode": "802.3ad"}"#).expect("JSON"),
+    });
+    let data = client.0.network_data(request.vifs.clone()).await;
+    let data = data.expect("a response").expect("an address");
+    let bond = json!({
+        "id": "iface0", "type": "bond", "vif_id": user, "ethernet_mac_address": MAC, "mtu": 1500,
+        "bond_mode": "802.3ad", "bond_links": ["iface0p0", "iface0p1"],
+    });
+    assert_eq!(data["links"][2], bond);
+    let expected = json!([{
+        "id": "network0", "link": "iface0", "network_id": network, "type": "ipv4", "netmask": "255.255.255.128",
+        "ip_address": simulator.ports()[0]["fixed_ips"][0]["ip_address"],
+        "routes": [{"network": "0.0.0.0", "netmask": "0.0.0.0", "gateway": "192.0.2.126"}],
+    }]);
+    assert_eq!(data["networks"], expected);
+    assert_eq!(
+        data["services"],
+        json!([{"type": "dns", "address": "198.51.100.53"}])
+    );
+    // A live instance is connected without a ramdisk before it.
+    assert_eq!(client.connect(request).await, Ok(()));
+    assert_eq!(simulator.ports()[0]["status"], "ACTIVE");
+}
+
+#[tokio::test]
+async fn a_refusal_by_the_policy_names_the_roles() {
+    let simulator = simulator().await;
+    let user = simulator.user_port(&simulator.network("racks").to_string());
+    simulator.fault(|faults| faults.lacks_service_role = true);
+    let request = linked(connection(None, Some(&user), true));
+    let error = client(&simulator).connect(request).await.expect_err("403");
+    assert!(
+        error.is_final && error.text.contains("the roles `service` and `admin`"),
+        "{error}"
+    );
 }

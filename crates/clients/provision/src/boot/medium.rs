@@ -96,6 +96,7 @@ pub(super) fn build(
     add("initrd", Content::Stored(ramdisk));
     let iso = Iso {
         label,
+        publisher: "",
         files,
         boot: Some(BootFiles {
             bios: loaders.isolinux.is_some().then_some(ISOLINUX),

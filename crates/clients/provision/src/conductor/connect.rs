@@ -6,7 +6,7 @@ use baton_model::authority::cables::other_user;
 use baton_model::hardware::NetworkInterface::{Flat, IronicNetworking, Neutron};
 use baton_model::machine::{Network, ProvisionError};
 use baton_model::node::intent::IntentKind;
-use baton_model::node::intent::Rewiring::Detach;
+use baton_model::node::intent::Rewiring::{Attach, Detach};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::state::ClusterState;
@@ -41,6 +41,13 @@ impl Inner {
         wanted: Network,
     ) -> Result<(), ProvisionError> {
         let state = &self.records.state;
+        let work = node.intent.as_ref().map(|intent| &intent.kind);
+        if let Some(neutron) = &self.neutron
+            && matches!(work, Some(IntentKind::Connect(Attach)))
+            && !node.provision_state.is_deployed()
+        {
+            return neutron.reserve(state, node).await;
+        }
         check_cables(&state.read(), node, wanted)?;
         match (&node.interfaces.network, &self.neutron) {
             (Flat | Neutron, Some(neutron)) => neutron.connect(state, node, wanted).await?,

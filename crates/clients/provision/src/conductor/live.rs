@@ -15,6 +15,7 @@ fn image(node: &NodeRecord, source: &Source) -> Result<BootImage, String> {
         BootFile::parse(text).map_err(|reason| format!("instance_info/{key}: {reason}"))
     };
     Ok(match source {
+        Source::Image(id) => return Err(format!("the files of the image {id} are not known")),
         Source::Iso(iso) => BootImage::Iso(parse("boot_iso", iso)?),
         Source::Kernel(kernel, ramdisk) => BootImage::Kernel {
             kernel: parse("kernel", kernel)?,

@@ -19,7 +19,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::object::vif::{ports_and_groups, vif_of};
 use baton_model::object::{Kind, Object};
 use baton_model::port::network::{
-    Card, Connection, Loader, NetworkBoot, Networks, RamdiskNetwork, Vif,
+    Bond, Card, Connection, Loader, NetworkBoot, Networks, RamdiskNetwork, Vif,
 };
 use baton_model::state::{ClusterState, StateView};
 use hyper::Uri;
@@ -42,14 +42,10 @@ fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
     };
     if attachment.kind == Kind::Portgroup {
         let id = attachment.id.to_string();
-        let ports = state.objects().of_node(node.id, Kind::Port, None);
-        for port in ports {
-            let body = port.fields();
-            if text(&body, "portgroup_uuid").as_deref() == Some(&*id) {
-                card.links.extend(link(&body));
-                let network = text(&body, "physical_network");
-                card.physical_network = card.physical_network.or(network);
-            }
+        for body in members(state, node, attachment) {
+            card.links.extend(link(&body));
+            let network = text(&body, "physical_network");
+            card.physical_network = card.physical_network.or(network);
         }
         // Add the prefix `bond_` to the bonding options. For example, Neutron's drivers look for
         // `bond_miimon`, whereas Linux calls the option `miimon`.
@@ -67,6 +63,52 @@ fn card(state: &ClusterState, node: &NodeRecord, attachment: &Object) -> Card {
         card.group = group.as_object().map(Json::from_map);
     }
     card
+}
+
+/// Returns the VIFs of a node, none of which is wanted.
+pub(super) fn vifs(state: &ClusterState, node: &NodeRecord) -> Vec<Vif> {
+    let vif = |place: &Arc<Object>| {
+        let (id, mut card) = (vif_of(place)?.into(), card(state, node, place));
+        let bond = card.group.as_ref().map(|group| {
+            let group = group.to_map();
+            let mut options = group["bond_properties"]
+                .as_object()
+                .cloned()
+                .unwrap_or_default();
+            options.insert("bond_mode".to_owned(), group["bond_mode"].clone());
+            let address = |port: Map<String, Value>| Some(port.get("address")?.as_str()?.into());
+            Bond {
+                members: members(state, node, place).filter_map(address).collect(),
+                options: Json::from_map(&options),
+            }
+        });
+        // With these, a driver of Neutron would change the switch port (Ironic `network/flat.py`).
+        if node.interfaces.network == NetworkInterface::Flat {
+            card = Card {
+                address: card.address,
+                ..Card::default()
+            };
+        }
+        Some(Vif {
+            id,
+            card,
+            bond,
+            is_wanted: false,
+        })
+    };
+    ports_and_groups(state, node.id).filter_map(vif).collect()
+}
+
+/// Returns the fields of the ports in a port group.
+fn members(
+    state: &ClusterState,
+    node: &NodeRecord,
+    group: &Object,
+) -> impl Iterator<Item = Map<String, Value>> {
+    let id = Value::from(group.id.to_string());
+    let ports = state.objects().of_node(node.id, Kind::Port, None);
+    let ports = ports.map(|port| port.fields());
+    ports.filter(move |port| port.get("portgroup_uuid") == Some(&id))
 }
 
 /// Returns the network that the ramdisk uses in the node's current provision state, the tenant who
@@ -151,6 +193,19 @@ impl Neutron {
             .await
     }
 
+    /// Gives the VIFs of a node without an instance their addresses.
+    pub(super) async fn reserve(
+        &self,
+        state: &StateView,
+        node: &NodeRecord,
+    ) -> Result<(), ProvisionError> {
+        let connection = self.desired_connection(&state.read(), node, Network::Nothing);
+        let is_node = |id| state.read().node(id).is_some();
+        self.service
+            .reserve(connection.map_err(ProvisionError::permanent)?, &is_node)
+            .await
+    }
+
     /// Computes the desired connections of the machine.
     fn desired_connection(
         &self,
@@ -177,22 +232,17 @@ impl Neutron {
             Some(IntentKind::Connect(why)) => Some(why),
             _ => None,
         };
-        let vifs = ports_and_groups(state, node.id).filter_map(|place| {
-            let id: Box<str> = vif_of(place)?.into();
-            let is_wanted = match rewiring {
-                // When one VIF is being detached, leave the other VIFs alone, so that a broken VIF
-                // cannot block the detach.
-                Some(Rewiring::Detach(vif)) => (*vif == id).then_some(false)?,
-                _ => has_instance,
-            };
-            let card = card(state, node, place);
-            Some(Vif {
-                id,
-                card,
-                is_wanted,
-            })
-        });
-        let vifs: Vec<_> = vifs.collect();
+        let mut vifs = vifs(state, node);
+        let detached = match rewiring {
+            Some(Rewiring::Detach(vif)) => Some(vif),
+            _ => None,
+        };
+        // When one VIF is being detached, leave the other VIFs alone, so that a broken VIF cannot
+        // block the detach.
+        vifs.retain(|vif| detached.is_none_or(|detached| *detached == vif.id));
+        for vif in &mut vifs {
+            vif.is_wanted = has_instance && detached.is_none();
+        }
         let is_deployment = flow == Some(Flow::Deploy) && rewiring.is_none();
         // A missing VIF is an error only at this late point, when the machine moves to the
         // instance's networks, because the user can still attach a VIF while the ramdisk runs
@@ -232,7 +282,8 @@ impl Neutron {
             checks_vifs: is_deployment && wanted == Network::Ramdisk,
             // Also unbind Neutron ports that are no longer VIFs of the node. A delayed request from
             // the node's previous conductor could have bound such a port.
-            leaves_all: wanted == Network::Nothing || rewiring == Some(&Rewiring::CleanUp),
+            leaves_all: wanted == Network::Nothing && detached.is_none()
+                || rewiring == Some(&Rewiring::CleanUp),
             boot: boots.then(|| self.boot(node)),
             // Wait until the network switch is configured only if the machine is about to start.
             awaits_switch: awaits_switch && (rewiring.is_none() || node.unfinished.power.is_some()),

@@ -5,16 +5,16 @@
 //! contain a key, a token that grants access to the files.
 
 use super::ramdisks::Ramdisks;
-use super::{document, first_boot, live, volumes};
+use super::{document, first_boot, live, networks, volumes};
 use crate::agent::NodeDocument;
 use crate::boot::Parameters;
 use crate::config_drive::ConfigDrive;
 use crate::image::ImageRules;
-use crate::serve::{Attempt, Attempts};
+use crate::serve::{Attempt, Attempts, NetworkData};
 use crate::signing::sign;
 use baton_config::sections::{CollectLogs, DeploySection};
 use baton_model::boot_report::{BootReport, BootReporter, is_found_by_bmc, list_macs};
-use baton_model::hardware::StorageInterface;
+use baton_model::hardware::{NetworkInterface, StorageInterface};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::level::Feature;
@@ -29,6 +29,7 @@ use baton_model::node::system::is_marked;
 use baton_model::object::Kind;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::Proposer;
+use baton_model::port::network::Networks;
 use baton_model::port::volume::Volumes;
 use baton_model::secret::{Secret, is_same};
 use baton_model::state::StateView;
@@ -96,6 +97,7 @@ pub(super) struct Records {
     pub(super) cluster: OnceLock<Arc<dyn Proposer>>,
     pub(super) state: StateView,
     pub(super) options: Options,
+    pub(super) neutron: Option<Arc<dyn Networks>>,
     pub(super) cinder: Option<Arc<dyn Volumes>>,
     pub(super) reporter: BootReporter,
 }
@@ -308,6 +310,19 @@ impl Attempts for Records {
         let level = self.state.read().level();
         Served::of(&record).is_some_and(|served| is_same(key, &served.token))
             || has_key(&record, level, key)
+    }
+
+    fn network_data(&self, node: NodeId) -> Option<NetworkData<'_>> {
+        use NetworkInterface::{Flat, Neutron};
+        let node = self.record(node)?;
+        let vifs = networks::vifs(&self.state.read(), &node);
+        let has_vifs = matches!(node.interfaces.network, Flat | Neutron) && !vifs.is_empty();
+        Some(
+            self.neutron
+                .as_ref()
+                .filter(|_| has_vifs)?
+                .network_data(vifs),
+        )
     }
 
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>> {

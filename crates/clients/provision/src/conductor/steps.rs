@@ -11,13 +11,13 @@ use crate::image::{AgentImage, Image, ImageError, ImageRequest};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
-use baton_model::hardware::DeployInterface;
+use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::large::Unreadable;
 use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
 use baton_model::nic;
-use baton_model::node::boot::wanted_mode;
+use baton_model::node::boot::{manager, wanted_mode};
 use baton_model::node::ramdisk::BootMethod;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, name, name_of};
@@ -183,10 +183,14 @@ fn is_bootable_already(node: &NodeRecord) -> bool {
     }
 }
 
-/// Returns the boot mode that the BMC reported, or else the requested one.
+/// Returns the mode in which the machine runs. If baton can set the mode, it has done so before the
+/// ramdisk booted, and the record still has the former one.
 fn boot_mode(node: &NodeRecord) -> BootMode {
+    let is_set = manager(node, "").is_ok_and(PowerDriver::has_bmc);
     let known = node.boot_mode.as_deref().and_then(BootMode::parse);
-    known.unwrap_or_else(|| wanted_mode(node))
+    known
+        .filter(|_| !is_set)
+        .unwrap_or_else(|| wanted_mode(node))
 }
 
 /// Whether the node's target RAID configuration has a software RAID.
@@ -646,6 +650,16 @@ mod tests {
             StepDecision::of(&runs, 3, "a"),
             StepDecision::AgentRestarted
         );
+    }
+
+    #[test]
+    fn the_boot_loader_is_for_the_mode_that_baton_has_set() {
+        for (management, expected) in [("redfish", BootMode::Uefi), ("noop", BootMode::Bios)] {
+            let mut node = NodeRecord::default();
+            (node.interfaces.management, node.boot_mode) = (management.into(), Some("bios".into()));
+            node.properties = Json::parse(r#"{"capabilities": "boot_mode:uefi"}"#).unwrap();
+            assert_eq!(boot_mode(&node), expected, "{management}");
+        }
     }
 
     #[test]

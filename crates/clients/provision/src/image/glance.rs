@@ -9,7 +9,9 @@ use super::format::ImageType;
 use super::spec::{ChecksumSource, GlanceImage, ImageSource, ImageSpec};
 use crate::net::escape;
 use crate::web::{Web, WebAddress, WebError, WebOptions};
+use baton_model::ids::glance_id;
 use baton_model::machine::Tenant;
+use baton_model::node::live::Source;
 use baton_model::port::service::{Access, Service};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -49,6 +51,7 @@ struct Record {
     img_type: Option<Box<str>>,
     kernel_id: Option<Box<str>>,
     ramdisk_id: Option<Box<str>>,
+    boot_iso_id: Option<Box<str>>,
 }
 
 #[derive(Deserialize)]
@@ -79,6 +82,8 @@ pub(crate) struct LocatedImage {
     /// The UUID of the root file system for the boot loader (`rootfs_uuid`, which Ironic reads for
     /// software RAID).
     pub(crate) root: Option<Box<str>>,
+    /// The files that it names, if it stands for a live instance.
+    pub(super) live: Option<Source>,
 }
 
 impl Glance {
@@ -153,13 +158,22 @@ impl Lookup<'_> {
                     .to_owned(),
             ));
         }
-        let checksum = record.checksum();
-        let checksum = checksum.ok_or_else(|| refuse("Glance has no checksum of it".to_owned()))?;
+        // An image whose location was set by a request has none.
+        let checksum = record.checksum().map(ChecksumSource::Given);
+        // Only ids count: the owner of an image must not make a conductor fetch a URL.
+        let id = |text: &Option<Box<str>>| Some(glance_id(text.as_deref()?)?.to_string());
+        let kernel = || {
+            Some(Source::Kernel(
+                id(&record.kernel_id)?,
+                id(&record.ramdisk_id)?,
+            ))
+        };
         Ok(LocatedImage {
             id: record.id,
+            live: id(&record.boot_iso_id).map(Source::Iso).or_else(kernel),
             spec: ImageSpec {
                 source: ImageSource::Web(address(self.access, &format!("/{}/file", record.id))?),
-                checksum: ChecksumSource::Given(checksum),
+                checksum: checksum.unwrap_or(ChecksumSource::Immutable(record.id)),
                 image_type: record.image_type(),
                 // `ami` marks a partition image and does not specify a format.
                 format: record.disk_format.filter(|format| **format != *"ami"),

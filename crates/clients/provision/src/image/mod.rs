@@ -50,6 +50,7 @@ use baton_model::authority::authors;
 use baton_model::ids::ConductorId;
 use baton_model::image_facts::ImageFacts;
 use baton_model::machine::Tenant;
+use baton_model::node::live::Source;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::provision::OnProgress;
 use error::invalid;
@@ -389,6 +390,18 @@ impl Images {
         }
     }
 
+    /// Returns the files that a node's image in Glance names for a live instance.
+    ///
+    /// # Errors
+    /// The node may not use the image, or the image names no files.
+    pub async fn live_source(&self, id: Uuid, node: &NodeRecord) -> Result<Source, ImageError> {
+        let found = self.find_for_node(&GlanceImage::Id(id), node).await?;
+        found.live.ok_or_else(|| ImageError::Glance {
+            image: id.to_string().into(),
+            reason: "for the deploy interface `ramdisk`, it needs the id of an image in the property boot_iso_id, or in kernel_id and ramdisk_id".into(),
+        })
+    }
+
     /// Looks up a node's image in Glance, with the rights of the project that set the node's
     /// `image_source`.
     pub(crate) async fn find_for_node(
@@ -419,7 +432,7 @@ impl Images {
     async fn expected(&self, spec: &ImageSpec) -> Result<Option<Checksum>, ImageError> {
         let (address, algorithm) = match &spec.checksum {
             ChecksumSource::Given(checksum) => return Ok(Some(checksum.clone())),
-            ChecksumSource::Unknown => return Ok(None),
+            ChecksumSource::Unknown | ChecksumSource::Immutable(_) => return Ok(None),
             ChecksumSource::Listed { address, algorithm } => (address, *algorithm),
         };
         let text = self.web.read(address, LISTING_BYTES_MAX).await?;

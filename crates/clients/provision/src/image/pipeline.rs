@@ -13,7 +13,7 @@ use super::format::{Format, ImageType};
 use super::intake::{self, ImageImport};
 use super::progress::{Meter, observe};
 use super::scope::Scope;
-use super::spec::{ImageSource, ImageSpec};
+use super::spec::{ChecksumSource, ImageSource, ImageSpec};
 use super::{Image, Images, local, name_of, unreadable};
 use crate::signing::sha256_hex;
 use crate::store::Stored;
@@ -77,6 +77,7 @@ impl Images {
         let expected = self.expected(spec).await?;
         let identity = match (&expected, &spec.source) {
             (Some(checksum), _) => identity_of(checksum),
+            _ if let ChecksumSource::Immutable(id) = spec.checksum => format!("glance-{id}"),
             (None, ImageSource::File(path)) => {
                 let path = path.clone();
                 self.blocking(move |this| this.file_identity(&path)).await?
@@ -234,7 +235,7 @@ impl Images {
         meter: Arc<Meter>,
     ) -> Found {
         // Without a checksum, the key describes a file of this host.
-        if expected.is_some()
+        if spec.checksum != ChecksumSource::Unknown
             && let Some(copied) = self.copy_or_claim(&keys.both(), &meter).await
         {
             return Ok(copied);
@@ -288,7 +289,8 @@ impl Images {
             }
         };
         let fetch = || async {
-            let (download, import) = (self.web.get(address, true).await?, import.clone());
+            let download = self.web.get(address, import.expected.is_some()).await?;
+            let import = import.clone();
             let (length, max) = (download.length, self.rules.bytes_max);
             if let Some(length) = length.filter(|length| *length > max) {
                 return Err(import.refused(&format!(

@@ -108,6 +108,8 @@ pub(crate) enum ChecksumSource {
     },
     /// There is no checksum, which is allowed for the operator's local files.
     Unknown,
+    /// Glance has no checksum of the image with this id, whose content never changes.
+    Immutable(Uuid),
 }
 
 impl ImageRequest {

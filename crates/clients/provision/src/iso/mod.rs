@@ -43,6 +43,7 @@ pub(crate) struct IsoFile {
 pub(crate) struct Iso<'a> {
     /// The volume label, at most 16 characters.
     pub(crate) label: &'a str,
+    pub(crate) publisher: &'a str,
     /// The files. Paths that differ only in case or in special characters are not allowed.
     pub(crate) files: Vec<IsoFile>,
     /// The boot loaders among `files`, for a bootable medium.
@@ -96,7 +97,10 @@ impl Iso<'_> {
         };
         let mut at = FIRST_DESCRIPTOR;
         for (n, (tree, tables)) in trees.iter().zip(&tables).enumerate() {
-            add(at, descriptor(tree, *tables, self.label, sectors));
+            add(
+                at,
+                descriptor(tree, *tables, [self.label, self.publisher], sectors),
+            );
             at += 1;
             if let (0, Some(catalog)) = (n, catalog) {
                 // The boot record must be in sector 17 (El Torito §2.0).
@@ -152,7 +156,7 @@ impl Cursor {
 }
 
 /// A number in both byte orders (§7.3.3, §7.2.3).
-fn both32(number: u32) -> [u8; 8] {
+pub(crate) fn both32(number: u32) -> [u8; 8] {
     let mut both = [0; 8];
     both[..4].copy_from_slice(&number.to_le_bytes());
     both[4..].copy_from_slice(&number.to_be_bytes());
@@ -165,7 +169,12 @@ fn both16(number: u16) -> [u8; 4] {
 }
 
 /// A primary or supplementary volume descriptor (§8.4, §8.5).
-fn descriptor(tree: &Tree<'_>, tables: [u32; 2], label: &str, sectors: u32) -> Vec<u8> {
+fn descriptor(
+    tree: &Tree<'_>,
+    tables: [u32; 2],
+    [label, publisher]: [&str; 2],
+    sectors: u32,
+) -> Vec<u8> {
     let naming = tree.naming();
     let mut sector = vec![0; SECTOR];
     let mut put = |at: usize, bytes: &[u8]| sector[at..at + bytes.len()].copy_from_slice(bytes);
@@ -189,8 +198,9 @@ fn descriptor(tree: &Tree<'_>, tables: [u32; 2], label: &str, sectors: u32) -> V
     put(140, &tables[0].to_le_bytes());
     put(148, &tables[1].to_be_bytes());
     put(156, &tree.root_record());
-    for at in [190, 318, 446, 574] {
-        put(at, &blank); // volume set, publisher, preparer, application
+    put(318, &naming.text(publisher, 128));
+    for at in [190, 446, 574] {
+        put(at, &blank); // volume set, preparer, application
     }
     put(702, &blank[..111]); // copyright, abstract and bibliography
     put(813, LONG_DATE); // made

@@ -22,6 +22,7 @@ fn bytes(extents: &Extents, start: u64) -> Vec<u8> {
 fn iso(files: Vec<IsoFile>) -> Result<Extents, String> {
     Iso {
         label: "config-2",
+        publisher: "",
         files,
         boot: None,
         padding: 0,

@@ -17,6 +17,7 @@
 //! This module is only a request handler; the listener is elsewhere.
 
 mod body;
+mod drive;
 mod firmware;
 mod loader;
 mod media;
@@ -26,14 +27,14 @@ pub use body::Served;
 pub(crate) use loader::HttpLoader;
 
 use crate::boot::{BootError, BootImage, BootPreparer, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters};
-use crate::config_drive::{self, ConfigDrive};
+use crate::config_drive::ConfigDrive;
 use crate::flight::Flights;
 use crate::image::{Image, ImageError, Images};
 use crate::iso::Extents;
 use crate::store::{Coding, Stored};
 use crate::web::Web;
 use baton_model::ids::NodeId;
-use baton_model::machine::{FirmwareFile, FirmwareSource};
+use baton_model::machine::{FirmwareFile, FirmwareSource, ProvisionError};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
@@ -45,6 +46,7 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use media::Media;
 use range::RequestedRange;
+use serde_json::Value;
 use std::io::{self, Read};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -98,6 +100,10 @@ pub trait Attempts: Send + Sync {
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// the network. `Err` has the reason why the script is not available now.
     fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
+    /// Returns a future for the network data of the node's VIFs; `None` if it has no VIF in Neutron.
+    fn network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {
+        None
+    }
     /// Tells the conductor of a node why its machine did not get a boot file.
     fn report_failure(&self, _: NodeId, _error: &str) {}
     /// Returns the firmware that the BMC of a node is allowed to fetch with this access key.
@@ -105,6 +111,9 @@ pub trait Attempts: Send + Sync {
         None
     }
 }
+
+/// Gives `network_data.json`, or `None` if no VIF has an address.
+pub type NetworkData<'a> = BoxFuture<'a, Result<Option<Value>, ProvisionError>>;
 
 /// The progress of one HTTP request for a file. A BMC makes hundreds of range requests for one boot
 /// medium.
@@ -492,27 +501,6 @@ impl Files {
 
     fn media(&self) -> MutexGuard<'_, Media> {
         self.media.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the config drive in the agent's format.
-    async fn config_drive(&self, attempt: &Attempt) -> Result<Option<Bytes>, Refusal> {
-        let broken = |reason: String| Refusal(StatusCode::BAD_GATEWAY, reason);
-        let work: Box<dyn FnOnce() -> _ + Send> = match attempt.config_drive.clone() {
-            None => return Ok(None),
-            Some(ConfigDrive::Encoded(text)) => return Ok(Some(text)),
-            Some(ConfigDrive::Address(address)) => {
-                let fetched = self.web.read(&address, config_drive::TEXT_BYTES_MAX).await;
-                let fetched = fetched.map_err(|error| broken(error.to_string()))?;
-                Box::new(move || config_drive::encode_fetched(&fetched))
-            }
-            Some(ConfigDrive::Files(files)) => {
-                let (node, name) = (attempt.node, attempt.name.clone());
-                Box::new(move || files.encode(node, name.as_deref()))
-            }
-        };
-        let encoded = tokio::task::spawn_blocking(work).await;
-        let encoded = encoded.map_err(|error| broken(format!("Internal error: {error}")))?;
-        encoded.map(Some).map_err(|error| broken(error.to_string()))
     }
 }
 

@@ -6,6 +6,7 @@ use super::rig::{Fixture, hex, node, refused, sha256, short_timeouts};
 use super::served;
 use baton_model::authority::attribute;
 use baton_model::command::Command;
+use baton_model::node::live::Source;
 use baton_model::port::BoxFuture;
 use baton_model::port::service::{Access, NoAccess, Service};
 use baton_model::secret::Secret;
@@ -113,6 +114,48 @@ async fn an_image_of_glance_is_fetched_and_checked_by_what_glance_says_of_it() {
     let error = without.prepare(json!({ "image_source": IMAGE })).await;
     let error = error.unwrap_err().to_string();
     assert!(error.contains("set [glance]"), "{error}");
+}
+
+#[tokio::test]
+async fn an_image_without_a_checksum_is_fetched_once() {
+    let mut record = record();
+    for key in ["checksum", "os_hash_algo", "os_hash_value"] {
+        record[key] = Value::Null;
+    }
+    let (server, rig) = with(record).await;
+    for _ in 0..2 {
+        let image = rig.prepare(json!({ "image_source": IMAGE })).await.unwrap();
+        assert_eq!(image.sha256(), sha256(&disk()));
+    }
+    let downloads = server
+        .seen()
+        .into_iter()
+        .filter(|path| path.ends_with("/file"));
+    assert_eq!(downloads.count(), 1);
+}
+
+#[tokio::test]
+async fn a_live_instance_is_made_of_the_images_that_its_image_names() {
+    let [a, b] = [1, 2].map(|number| Uuid::from_u128(number).to_string());
+    let kernel = Source::Kernel(a.clone(), b.clone());
+    for (properties, expected) in [
+        (json!({"kernel_id": a, "ramdisk_id": b}), Some(kernel)),
+        (
+            json!({"kernel_id": a, "ramdisk_id": a, "boot_iso_id": b}),
+            Some(Source::Iso(b.clone())),
+        ),
+        (json!({"kernel_id": a}), None),
+        (json!({"boot_iso_id": "file:///etc/shadow"}), None),
+    ] {
+        let mut record = record();
+        record
+            .as_object_mut()
+            .unwrap()
+            .extend(properties.as_object().cloned().unwrap());
+        let (_server, rig) = with(record).await;
+        let found = rig.images.live_source(IMAGE, &node(&json!({}))).await;
+        assert_eq!(found.ok(), expected, "{properties}");
+    }
 }
 
 #[tokio::test]

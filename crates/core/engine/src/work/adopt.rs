@@ -5,7 +5,6 @@ use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by, files
 use baton_model::command::NodeChange;
 use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{BootDevice, CallResponse, Network};
 use baton_model::node::edit::Refused;
 use baton_model::node::live::{self, Source};
@@ -24,9 +23,7 @@ impl WorkKind for Adopt {
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         let mut changes = agent::revoke(view);
-        if live::needs_level(view.node) {
-            changes.extend(NodeChange::require_level(Feature::ServedLiveImages.level()));
-        }
+        changes.extend(live::required_level(view.node).and_then(NodeChange::require_level));
         LockEntry::provision(changes)
     }
 
@@ -62,11 +59,11 @@ impl WorkKind for Adopt {
         Next::Run(actions)
     }
 
-    fn end(&self, view: NodeView<'_>, _: Option<CallResponse>) -> Next {
+    fn end(&self, view: NodeView<'_>, response: Option<CallResponse>) -> Next {
         let known = view.power(view.node.power_state, PowerCause::Adoption);
         let live = Source::of(view.node).map(|_| {
             let mut info = view.node.driver_internal_info.to_map();
-            files::record_live(view, &mut info);
+            files::record_live(view, response, &mut info);
             NodeChange::InternalInfo(Json::from_map(&info))
         });
         Next::Done(live.into_iter().chain([known, by(Verb::Done)]).collect())

@@ -9,13 +9,14 @@
 use super::{Action, LockEntry, Next, NodeView, Rules, by, files};
 use baton_model::command::NodeChange;
 use baton_model::hardware::{
-    ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
+    DeployInterface, ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
 };
 use baton_model::inspection::report::is_inspecting;
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{
-    AgentCall, BmcCommand, BootDevice, BootOrder, Call, Flow, Network, PowerAction, ProvisionCall,
+    AgentCall, BmcCommand, BootDevice, BootMode, BootOrder, Call, Flow, Network, PowerAction,
+    ProvisionCall,
 };
 use baton_model::node::boot;
 use baton_model::node::edit::Refused;
@@ -461,6 +462,30 @@ pub(super) fn boot_disk(node: &NodeRecord) -> Vec<Action> {
         Action::TrySend
     };
     all.extend(boot_from(node, BootDevice::Disk, true).map(action));
+    all
+}
+
+/// Like [`boot_disk`], after a deployment. If the agent has written a UEFI boot entry, the machines
+/// of some makers get no boot device, because they could lose that entry.
+pub(super) fn boot_written_disk(view: NodeView<'_>) -> Vec<Action> {
+    use DeployInterface::{Autodetect, Bootc, Direct};
+    let node = view.node;
+    let maker = node.properties.to_map().remove("vendor");
+    let maker = maker.and_then(|name| Some(name.as_str()?.to_lowercase()));
+    let mut listed = view.context.settings.makers_without_disk_override.iter();
+    let keeps_entry = maker.is_some_and(|maker| listed.any(|one| maker.contains(&**one)))
+        && matches!(node.interfaces.deploy, Autodetect | Bootc | Direct)
+        && boot::wanted_mode(node) == BootMode::Uefi
+        // A remembered device would be set again before the start.
+        && boot::remembered(node).is_none();
+    let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
+    if !keeps_entry || ramdisk_lasts && !view.context.has(Feature::Qualification) {
+        return boot_disk(node);
+    }
+    let mut all = firmware_settings(node, true);
+    // The mode was set before the ramdisk booted.
+    all.retain(|action| !matches!(action, Action::Send(BmcCommand::SetBootMode(_))));
+    all.extend(ramdisk_lasts.then_some(Action::Send(BmcCommand::ClearBootDevice)));
     all
 }
 

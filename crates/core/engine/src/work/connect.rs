@@ -14,7 +14,8 @@ pub(super) struct Connect {
 
 impl WorkKind for Connect {
     fn check(&self, node: &NodeRecord, _: Rules) -> Result<(), Refused> {
-        if self.detach.is_some() || node.provision_state.is_deployed() {
+        let state = node.provision_state;
+        if self.detach.is_some() || state.is_deployed() || state.reserves_vifs() {
             return Ok(());
         }
         let text = format!(

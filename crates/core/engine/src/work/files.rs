@@ -2,7 +2,7 @@
 
 use super::NodeView;
 use baton_model::level::Feature;
-use baton_model::machine::ProvisionCall;
+use baton_model::machine::{CallResponse, ProvisionCall};
 use baton_model::node::live::{self, Served, Source};
 use baton_model::node::ramdisk::{Ramdisk, boots_iso, external_url, operator_iso_url};
 use baton_model::url::is_web_url;
@@ -62,10 +62,19 @@ pub(super) fn prepare_live(view: NodeView<'_>, checks_all: bool) -> Option<Provi
 }
 
 /// Stores in `info`, a `driver_internal_info`, whether conductors serve the files of a new live
-/// instance. Those of the former instance are no longer served.
-pub(super) fn record_live(view: NodeView<'_>, info: &mut Map<String, Value>) {
+/// instance. Those of the former instance are no longer served. `response` is that to
+/// [`prepare_live`].
+pub(super) fn record_live(
+    view: NodeView<'_>,
+    response: Option<CallResponse>,
+    info: &mut Map<String, Value>,
+) {
     let is_served = live::is_to_be_served(view.node, serves_isos(view));
-    match Source::of(view.node).filter(|_| is_served) {
+    let source = match response {
+        Some(CallResponse::LiveSource(source)) => Some(*source),
+        _ => Source::of(view.node),
+    };
+    match source.filter(|_| is_served) {
         Some(source) => Served::begin(info, source, &view.context.randomness),
         None => Served::forget(info),
     }

@@ -103,6 +103,9 @@ pub enum CallResponse {
     /// Response to `ReadSystemUuid`: `None` if the machine has none.
     #[serde(serialize_with = "Since::<4>::variant")]
     SystemUuid(Option<SystemUuid>),
+    /// Response to `PrepareLive`: the files that were fetched or checked.
+    #[serde(serialize_with = "Since::<7>::variant")]
+    LiveSource(Box<crate::node::live::Source>),
 }
 
 impl CallResponse {

@@ -9,9 +9,12 @@ use super::record::NodeRecord;
 use crate::authority::authors;
 use crate::hardware::DeployInterface;
 use crate::ids::glance_id;
+use crate::level::Feature;
 use crate::url::{is_file_url, is_web_url};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use std::fmt;
+use uuid::Uuid;
 
 /// The key of [`Served`] in `driver_internal_info`. The API masks its whole value, because the name
 /// contains `token`.
@@ -24,6 +27,16 @@ pub enum Source {
     Iso(String),
     /// `instance_info/kernel` and `instance_info/ramdisk`
     Kernel(String, String),
+    /// `instance_info/image_source`, as Nova sets it: an image of Glance whose properties name the
+    /// files. [`Served`] has those files, and never this.
+    Image(Uuid),
+}
+
+/// A URL can contain a password.
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Source(***)")
+    }
 }
 
 impl Source {
@@ -39,7 +52,9 @@ impl Source {
             (!text.is_empty()).then(|| text.to_owned())
         };
         let kernel = || Some(Self::Kernel(text("kernel")?, text("ramdisk")?));
-        text("boot_iso").map(Self::Iso).or_else(kernel)
+        let image = || glance_id(&text("image_source").filter(|_| text("kernel").is_none())?);
+        let files = text("boot_iso").map(Self::Iso).or_else(kernel);
+        files.or_else(|| image().map(Self::Image))
     }
 
     /// Returns the URL from which a machine or BMC can fetch the instance without a conductor.
@@ -47,7 +62,7 @@ impl Source {
     pub fn direct_url(&self) -> Option<&str> {
         match self {
             Self::Iso(url) if is_web_url(url) => Some(url),
-            Self::Iso(_) | Self::Kernel(..) => None,
+            Self::Iso(_) | Self::Kernel(..) | Self::Image(_) => None,
         }
     }
 
@@ -58,6 +73,7 @@ impl Source {
         let files = match self {
             Self::Iso(iso) => vec![("boot_iso", iso)],
             Self::Kernel(kernel, ramdisk) => vec![("kernel", kernel), ("ramdisk", ramdisk)],
+            Self::Image(_) => Vec::new(),
         };
         for (key, file) in files {
             let reason = if glance_id(file).is_some() {
@@ -103,6 +119,15 @@ pub fn needs_level(node: &NodeRecord) -> bool {
     Source::of(node).is_some_and(|source| {
         source.direct_url().is_none() || BootMethod::of(node) == Some(BootMethod::Network)
     })
+}
+
+/// Returns the feature level that a new instance needs, if that is not the first.
+#[must_use]
+pub fn required_level(node: &NodeRecord) -> Option<u32> {
+    match Source::of(node)? {
+        Source::Image(_) => Some(Feature::LiveGlanceImages.level()),
+        _ => needs_level(node).then_some(Feature::ServedLiveImages.level()),
+    }
 }
 
 /// Whether conductors serve the files of a new instance. `by_default` is the configured choice for
@@ -187,6 +212,7 @@ mod tests {
             (MEDIA, &json!({"boot_iso": "file:///a"}), Some(false), true),
             (MEDIA, &kernel, Some(false), true),
             ("ipxe", &web, Some(false), true),
+            (MEDIA, &json!({"image_source": GLANCE}), Some(false), true),
         ] {
             assert_eq!(check(&node(boot, info)), Ok(()), "{info}");
             assert_eq!(

@@ -392,6 +392,13 @@ impl ProvisionState {
         )
     }
 
+    /// Whether a VIF that is attached in this state gets its addresses at once, and is connected
+    /// only by the next deployment.
+    #[must_use]
+    pub const fn reserves_vifs(self) -> bool {
+        matches!(self, Self::Available | Self::Manageable)
+    }
+
     /// Whether the machine runs no instance, and is not being deployed, adopted or undeployed.
     #[must_use]
     pub const fn is_vacant(self) -> bool {

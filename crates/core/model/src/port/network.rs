@@ -5,6 +5,7 @@ use super::BoxFuture;
 use crate::ids::NodeId;
 use crate::json::Json;
 use crate::machine::{ProvisionError, Tenant};
+use serde_json::Value;
 
 /// A NIC of a machine, or a group of NICs that work as one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,8 +45,19 @@ pub struct Vif {
     pub id: Box<str>,
     /// The NIC that the VIF uses.
     pub card: Card,
+    /// Set if that is a group of NICs.
+    pub bond: Option<Bond>,
     /// Whether the machine should be connected to the VIF's network now.
     pub is_wanted: bool,
+}
+
+/// What an instance needs to know to make a bond.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Bond {
+    /// The MAC addresses of its NICs.
+    pub members: Vec<Box<str>>,
+    /// `bond_mode`, `bond_miimon` and the like.
+    pub options: Json,
 }
 
 /// The DHCP options for a machine that boots from the network.
@@ -100,6 +112,17 @@ pub trait Networks: Send + Sync {
         connection: Connection,
         is_node: IsNode<'a>,
     ) -> BoxFuture<'a, Result<(), ProvisionError>>;
+
+    /// Gives each VIF the MAC address and the host that it is going to have, and changes no switch.
+    /// In a routed network, a VIF gets its IP address only then.
+    fn reserve<'a>(
+        &'a self,
+        connection: Connection,
+        is_node: IsNode<'a>,
+    ) -> BoxFuture<'a, Result<(), ProvisionError>>;
+
+    /// Returns `network_data.json` for an instance with these VIFs; `None` if none has an address.
+    fn network_data(&self, vifs: Vec<Vif>) -> BoxFuture<'_, Result<Option<Value>, ProvisionError>>;
 
     /// Returns the physical networks in which a VIF can be used; an empty list if any will do.
     /// Fails if `tenant` may not use the VIF.

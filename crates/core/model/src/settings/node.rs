@@ -56,6 +56,9 @@ pub struct NodeSettings {
     pub fake_delay: RandomDelay,
     /// How many times a change of the boot device is tried, and the pause between attempts.
     pub boot_tries: BootTries,
+    /// From the vendor files: parts of `properties.vendor`, in lower case, of the machines that can
+    /// lose a new UEFI boot entry if their BMC sets the disk as boot device.
+    pub makers_without_disk_override: Vec<Box<str>>,
     /// The concurrency limits, and the maximum duration of a `wait` step.
     pub limits: Limits,
     /// Where machines and their BMCs fetch files from this conductor; `None` if they cannot.
@@ -228,6 +231,7 @@ impl Default for NodeSettings {
         Self {
             sync_interval: Some(Duration::from_secs(120)),
             sync_retries_max: 3,
+            makers_without_disk_override: Vec::new(),
             force: true,
             safeguards: Safeguards::default(),
             event_streams: true,

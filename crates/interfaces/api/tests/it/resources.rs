@@ -369,6 +369,15 @@ async fn fake_interfaces_answer_as_ironics_do() {
         .expect(202);
     let shown = world.get(console).await.expect(200).json();
     assert_eq!(shown, json!({"console_enabled": true, "console_info": {}}));
+    // Horizon asks each node for its console.
+    let without =
+        json!({"name": "two", "driver": "fake-hardware", "console_interface": "no-console"});
+    world.post("/v1/nodes", without).await.expect(201);
+    let shown = world.get("/v1/nodes/two/states/console").await.expect(200);
+    assert_eq!(
+        shown.json(),
+        json!({"console_enabled": false, "console_info": null})
+    );
     world.put(console, json!({"enabled": 7})).await.expect(400);
     let vmedia = "/v1/nodes/one/vmedia";
     let image = json!({"device_type": "cdrom", "image_url": "http://192.0.2.1/a.iso"});

@@ -183,7 +183,7 @@ pub(super) fn files_to_adopt(
     Ok(match Source::of(&record) {
         Some(Source::Iso(iso)) => vec![("boot_iso", iso)],
         Some(Source::Kernel(kernel, ramdisk)) => vec![("kernel", kernel), ("ramdisk", ramdisk)],
-        None => Vec::new(),
+        Some(Source::Image(_)) | None => Vec::new(),
     })
 }
 

@@ -128,8 +128,15 @@ async fn with_drives(
     drives: Value,
     on_change: impl Fn(&RecordedRequest) -> Option<Reply> + Send + Sync + 'static,
 ) -> Server {
+    add_drives(FakeBmc::new(), drives, on_change).await
+}
+
+async fn add_drives(
+    bmc: FakeBmc,
+    drives: Value,
+    on_change: impl Fn(&RecordedRequest) -> Option<Reply> + Send + Sync + 'static,
+) -> Server {
     const MEDIA: &str = "/redfish/v1/Managers/BMC/VirtualMedia";
-    let bmc = FakeBmc::new();
     Server::plain(move |seen: &RecordedRequest| {
         if seen.method != "GET"
             && let Some(reply) = on_change(seen)
@@ -161,6 +168,35 @@ async fn with_drives(
         bmc.respond(seen)
     })
     .await
+}
+
+#[tokio::test]
+async fn a_dell_gets_its_medium_in_the_only_drive_from_which_it_boots() {
+    for (maker, expected) in [("Dell Inc.", "/1/insert"), ("ACME", "/0/insert")] {
+        let bmc = FakeBmc::new();
+        bmc.state().manufacturer = maker;
+        let drives = json!([{"Id": "2", "MediaTypes": ["CD"]}, {"Id": "1", "MediaTypes": ["CD"]}]);
+        // After a refusal, the next drive is tried.
+        let server = add_drives(bmc, drives, |_| None).await;
+        let target = target(&server.origin, json!({}));
+        client().send(&target, insert(IMAGE)).await.unwrap_err();
+        let mut lines = server.take_lines().into_iter();
+        let first = lines.find(|line| line.ends_with("/insert"));
+        assert!(
+            first.is_some_and(|line| line.ends_with(expected)),
+            "{maker}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_machine_without_secure_boot_has_it_off() {
+    let server = Server::plain(FakeBmc::new().handler()).await;
+    let target = target(&server.origin, json!({}));
+    for on in [false, true] {
+        let result = client().send(&target, BmcCommand::SetSecureBoot(on)).await;
+        assert_eq!(result.is_err(), on);
+    }
 }
 
 #[tokio::test]

@@ -273,6 +273,33 @@ fn a_deployment_writes_its_image_once_and_boots_the_disk() {
 }
 
 #[test]
+fn a_machine_that_would_lose_its_uefi_boot_entry_gets_no_override_to_the_disk() {
+    for (vendor, mode, gets_override) in [
+        ("LENOVO", "uefi", false),
+        ("Lenovo", "bios", true),
+        ("HPE", "uefi", true),
+    ] {
+        let properties = json!({"vendor": vendor, "capabilities": format!("boot_mode:{mode}")});
+        let mut world = World::deployable(|node| node.properties = object(properties));
+        world.settings.makers_without_disk_override = vec!["lenovo".into()];
+        assert_eq!(
+            world.verb(Verb::Deploy, json!({})),
+            Ok(NodeResponse::Accepted)
+        );
+        world.advance(Duration::from_secs(5));
+        world.send_heartbeat();
+        world.advance(STEP + Duration::from_secs(15));
+        assert_eq!(world.state(), ProvisionState::Active);
+        let is_disk = |one: &BmcCommand| matches!(one, BmcCommand::SetBootDevice(order) if order.device == BootDevice::Disk);
+        assert_eq!(
+            world.commands.iter().any(is_disk),
+            gets_override,
+            "{vendor} {mode}"
+        );
+    }
+}
+
+#[test]
 fn a_new_owner_goes_on_wherever_the_former_one_was() {
     for after in [0, 1, 4, 20, 39, 41, 45] {
         let mut world = World::deployable(|_| {});

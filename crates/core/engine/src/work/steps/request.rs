@@ -100,7 +100,7 @@ pub(in crate::work) fn required_level(
     let of_interface = match node.interfaces.deploy {
         DeployInterface::Bootc => Feature::Bootc.level(),
         DeployInterface::CustomAgent => Feature::CustomAgent.level(),
-        _ if live::needs_level(node) && flow == Flow::Deploy => Feature::ServedLiveImages.level(),
+        _ if flow == Flow::Deploy => live::required_level(node).unwrap_or(level::FIRST),
         _ => level::FIRST,
     };
     definitions.fold(of_interface, |level, definition| {

@@ -145,7 +145,9 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
     call.query.only(&[])?;
     let node = cluster.node(&call).await?;
     let info = match node.interfaces.console {
-        Unset | NoConsole => return Err(unsupported(&node, "console").into()),
+        Unset | NoConsole if node.console_enabled => {
+            return Err(unsupported(&node, "console").into());
+        }
         Fake if node.console_enabled => json!({}),
         Ipmi | Ssh if node.console_enabled && check_level(&cluster).is_ok() => {
             match console_request(&cluster, &call, &node, ConsoleRequest::Url).await? {

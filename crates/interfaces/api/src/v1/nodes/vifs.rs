@@ -8,7 +8,9 @@ use crate::http::error::ApiError;
 use crate::http::ident::parse_uuid;
 use crate::http::reply::Reply;
 use baton_model::command::Command;
+use baton_model::driver::python::is_truthy;
 use baton_model::hardware::NetworkInterface;
+use baton_model::level::Feature;
 use baton_model::machine::{self, CallResponse, ProvisionCall, Tenant};
 use baton_model::node::boot::unsupported;
 use baton_model::node::intent::Rewiring;
@@ -42,6 +44,8 @@ struct PortCandidate<'a> {
     group: Option<Uuid>,
     /// Whether the machine can boot over this port with PXE.
     has_pxe: bool,
+    /// Whether it names its switch port.
+    has_link: bool,
     physical_network: Option<Box<str>>,
 }
 
@@ -54,14 +58,15 @@ impl<'a> PortCandidate<'a> {
             vif: vif_of(port),
             group: text("portgroup_uuid").and_then(parse_uuid),
             has_pxe: body.get("pxe_enabled") != Some(&Value::Bool(false)),
+            has_link: body.get("local_link_connection").is_some_and(is_truthy),
             physical_network: text("physical_network").map(Into::into),
         }
     }
 }
 
 /// Chooses the port or port group for a VIF: the one in `wanted`, or else a free one. `physical`
-/// lists the physical networks of the VIF. Candidates in one of these networks are preferred, then
-/// port groups, then ports with PXE (Ironic `drivers/modules/network/common.py`,
+/// lists the physical networks of the VIF. Candidates that Neutron can bind are preferred, then
+/// those in one of these networks, then port groups, then ports with PXE (Ironic `drivers/modules/network/common.py`,
 /// `get_free_port_like_object`).
 fn free_port(
     state: &ClusterState,
@@ -102,12 +107,18 @@ fn free_port(
         let own = place.physical_network.as_ref().or_else(of_ports)?;
         (!physical.is_empty()).then(|| physical.contains(own))
     };
+    // Neutron could not bind it, which would show only at the end of the deployment.
+    let lacks_link = |place: &PortCandidate<'_>| {
+        let has_link = place.has_link || members(place.port.id).any(|port| port.has_link);
+        node.interfaces.network == NetworkInterface::Neutron && !has_link
+    };
     let first = all
         .iter()
         .filter(is_free)
         .filter(|place| reaches(place) != Some(false))
         .min_by_key(|place| {
             (
+                lacks_link(place),
                 reaches(place).is_none(),
                 place.port.kind != Kind::Portgroup,
                 !place.has_pxe,
@@ -168,7 +179,9 @@ async fn rewire(
     // attach needs no request to the conductor. But the operation would not unbind a VIF that was
     // removed from the records, so a detach does need a request.
     let is_in_work = state.is_working() || state.is_waiting();
-    let may_be_bound = state.is_deployed() || is_in_work && rewiring != Rewiring::Attach;
+    let is_reserved = state.reserves_vifs() && cluster.state().has(Feature::ReservedVifs);
+    let may_be_bound =
+        state.is_deployed() || is_reserved || is_in_work && rewiring != Rewiring::Attach;
     if !(may_be_bound && cluster.options().provided.has_networks(node)) {
         return Ok(());
     }

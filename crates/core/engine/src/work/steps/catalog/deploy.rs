@@ -52,7 +52,7 @@ impl Step for TearDownAgent {
 
     fn begin(&self, run: StepRun<'_>) -> StepResult {
         let mut actions = agent::end(run.view, Some(Network::Instance));
-        actions.extend(agent::boot_disk(run.view.node));
+        actions.extend(agent::boot_written_disk(run.view));
         actions.push(Action::StartLater);
         perform(actions)
     }
@@ -100,10 +100,10 @@ impl Step for BootLive {
     }
 
     /// In a rebuild, the running instance keeps its files until those of the next one are ready.
-    fn finish(&self, mut run: StepRun<'_, Prepared>, _: Option<CallResponse>) -> StepResult {
+    fn finish(&self, mut run: StepRun<'_, Prepared>, response: Option<CallResponse>) -> StepResult {
         if has_files_to_prepare(&run) {
             let mut progress = Progress::of(run.view.node, run.flow);
-            files::record_live(run.view, progress.info());
+            files::record_live(run.view, response, progress.info());
             run.step[PREPARED] = true.into();
             return Ok(Outcome::Pending(Next::Save(
                 progress.replace_running(run.step),

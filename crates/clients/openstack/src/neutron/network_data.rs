@@ -1,0 +1,98 @@
+//! Describes the VIFs of an instance in the format of `network_data.json`, for a config drive that
+//! lacks it. Sources: Nova's `virt/netutils.py`, and cloud-init's `sources/helpers/openstack.py`.
+
+use super::NeutronClient;
+use crate::rest::{escaped, text};
+use baton_model::machine::ProvisionError;
+use baton_model::port::network::Vif;
+use serde_json::{Value, json};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+impl NeutronClient {
+    /// Returns `None` if no VIF has an address.
+    pub(super) async fn describe(&self, vifs: &[Vif]) -> Result<Option<Value>, ProvisionError> {
+        let (mut links, mut networks, mut services) = (Vec::new(), Vec::new(), Vec::new());
+        for (number, vif) in vifs.iter().enumerate() {
+            // A missing port fails the deployment when it is bound, with a better message.
+            let Some(port) = self.port(&vif.id).await? else {
+                continue;
+            };
+            let path = format!("networks/{}", escaped(text(&port["network_id"])));
+            let network = self.0.call("GET", &path, Value::Null, "network").await?;
+            // Some programs name the device after it, so it has to be short.
+            let link = format!("iface{number}");
+            links.extend(links_of(&link, vif, &port, &network["mtu"]));
+            for ip in port["fixed_ips"].as_array().into_iter().flatten() {
+                let subnet = self.subnet(text(&ip["subnet_id"])).await?;
+                let mut one = addressing(&subnet, text(&ip["ip_address"]));
+                one["id"] = format!("network{}", networks.len()).into();
+                (one["link"], one["network_id"]) = (json!(link), port["network_id"].clone());
+                networks.push(one);
+                for address in subnet["dns_nameservers"].as_array().into_iter().flatten() {
+                    let service = json!({"type": "dns", "address": address});
+                    services.extend((!services.contains(&service)).then_some(service));
+                }
+            }
+        }
+        let has_address = !networks.is_empty();
+        Ok(
+            has_address
+                .then(|| json!({"links": links, "networks": networks, "services": services})),
+        )
+    }
+}
+
+/// Returns the link of a VIF, after those of its members if it is a bond.
+fn links_of(id: &str, vif: &Vif, port: &Value, mtu: &Value) -> Vec<Value> {
+    let link = |id: &str, mac: &str| json!({"id": id, "type": "phy", "ethernet_mac_address": mac, "mtu": mtu});
+    let mac = vif.card.address.as_deref();
+    let mut own = link(id, mac.unwrap_or_else(|| text(&port["mac_address"])));
+    own["vif_id"] = port["id"].clone();
+    let Some(bond) = &vif.bond else {
+        return vec![own];
+    };
+    let members = bond.members.iter().enumerate();
+    let mut all = Vec::from_iter(members.map(|(at, mac)| link(&format!("{id}p{at}"), mac)));
+    for (key, value) in bond.options.to_map() {
+        own[key] = value;
+    }
+    own["type"] = "bond".into();
+    own["bond_links"] = all.iter().map(|one| one["id"].clone()).collect();
+    all.push(own);
+    all
+}
+
+/// Returns how the instance gets `address`: from the subnet's DHCP or router, or from the drive.
+fn addressing(subnet: &Value, address: &str) -> Value {
+    let is_ipv6 = subnet["ip_version"] == 6;
+    let (family, anywhere) = if is_ipv6 {
+        ("ipv6", "::/0")
+    } else {
+        ("ipv4", "0.0.0.0/0")
+    };
+    if let Some(mode) = subnet["ipv6_address_mode"].as_str() {
+        return json!({"type": format!("ipv6_{mode}")});
+    } else if subnet["enable_dhcp"] == true {
+        return json!({"type": format!("{family}_dhcp")});
+    }
+    let own = subnet["host_routes"].as_array().into_iter().flatten();
+    let own = own.map(|route| (text(&route["destination"]), &route["nexthop"]));
+    let routes = [(anywhere, &subnet["gateway_ip"])].into_iter().chain(own);
+    let routes = routes.filter_map(|(cidr, gateway)| {
+        let (network, netmask) = split(cidr)?;
+        Some(json!({"network": network, "netmask": netmask, "gateway": gateway.as_str()?}))
+    });
+    let netmask = split(text(&subnet["cidr"])).map(|(_, netmask)| netmask);
+    json!({"type": family, "ip_address": address, "netmask": netmask, "routes": routes.collect::<Value>()})
+}
+
+/// Splits `192.0.2.0/24` into `192.0.2.0` and `255.255.255.0`.
+fn split(cidr: &str) -> Option<(IpAddr, IpAddr)> {
+    let (network, bits) = cidr.split_once('/')?;
+    let (network, bits): (IpAddr, u32) = (network.parse().ok()?, bits.parse().ok()?);
+    let netmask = match network {
+        IpAddr::V4(_) => Ipv4Addr::from_bits(!u32::MAX.unbounded_shr(bits)).into(),
+        IpAddr::V6(_) => Ipv6Addr::from_bits(!u128::MAX.unbounded_shr(bits)).into(),
+    };
+    Some((network, netmask))
+}
