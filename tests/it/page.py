@@ -266,8 +266,10 @@ with sync_playwright() as playwright:
 
     # A power-off after the preview wins.
     page.goto(base + "/#/fleet?select=sim-00002")
-    page.get_by_role("button", name="Reboot").click()
-    expect(page.locator("#ask-text")).to_contain_text("1 machine: sim-00002")
+    expect(page.locator("#view")).to_contain_text("1 machine matching sim-00002")
+    page.get_by_text("More", exact=True).click()
+    page.get_by_role("button", name="Hard reboot").click()
+    expect(page.locator("#ask-text")).to_contain_text(re.compile("1 machine: sim-00002.*is not shut down"))
     ask("/admin/v1/bulk/emergency-off", "POST", {"select": "sim-00002"})
     page.locator("#ask-yes").click()
     expect(page.locator("#view")).to_contain_text("0 of 1 done, 1 failed", timeout=20000)
@@ -320,6 +322,16 @@ with sync_playwright() as playwright:
     page.get_by_role("button", name="Emergency power-off").click()
     page.locator("#ask-yes").click()
     expect(page.locator("#view")).to_contain_text("3 of 3 done", timeout=20000)
+
+    # The buttons outside the menu ask the operating system.
+    ask("/admin/v1/bulk/on", "POST", {"select": "sim-00004"})
+    page.goto(base + "/#/fleet?select=sim-00004")
+    expect(page.locator("#view")).to_contain_text("1 machine matching sim-00004")
+    page.get_by_role("button", name="Shut down").click()
+    with page.expect_request("**/bulk/soft-off"):
+        page.locator("#ask-yes").click()
+    expect(page.locator("#view")).to_contain_text("Shut down: 1 of 1 done", timeout=20000)
+    assert json.loads(ask("/v1/nodes/sim-00004"))["power_state"] == "power off"
     assert not wrong, wrong
 
     # The conductor of the page dies: the page says so, and where the others are.

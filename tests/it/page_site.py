@@ -154,8 +154,20 @@ with sync_playwright() as playwright:
     # Redfish is faster than IPMI.
     page.goto(base + "/#/node/n2")
     expect(view).to_contain_text("Memory64 GiB")
-    expect(page.get_by_role("button", name="Power off")).to_be_visible()
+    offered = view.locator("h1 ~ .actions").get_by_role("button")
+    expect(offered).to_have_text(["Shut down", "Soft reboot", "Set maintenance"])
+
+    # Its destructive actions are in a menu, which needs no mouse.
+    more = view.get_by_text("More", exact=True)
+    more.press("Enter")
+    expect(offered).to_contain_text(["Deploy", "Cut power", "Hard reboot", "Release"])
     expect(page.get_by_role("button", name="Power on")).to_be_hidden()
+    check_accessibility()
+    page.keyboard.press("Tab")
+    expect(deploy).to_be_focused()
+    page.keyboard.press("Escape")
+    expect(deploy).to_be_hidden()
+    expect(more).to_be_focused()
 
     # The tab also runs the deployment for too many machines, and below feature level 4.
     def preview(changes: dict[str, object]) -> None:
@@ -163,6 +175,7 @@ with sync_playwright() as playwright:
             route.fulfill(json=route.fetch().json() | changes)
 
         page.route("**/bulk/deploy?*", change, times=1)
+        more.click()
         deploy.click()
 
     preview({"matching": 20001})

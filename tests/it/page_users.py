@@ -18,6 +18,7 @@ from playwright.sync_api import expect, sync_playwright
 base, open_base, image, control, api = sys.argv[1:]
 MARKUP = "<img src=x onerror=alert(1)>"
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
+IN_MENU = {"Edit", "Rescue", "Release", "Retire", "Remove"}
 expect.set_options(timeout=60000)
 
 
@@ -39,6 +40,7 @@ with sync_playwright() as playwright:
     page.on("pageerror", lambda error: wrong.append(str(error)))
     view, panel, dialog = page.locator("#view"), page.locator(".panel"), page.locator("#ask")
     offered = view.locator("h1 ~ .actions").get_by_role("button")
+    more = view.get_by_text("More", exact=True)
 
     def press(name: str) -> None:
         page.get_by_role("button", name=name, exact=True).click()
@@ -55,6 +57,8 @@ with sync_playwright() as playwright:
         expect(page.locator("#whoami")).to_contain_text(name)
 
     def act(name: str, fields: dict[str, str], question: str = "", result: str = "1 of 1") -> None:
+        if name in IN_MENU:
+            more.click()
         press(name)
         expect(page.locator("#ask-text")).to_contain_text(re.compile(f"1 machine.*{question}"))
         for label, text in fields.items():
@@ -90,14 +94,31 @@ with sync_playwright() as playwright:
     press("Sign out")
     sign_in("paul", "power")
     expect(offered).to_have_text(["Power on", "Set maintenance"])
+    expect(more).to_be_hidden()
     press("Power on")
     page.click("#ask-yes")
     expect(page.locator(".history p", has_text="paul")).to_have_text('paul requested "power on".')
+    expect(offered).to_have_text(["Shut down", "Soft reboot", "Set maintenance"])
+    more.click()
+    expect(offered).to_have_text(["Shut down", "Soft reboot", "Set maintenance", "Cut power", "Hard reboot"])
+    more.click()
+    # Its own page also switches a machine in maintenance.
+    ask("/v1/nodes/sim-00002/maintenance", "PUT", {})
+    expect(offered).to_have_text(["End maintenance", "Shut down", "Soft reboot"])
+    press("Shut down")
+    expect(dialog).to_contain_text("asked to shut down")
+    page.click("#ask-yes")
+    expect(page.locator(".history p", has_text="soft")).to_have_text('paul requested "soft power off".')
+    ask("/v1/nodes/sim-00002/maintenance", "DELETE")
 
     # A member renames a machine, and its view follows.
     press("Sign out")
     sign_in("mia", "member")
-    expect(offered.last).to_have_text("Retire")
+    expect(offered).to_have_text(["Deploy", "Power on", "Set maintenance"])
+    more.click()
+    expect(offered).to_contain_text(["Edit", "Retire"])
+    expect(offered.filter(has_text="Remove")).to_have_count(0)
+    more.click()
     act("Edit", {"Name": "sim-00003"}, result="0 of 1.*already exists")
     act("Edit", {"Name": "web", "Description": MARKUP, "Another field": "extra/asset", "Its text": "007"})
     expect(page).to_have_url(base + "/#/node/web")

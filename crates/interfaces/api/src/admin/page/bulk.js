@@ -10,6 +10,7 @@ import { LIFECYCLE } from './lifecycle.js';
 import { follow } from './progress.js';
 
 const NAMES = 20;
+const NO_SHUTDOWN = 'The operating system is not shut down, so unsaved data is lost.';
 
 /**
  * Sends the confirmed request with further fields, and shows its progress below `warning`. `refusal` is an HTTP status.
@@ -23,15 +24,24 @@ const NAMES = 20;
 
 /**
  * @typedef {{ title: string, note?: string, yes?: string, did?: string, first?: string }} Texts
- * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, form?: Form, query?: string } & Dangers} Action
+ * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, isPaced?: boolean, form?: Form, query?: string } & Dangers} Action
  * @typedef {{ isEmergency?: boolean, destroys?: boolean }} Dangers
  */
 
 /** @type {Action[]} */
 export const ACTIONS = [
-  { name: 'on', title: 'Power on', role: 'power', note: 'Starts are paced for each rack.' },
-  { name: 'off', title: 'Power off', role: 'power', destroys: true },
-  { name: 'reboot', title: 'Reboot', role: 'power', destroys: true, note: 'Starts are paced for each rack.' },
+  { name: 'on', title: 'Power on', role: 'power', isPaced: true },
+  { name: 'soft-off', title: 'Shut down', role: 'power', note: 'The operating system is asked to shut down (soft power-off).' },
+  { name: 'soft-reboot', title: 'Soft reboot', role: 'power', note: 'The operating system is asked to shut down, and starts again.' },
+  { name: 'off', title: 'Cut power', role: 'power', destroys: true, note: `This cuts the power at once. ${NO_SHUTDOWN}` },
+  {
+    name: 'reboot',
+    title: 'Hard reboot',
+    role: 'power',
+    destroys: true,
+    isPaced: true,
+    note: `This resets the machine or cuts its power. ${NO_SHUTDOWN}`,
+  },
   { name: 'set-maintenance', title: 'Set maintenance', role: 'power', needsReason: true },
   { name: 'end-maintenance', title: 'End maintenance', role: 'power' },
   { name: 'sync', title: 'Read power state', role: 'admin', did: 'requested' },
@@ -41,14 +51,14 @@ export const ACTIONS = [
     title: 'Emergency power-off',
     role: 'power',
     isEmergency: true,
-    note: 'Deployments, cleanings and other operations on them will fail.',
+    note: 'This cuts the power at once. Deployments, cleanings and other operations on them will fail.',
   },
   {
     name: 'lockout',
     title: 'Power off and lock out',
     role: 'power',
     isEmergency: true,
-    note: 'Operations on them will fail. No request starts them until you run `baton lift lockout`.',
+    note: 'This cuts the power at once. Operations on them will fail. No request starts them until you run `baton lift lockout`.',
   },
 ];
 
@@ -71,8 +81,8 @@ export const listed = (names, total = names.length) =>
  */
 export const selector = (names) => `${names.join(',')},`;
 
-/** @type {(plan: BulkPreview, note?: string) => HTMLElement[]} */
-const question = (plan, note) => {
+/** @type {(plan: BulkPreview, action: Action) => HTMLElement[]} */
+const question = (plan, { note, isPaced }) => {
   const counts = { active: plan.active, protected: plan.protected, 'in maintenance': plan.in_maintenance, locked: plan.locked };
   const special = Object.entries(counts).flatMap(([word, n]) => (n > 0 ? `${count(n)} ${word}` : []));
   return [
@@ -80,6 +90,7 @@ const question = (plan, note) => {
     special.length > 0 && el('b', {}, `Of these: ${special.join(', ')}.`),
     plan.skipped > 0 && `Skipped because they are in maintenance or leak: ${count(plan.skipped)}.`,
     note,
+    isPaced && 'Starts are paced for each rack.',
     ...(plan.effects ?? []).map(({ cause, nodes }) => `${nodes.length < plan.matching ? listed(nodes) : ''} ${capitalized(cause)}.`),
     ...(plan.refusals ?? []).map(({ cause, nodes }) => `This will fail for ${listed(nodes)} ${capitalized(cause)}`),
   ]
@@ -95,7 +106,7 @@ const question = (plan, note) => {
  * @param {Set<string>} chosen The names that were selected one by one, if any.
  */
 export const run = async (action, select, onStart, chosen = new Set()) => {
-  const { name, title, note, needsReason, isEmergency, yes = title } = action;
+  const { name, title, needsReason, isEmergency, yes = title } = action;
   const preview = get('/admin/v1/bulk/{action}', { path: { action: name }, query: { select, limit: NAMES + chosen.size } });
   const plan = await preview.catch((error) => trouble(error.message));
   if (!plan) return undefined;
@@ -108,7 +119,7 @@ export const run = async (action, select, onStart, chosen = new Set()) => {
   const other = chosen.size > 0 && plan.names.find((one) => !chosen.has(one));
   if (other) return trouble(`The selected names also match ${other}. Rename one of the nodes.`);
   const form = action.form?.(plan);
-  const agreed = await confirm(`${title}?`, [...question(plan, note), ...(form?.fields ?? [])], yes, Boolean(needsReason));
+  const agreed = await confirm(`${title}?`, [...question(plan, action), ...(form?.fields ?? [])], yes, Boolean(needsReason));
   if (!agreed) return undefined;
   onStart?.();
   /** @type {BulkRequest} */

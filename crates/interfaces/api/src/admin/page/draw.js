@@ -73,6 +73,26 @@ export const fleetLink = (select) => `#/fleet?${new URLSearchParams({ select })}
 
 export const node = (name) => el('a', { class: 'mono', href: `#/node/${encodeURIComponent(name)}` }, name);
 
+/** A drop-down list of buttons, which are the children of its last child. */
+export const menu = (kind, buttons = []) => {
+  const summary = el('summary', { class: 'button' }, 'More');
+  // This comes before a dialog opens, so the dialog returns the focus to the summary.
+  const close = () => {
+    root.open = false;
+    summary.focus();
+  };
+  const root = el('details', { class: `menu ${kind}`, onkeydown: (event) => event.key === 'Escape' && close() }, summary, el('div', {}, buttons));
+  root.lastChild.addEventListener('click', close, { capture: true });
+  return root;
+};
+for (const type of ['pointerdown', 'focusin']) {
+  document.addEventListener(type, ({ target }) => {
+    const open = document.querySelector('.menu[open]');
+    // Safari gives a clicked button no focus, and gives it to `main` instead.
+    if (open && !open.contains(target) && !(type === 'focusin' && target.contains(open))) open.open = false;
+  });
+}
+
 /** Draws only when the data has changed, so that nothing moves away under a finger or the focus. */
 export const drawer = () => {
   let last;

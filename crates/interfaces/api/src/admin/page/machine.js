@@ -1,13 +1,12 @@
 // One machine: what it does, what it waits for, what happened, and what differs from another one.
 
-import { actionButton } from './bulk.js';
+import { ACTIONS, actionButton, classes } from './bulk.js';
 import { serialConsole } from './console.js';
 import { DEPLOY } from './deploy.js';
 import { diskSize, disks, eventSource, loadDetails, memory } from './details.js';
-import { ask, capitalized, confirm, deadline, drawer, el, fleetLink, prose, section, since, span, table, tag, trouble } from './draw.js';
+import { ask, capitalized, confirm, deadline, drawer, el, fleetLink, menu, prose, section, since, span, table, tag, trouble } from './draw.js';
 import { firmwareAndRaid } from './firmware.js';
 import { historyList } from './history.js';
-import { LIFECYCLE } from './lifecycle.js';
 import { panels } from './progress.js';
 import { healthTag, sensors } from './sensors.js';
 import { CARE, marked, stage } from './status.js';
@@ -19,16 +18,33 @@ const VERBS = {
 };
 
 const LABELS = { manage: 'Make manageable', inspect: 'Inspect hardware', unhold: 'Continue', active: 'Retry deployment' };
-const EFFECTS = { active: 'This overwrites its root disk.' };
+const DANGERS = { active: { destroys: true, note: 'This overwrites its root disk.' } };
+/** Power requests go to the Bare Metal API, because a bulk action skips a machine in maintenance. */
+const POWER_TARGETS = { on: 'power on', 'soft-off': 'soft power off', 'soft-reboot': 'soft rebooting', off: 'power off', reboot: 'rebooting' };
 /** The states in which the bulk action `deploy` begins. */
 const DEPLOYABLE = new Set(['enroll', 'manageable', 'available', 'active', 'deploy failed', 'inspect failed']);
 
-/** The actions of `LIFECYCLE` that would change something. The conductor says which of them it would refuse. */
-const lifecycle = ({ provision_state: state, retired }) => {
+/** The actions that this view offers, in the order of their buttons. */
+const OFFERED = [
+  'end-maintenance', 'abort', 'unrescue', 'unretire', 'deploy', 'on', 'soft-off', 'soft-reboot', 'set-maintenance',
+  'edit', 'adopt', 'rescue', 'retire', 'off', 'reboot', 'release', 'erase', 'remove',
+].map((name) => [DEPLOY, ...ACTIONS].find((action) => action.name === name));
+/** The other actions are in the menu. */
+const PRIMARY = new Set(['end-maintenance', 'abort', 'unrescue', 'unretire', 'on', 'soft-off', 'soft-reboot', 'set-maintenance']);
+
+/** The actions that would change something. The conductor says which of them it would refuse. */
+const useful = ({ provision_state: state, power_state: power, retired, maintenance }) => {
+  const isOff = power === 'power off';
   const isPointless = { rescue: state === 'rescue', unrescue: state === 'active', release: state === 'available', retire: retired, unretire: !retired,
-    abort: !/wait|hold/.test(state), adopt: !['manageable', 'adopt failed'].includes(state) };
-  return LIFECYCLE.filter((action) => !isPointless[action.name]);
+    abort: !/wait|hold/.test(state), adopt: !['manageable', 'adopt failed'].includes(state), deploy: !DEPLOYABLE.has(state),
+    on: power === 'power on', 'soft-off': isOff, 'soft-reboot': isOff, off: isOff, reboot: isOff,
+    'set-maintenance': maintenance, 'end-maintenance': !maintenance };
+  return OFFERED.filter((action) => !isPointless[action.name]);
 };
+
+/** Deploy is in the menu if the machine has a system, or may be running one. */
+const isPrimary = (action, { provision_state: state, power_state: power }) =>
+  (action === DEPLOY ? state === 'available' || (state !== 'active' && power === 'power off') : PRIMARY.has(action.name));
 
 const fact = (name, ...value) => [el('dt', {}, name), el('dd', {}, value)];
 
@@ -96,7 +112,8 @@ const differences = (one, other) => {
 export const machine = ({ root, rest: name }) => {
   const path = `/v1/nodes/${encodeURIComponent(name)}`;
   const facts = el('dl', { class: 'facts' });
-  const buttons = el('div', { class: 'actions for-power' });
+  const [primary, more] = [el('div', { class: 'contents' }), menu('')];
+  const buttons = el('div', { class: 'actions for-power' }, primary, more);
   const timeline = el('ol', { class: 'timeline', tabindex: 0, reversed: true });
   const history = historyList();
   const compared = el('div', {});
@@ -113,11 +130,12 @@ export const machine = ({ root, rest: name }) => {
   let other = '';
   let [uuid, isClosed] = [null, false];
 
-  const act = (role, text, method, where, body, needsReason) => el('button', {
+  const act = (action, method, where, body) => el('button', {
     type: 'button',
-    class: `for-${role}${['power off', 'rebooting', 'active'].includes(body?.target) ? ' danger' : ''}`,
+    class: classes(action),
     onclick: async () => {
-      const agreed = await confirm(`${text}?`, `This applies to node ${name}. ${EFFECTS[body?.target] ?? ''}`, text, needsReason);
+      const { note = '', needsReason } = action;
+      const agreed = await confirm(`${action.title}?`, `This applies to node ${name}. ${note}`, action.title, needsReason);
       if (!agreed) return;
       try {
         await ask(where, method, needsReason ? { reason: agreed } : body);
@@ -125,7 +143,7 @@ export const machine = ({ root, rest: name }) => {
         trouble(error.message);
       }
     },
-  }, text);
+  }, action.title);
 
   const compare = async () => {
     if (!other) return compared.replaceChildren();
@@ -139,7 +157,23 @@ export const machine = ({ root, rest: name }) => {
   const form = el('form', { class: 'actions', onsubmit: (event) => { event.preventDefault(); other = event.target.other.value.trim(); compare(); } },
     el('label', {}, 'with ', el('input', { name: 'other', autocomplete: 'off', placeholder: 'another node' })), el('button', {}, 'Compare'));
 
-  const bulk = (action) => actionButton(action, uuid);
+  const button = (action) => {
+    const target = POWER_TARGETS[action.name];
+    if (target) return act(action, 'PUT', `${path}/states/power`, { target });
+    if (action.name === 'set-maintenance') return act(action, 'PUT', `${path}/maintenance`);
+    return action.name === 'end-maintenance' ? act(action, 'DELETE', `${path}/maintenance`) : actionButton(action, uuid);
+  };
+  const verbButton = (verb) => act({ title: LABELS[verb], role: 'member', ...DANGERS[verb] }, 'PUT', `${path}/states/provision`, { target: verb });
+
+  const showButtons = (node, actions, allows) => {
+    const verbs = (VERBS[node.provision_state] ?? []).filter(allows).map(verbButton);
+    const [first, others] = [true, false].map((is) => actions.filter((action) => isPrimary(action, node) === is));
+    // An available machine needs no step to become usable.
+    const [next, back] = node.provision_state === 'available' ? [[], verbs] : [verbs, []];
+    primary.replaceChildren(...next, ...first.map(button));
+    more.lastChild.replaceChildren(...back, ...others.map(button));
+    more.classList.toggle('for-member', !others.some(({ role }) => role === 'power'));
+  };
 
   const content = el('div', { class: 'contents' },
     el('section', {}, title, notices, buttons, el('div', { class: 'columns' }, facts,
@@ -213,16 +247,10 @@ export const machine = ({ root, rest: name }) => {
         record?.owner && fact('Owner', el('span', { class: 'mono' }, node.owner)),
       ].flat().filter(Boolean));
       const allows = (action) => !known.refusals[action];
-      const actions = lifecycle(node).filter((action) => allows(action.name));
-      drawButtons([uuid, actions, state, node.power_state, node.maintenance, known.refusals, refused], () => buttons.replaceChildren(...(refused ? [refused] : [
-        DEPLOYABLE.has(state) && allows('deploy') && bulk(DEPLOY),
-        node.power_state !== 'power on' && allows('on') && act('power', 'Power on', 'PUT', `${path}/states/power`, { target: 'power on' }),
-        node.power_state !== 'power off' && allows('off') && act('power', 'Power off', 'PUT', `${path}/states/power`, { target: 'power off' }),
-        node.power_state !== 'power off' && allows('reboot') && act('power', 'Reboot', 'PUT', `${path}/states/power`, { target: 'rebooting' }),
-        node.maintenance ? allows('end-maintenance') && act('power', 'End maintenance', 'DELETE', `${path}/maintenance`)
-          : act('power', 'Set maintenance', 'PUT', `${path}/maintenance`, null, true),
-        ...(VERBS[state] ?? []).filter(allows).map((verb) => act('member', LABELS[verb], 'PUT', `${path}/states/provision`, { target: verb })),
-        ...actions.map(bulk)].filter(Boolean))));
+      const actions = useful(node).filter((action) => allows(action.name));
+      more.hidden = Boolean(refused);
+      drawButtons([uuid, actions, state, node.power_state, node.maintenance, known.refusals, refused],
+        () => (refused ? primary.replaceChildren(refused) : showButtons(node, actions, allows)));
       const seen = live?.timeline ?? [];
       const all = seen.length && Date.parse(seen.at(-1).at) - Date.parse(seen[0].at);
       drawTimeline(seen, () => timeline.replaceChildren(...(seen.length ? seen.map(({ at, what }, number) => {

@@ -3,7 +3,7 @@
 import { ACTIONS, classes, listed, run, selector } from './bulk.js';
 import { DEPLOY } from './deploy.js';
 import { disks, loadDetails, memory } from './details.js';
-import { ask, confirm, count, drawer, el, fleetLink, machines, node, section, table, trouble } from './draw.js';
+import { ask, confirm, count, drawer, el, fleetLink, machines, menu, node, section, table, trouble } from './draw.js';
 import { CARE, POWER, marked } from './status.js';
 
 /** Details are read only for these rows, so their cost does not depend on the size of the fleet. */
@@ -32,6 +32,8 @@ const COLUMNS = [
   { title: 'Group', key: (all, at) => all.groups[all.group[at]] || '–', isShown: (all) => all.groups.some(Boolean) },
 ];
 
+const isDaily = (action) => action.role === 'power' && !action.destroys;
+
 /** The choice that the next table takes over. */
 let kept = [];
 
@@ -59,11 +61,10 @@ export const nodeTable = (select, onChange) => {
   };
   const button = (title, kind, act) => el('button', { type: 'button', class: kind, disabled: true, onclick: () => act().then(onChange) }, title);
   const bulk = (action) => button(action.title, classes(action), () => run(action, target(), null, chosen));
-  const daily = [DEPLOY, ...ACTIONS.filter((one) => one.role === 'power')].map(bulk);
-  const rare = [...ACTIONS.filter((one) => one.role !== 'power').map((one) => bulk(one)), button('Set rack', 'for-admin', setRack)];
+  const daily = [DEPLOY, ...ACTIONS.filter(isDaily)].map(bulk);
+  const rare = [...ACTIONS.filter((one) => !isDaily(one)).map(bulk), button('Set rack', 'for-admin', setRack)];
   const buttons = [...daily, ...rare];
-  const toolbar = el('div', { class: 'actions bulk for-power' }, daily,
-    el('details', { class: 'for-member' }, el('summary', {}, 'More'), el('div', { class: 'actions' }, rare)));
+  const toolbar = el('div', { class: 'actions bulk for-power' }, daily, menu('for-power', rare));
 
   const choose = (names, isChosen) => {
     for (const name of names) if (isChosen) chosen.add(name); else chosen.delete(name);
