@@ -191,6 +191,42 @@ with sync_playwright() as playwright:
     assert ask("/v1/nodes/n2")["provision_updated_at"] != deployed_at
     assert ask("/admin/v1/rollouts")["rollouts"] == []
 
+    # The image and the key outlast the page. Nothing else is stored.
+    def stored() -> Any:
+        return {name: json.loads(text) for name, text in page.evaluate("() => ({ ...localStorage })").items()}
+
+    def mock_deployment(source: str, checksum: str) -> None:
+        summary = {"total": 1, "done": 1, "failed": 0}
+        page.route("**/bulk/deploy?widen=*", lambda route: route.fulfill(body=json.dumps(summary) + "\n"), times=1)
+        panel.get_by_role("button", name="Close").click()
+        more.click()
+        deploy.click()
+        page.get_by_label("Image", exact=True).fill(source)
+        page.get_by_label("Checksum").fill(checksum)
+        page.get_by_label("Overwrite 1 machine").check()
+        erase_and_deploy()
+        expect(panel.get_by_role("button", name="Close")).to_be_visible()
+
+    other = "https://images.example.org/a.raw"
+    mock_deployment(other, "sha256:00")
+    mock_deployment(other + "?signature=secret", "")
+    mock_deployment(other, "https://me:secret@images.example.org/SHA256SUMS")
+    assert stored() == {"recent-images": [[other, "sha256:00"], [image, ""]], "recent-keys": [[KEY]]}
+    page.reload()
+    more.click()
+    deploy.click()
+    page.get_by_label("Recent images").select_option(index=1)
+    expect(page.get_by_label("Checksum")).to_have_value("sha256:00")
+    # The deployments below use these values.
+    page.get_by_label("Recent images").select_option(index=2)
+    page.get_by_label("Recent keys").select_option(index=1)
+    expect(page.get_by_label("Image", exact=True)).to_have_value(image)
+    expect(page.get_by_label("SSH keys")).to_have_value(KEY)
+    check_accessibility()
+    page.get_by_role("button", name="Forget all").click()
+    assert stored() == {}
+    page.get_by_role("button", name="Cancel").click()
+
     # A system that has not reported is marked. The simulated ones report at once.
     def silence(route: Route) -> None:
         route.fulfill(json=route.fetch().json() | {"address": [None], "silent": [0]})

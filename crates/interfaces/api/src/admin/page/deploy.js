@@ -15,6 +15,12 @@ const WAIT_MINUTES = 20;
 const IN_TAB = 'This deployment needs the tab to stay open, and does not begin with one machine of each model.';
 const ONLY_ADMINS = 'The cluster runs deployments by itself only for administrators.';
 const YES = 'Erase and deploy';
+const RECENT_MAX = 10;
+/** The names of the two lists in `localStorage`. */
+const [IMAGES, KEYS] = ['recent-images', 'recent-keys'];
+/** A URL with a user, a query or a fragment can contain a password or a signature. `@sha256:` is the digest of an OCI image. */
+const SECRET = /[?#]|@(?!sha\d+:[\da-f]+$)/;
+const PUBLIC_KEY = /^(ssh|ecdsa|sk)-\S+\s+AAAA/;
 const TEXT = { autocomplete: 'off', spellcheck: 'false' };
 
 // They keep their values, because a deployment is often repeated: after a correction, or for the next rack.
@@ -35,6 +41,65 @@ const firstBoot = el('select', {}, [
   el('option', { value: 'ignition' }, 'Ignition'),
 ]);
 const userData = el('textarea', { ...TEXT, rows: 2, placeholder: '#cloud-config, a script, or JSON for Ignition' });
+
+/**
+ * The entries of a list, newest first. An entry is an image and its checksum, or the keys of one deployment.
+ * @type {(list: string) => string[][]}
+ */
+const recent = (list) => JSON.parse(localStorage.getItem(list) ?? '[]');
+
+/** @type {(list: string, entry: string[], isSame: (other: string[]) => boolean) => void} */
+const store = (list, entry, isSame) => {
+  const entries = [entry, ...recent(list).filter((other) => !isSame(other))];
+  localStorage.setItem(list, JSON.stringify(entries.slice(0, RECENT_MAX)));
+};
+
+/** @type {(source: string[], lines: string[]) => void} */
+const remember = (source, lines) => {
+  if (!source.some((url) => SECRET.test(url))) store(IMAGES, source, ([url]) => url === source[0]);
+  if (lines.every((line) => PUBLIC_KEY.test(line))) store(KEYS, lines, (other) => String(other) === String(lines));
+};
+
+/** @type {(label: string, list: string, text: (entry: string[]) => string, fill: (entry: string[]) => void) => HTMLElement[]} */
+const recentField = (label, list, text, fill) => {
+  const entries = recent(list);
+  const options = ['Choose…', ...entries.map(text)].map((one) => el('option', {}, one));
+  const select = el('select', { onchange: () => select.selectedIndex > 0 && fill(entries[select.selectedIndex - 1]) }, options);
+  return entries.length > 0 ? [field(label, select)] : [];
+};
+
+/** @param {string} line */
+const keyName = (line) => {
+  const [type, key, ...comment] = line.split(/\s+/);
+  return `${comment.join(' ') || type} (…${key.slice(-8)})`;
+};
+
+const recentFields = () => {
+  const fields = [
+    ...recentField(
+      'Recent images',
+      IMAGES,
+      ([url]) => `${url.split('/').at(-1)} (${url})`,
+      (source) => ([image.value, checksum.value] = source),
+    ),
+    ...recentField(
+      'Recent keys',
+      KEYS,
+      (lines) => lines.map(keyName).join(', '),
+      (lines) => {
+        keys.value = lines.join('\n');
+        keys.setCustomValidity('');
+      },
+    ),
+  ];
+  const forget = () => {
+    for (const list of [IMAGES, KEYS]) localStorage.removeItem(list);
+    root.remove();
+    image.focus();
+  };
+  const root = el('div', { class: 'recent' }, fields, el('button', { type: 'button', onclick: forget }, 'Forget all'));
+  return fields.length > 0 ? root : '';
+};
 
 /** @type {(input: HTMLInputElement, text: string, isShown: boolean) => HTMLElement | string} */
 const checkBox = (input, text, isShown) => (isShown ? el('label', { class: 'check' }, input, text) : '');
@@ -98,6 +163,7 @@ const form = (plan) => {
   const obstacle = whyNoRollout(plan);
   return {
     fields: [
+      recentFields(),
       field('Image', image),
       field('Checksum', checksum),
       field('Public SSH keys, one in each line', keys),
@@ -122,8 +188,16 @@ const form = (plan) => {
         wait_minutes: wait.checked ? WAIT_MINUTES : undefined,
         overwrite: overwrite.checked,
       };
+      const lines = keys.value.trim().split(/\s*\n\s*/);
       if (deploy.user_data && !(await acceptsUserData(deploy.user_data))) return;
-      await (obstacle ? send({ deploy }) : startRollout(send, deploy, canary.checked));
+      /** @type {Send} */
+      const sendAndRemember = async (...request) => {
+        const result = await send(...request);
+        // A mistyped image or key does not get this far.
+        if (result.summary?.rollout || result.summary?.done) remember([deploy.image, deploy.checksum ?? ''], lines);
+        return result;
+      };
+      await (obstacle ? sendAndRemember({ deploy }) : startRollout(sendAndRemember, deploy, canary.checked));
     },
   };
 };
