@@ -248,6 +248,17 @@ with sync_playwright() as playwright:
     expect(rows.first).to_contain_text("sim-00004")
     # A refusal is expected there, and the browser reports it.
     wrong = [text for text in wrong if "400" not in text]
+    assert not wrong, wrong
+    # A word that names no node is searched for, and an action takes what is shown.
+    page.fill("#select", "M-00006 power=off")
+    page.press("#select", "Enter")
+    expect(page.locator("#select")).to_have_value("find=M-00006 power=off", timeout=20000)
+    expect(page).to_have_url(base + "/#/fleet?select=find%3DM-00006+power%3Doff")
+    expect(rows).to_have_text([re.compile("^sim-00006")], timeout=20000)
+    page.get_by_role("button", name="Power on").click()
+    expect(page.locator("#ask-text")).to_contain_text("1 machine: sim-00006.", timeout=20000)
+    page.locator("#ask-no").click()
+    wrong = [text for text in wrong if "404" not in text]
 
     # Machines are selected as in a shell, and switched on after a look at which they are.
     page.goto(base + "/")

@@ -32,6 +32,14 @@ const SMALL_EVERY_MS = 3000;
 const filter = (key, value) => `${key}=${value.replaceAll(' ', '-') || (key === 'conductor' ? 'none' : '')}`;
 const tone = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
+/** The selector with `find=` before each name. Patterns and host ranges are left alone: names add nodes, and a filter would remove theirs. */
+const asSearch = (select) => {
+  const terms = select.trim().split(/\s+/);
+  const names = terms.filter((term) => !/[=<>]/.test(term));
+  if (names.some((name) => /[*[]|^[!,]|,,|,$/.test(name))) return select;
+  return terms.map((term) => (term && names.includes(term) ? `find=${term}` : term)).join(' ');
+};
+
 export const fleet = ({ root, query }) => {
   const select = query.get('select') ?? '';
   const choice = (name, options) => {
@@ -182,6 +190,11 @@ export const fleet = ({ root, query }) => {
       read = -Infinity;
       // What was typed is wrong, and the conductor is well.
       if (error.status !== 400 && error.status !== 404) throw error;
+      // Only at first: a view of a node that is then removed must not turn into one of similar nodes.
+      if (error.status === 404 && !all && !changes.signal.aborted && asSearch(select) !== select) {
+        location.replace(`#/fleet?${new URLSearchParams({ ...Object.fromEntries(query), select: asSearch(select) })}`);
+        return;
+      }
       replace(section('Fleet', null, el('p', { class: 'none' }, prose(error.message))));
       read = Infinity;
       return;
