@@ -100,7 +100,9 @@ with sync_playwright() as playwright:
             too_wide = page.evaluate("document.documentElement.scrollWidth - innerWidth")
             assert too_wide <= 0, (place, width, too_wide)
             tables_fit(page)
-    assert page.title() == "sim-00003 · baton", "what users write is run"
+    site = json.loads(ask("/admin/v1/summary"))["site"]
+    assert page.title() == f"sim-00003 · {site} · baton", "what users write is run"
+    expect(page.locator("header #site:visible")).to_have_text(site)
 
     # The fleet fits with all its columns, and with values as long as those of a real site.
     full = json.loads(ask("/admin/v1/fleet"))
@@ -267,6 +269,7 @@ with sync_playwright() as playwright:
     page.keyboard.press("Enter")
     page.get_by_role("button", name="Power on").click()
     expect(page.locator("#ask-text")).to_contain_text("2 machines: sim-00001, sim-00002")
+    expect(page.locator("#ask").get_by_text(f"Site: {site}")).to_be_visible()
     expect(page.locator("#ask-text")).to_contain_text("Skipped because they are in maintenance or leak: 1")
     page.locator("#ask-yes").click()
     expect(page.locator("#view")).to_contain_text("2 of 2 done", timeout=20000)

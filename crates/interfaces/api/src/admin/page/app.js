@@ -27,10 +27,22 @@ const place = () => {
   return { name: VIEWS[name] ? name : '', rest: decodeURIComponent(rest ?? ''), query: new URLSearchParams(query) };
 };
 
+const showTitle = () => {
+  const { name, rest } = place();
+  document.title = [rest || name, $('site').textContent, 'baton'].filter(Boolean).join(' · ');
+};
+
+const showSite = (site) => {
+  if (site === $('site').textContent) return;
+  Object.assign($('site'), { textContent: site, title: site, hidden: !site });
+  Object.assign($('ask-site'), { textContent: `Site: ${site}`, hidden: !site });
+  showTitle();
+};
+
 const open = () => {
   const { name, rest, query } = place();
   view?.close?.();
-  document.title = [rest || name, 'baton'].filter(Boolean).join(' · ');
+  showTitle();
   $('select').value = query.get('select') ?? '';
   for (const link of document.querySelectorAll('nav a')) {
     const is = link.hash.replace(/^#\/?/, '') === name;
@@ -63,10 +75,12 @@ const refresh = async () => {
   running = true;
   const shown = view;
   try {
-    const [members] = await Promise.all([ask('/admin/v1/members'), showUser()]);
+    const [members, summary] = await Promise.all([ask('/admin/v1/members'), ask('/admin/v1/summary'), showUser()]);
+    // At each refresh, because a forwarded port can lead to another site later.
+    showSite(summary.site ?? '');
     others = members.members.filter((one) => one.id !== members.me && one.status && one.status !== 'down');
     verdict(members);
-    await shown.refresh?.(members);
+    await shown.refresh?.(members, summary);
     offline();
   } catch (error) {
     if (error.status === 401) {

@@ -63,9 +63,8 @@ export const attention = ({ root }) => {
   const drawStates = drawer();
   root.replaceChildren(heading('Attention'), panels, ...parts);
   return {
-    async refresh() {
-      const [problems, summary, stale, report] = await Promise.all(
-        ['attention', 'summary', 'staleness?worst=1', 'corrections'].map((what) => ask(`/admin/v1/${what}`)));
+    async refresh(_, summary) {
+      const [problems, stale, report] = await Promise.all(['attention', 'staleness?worst=1', 'corrections'].map((what) => ask(`/admin/v1/${what}`)));
       const isEmpty = summary.nodes === 0;
       drawTop(isEmpty || [summary, stale], () => {
         // The figures change at each refresh, which must not take the focus from their link.
