@@ -235,6 +235,8 @@ with sync_playwright() as playwright:
     page.goto(base + "/#/fleet")
     rows = page.locator("tbody tr")
     expect(rows.first).to_contain_text("sim-00000")
+    # A phone has rows on its first screen.
+    expect(rows.nth(4)).to_be_in_viewport(ratio=1)
     for _ in range(2):
         page.get_by_role("button", name=re.compile("^Node")).click()
     expect(rows.first).to_contain_text("sim-00000")
@@ -295,6 +297,7 @@ with sync_playwright() as playwright:
     page.get_by_label("Select sim-00002").click()
     page.get_by_label("Select sim-00008").click(modifiers=["Shift"])
     # The choice outlasts another grouping.
+    page.get_by_text("Map", exact=True).click()
     page.locator("label", has_text="by ").locator("select").select_option("state")
     expect(page.locator("#view")).to_contain_text("3 machines selected")
     page.get_by_text("More", exact=True).click()

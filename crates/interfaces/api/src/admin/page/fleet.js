@@ -9,6 +9,8 @@ import { CARE, POWER, STAGES, legend, stage } from './status.js';
 const GAP = 14;
 const HEAD = 18;
 const CELL_MAX = 22;
+/** As in style.css. */
+const PHONE_WIDTH_MAX = 600;
 /** A smaller cell has no room for a symbol. */
 const SYMBOL_CELL_MIN = 9;
 const COLOURS = {
@@ -69,10 +71,13 @@ export const fleet = ({ root, query }) => {
   let pause = READ_EVERY_MS;
   let places = new Map();
   const nodes = nodeTable(select, () => { read = -Infinity; });
+  // On a phone, the map would push the table off the first screen.
+  const isMapOpen = innerWidth > PHONE_WIDTH_MAX || query.has('by') || query.has('colour');
   const content = [
-    el('section', {}, el('h2', {}, 'Fleet', note), el('div', { class: 'controls' }, choice('by', GROUPS), choice('colour', COLOURS), legend(colour.statuses),
-      el('a', { href: `#/events?${new URLSearchParams({ select })}` }, 'BMC events')),
-      canvas, under),
+    el('section', {}, el('h2', {}, 'Fleet', note), el('details', { class: 'map', open: isMapOpen }, el('summary', {}, 'Map'),
+      el('div', { class: 'controls' }, choice('by', GROUPS), choice('colour', COLOURS), legend(colour.statuses),
+        el('a', { href: `#/events?${new URLSearchParams({ select })}` }, 'BMC events')),
+      canvas, under)),
     nodes.root];
   const instead = el('div', { class: 'contents' });
   root.replaceChildren(heading('Fleet'), panels, instead, ...content);
