@@ -69,7 +69,7 @@ class Farm:
         self.ca = str(pathlib.Path(directory) / f"farm-{number}-ca.pem")
         command = [binary, "bmc-sim", f"--ipmi={ipmi}", f"--redfish={count - ipmi}", *options]
         command += [f"--ipmi-port={REDFISH_PORT + number}", f"--redfish-port={REDFISH_PORT + number}"]
-        command += [f"--control-port={self.control.port}", f"--ca-file={self.ca}"]
+        command += [f"--control-port={self.control.port}"] + ([] if "--no-tls" in options else [f"--ca-file={self.ca}"])
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         assert self.process.stdout
         if not self.process.stdout.readline():

@@ -55,6 +55,8 @@ RESULTS: dict[str, Any] = {
     "get_hardware_info": {"interfaces": [], "disks": []},
 }
 
+Work = Coroutine[Any, Any, object]
+
 
 class Link:
     """The network link of a server, which its transfers share equally."""
@@ -96,6 +98,7 @@ async def request(method: str, url: str, body: object = None) -> AsyncIterator[R
     """Follows redirects. Small buffers keep a thousand unread responses out of the kernel's memory."""
     for _ in range(REDIRECTS_MAX):
         parts, text = urllib.parse.urlsplit(url), "" if body is None else json.dumps(body)
+        target = f"{parts.path}?{parts.query}".removesuffix("?")
         with socket.socket() as connection:
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 8960)
@@ -104,7 +107,7 @@ async def request(method: str, url: str, body: object = None) -> AsyncIterator[R
             reader, writer = await asyncio.open_connection(sock=connection)
             with contextlib.closing(writer):
                 writer.write(
-                    f"{method} {parts.path}?{parts.query} HTTP/1.1\r\nHost: {parts.netloc}\r\nConnection: close\r\n"
+                    f"{method} {target} HTTP/1.1\r\nHost: {parts.netloc}\r\nConnection: close\r\n"
                     "Accept-Encoding: gzip\r\nX-OpenStack-Ironic-API-Version: 1.68\r\n"
                     f"Content-Type: application/json\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode()
                 )
@@ -138,15 +141,20 @@ class Machines:
     disks: dict[int, bytes] = field(default_factory=dict)
     agent_cost: asyncio.Task[float] | None = None
 
-    @contextlib.asynccontextmanager
-    async def running(self, program: pathlib.Path) -> AsyncIterator[None]:
+    async def listen(self, program: pathlib.Path) -> asyncio.Server:
         """Writes the `program` for the simulator, and plays the machines that it starts."""
-        pipe = asyncio.subprocess.PIPE
-        command = [BIN / "python", "-Wignore", pathlib.Path(__file__).with_name("install_agent.py")]
-        self.real_agent = await asyncio.create_subprocess_exec(*map(str, command), stdin=pipe, stdout=pipe)
         server = await asyncio.start_server(self.power_on, "127.0.0.1", backlog=1024)
         program.write_text(PROGRAM.format(port=server.sockets[0].getsockname()[1]))
         program.chmod(0o755)
+        return server
+
+    @contextlib.asynccontextmanager
+    async def running(self, program: pathlib.Path) -> AsyncIterator[None]:
+        """Like `listen`, with the real agent's code and the links."""
+        pipe = asyncio.subprocess.PIPE
+        command = [BIN / "python", "-Wignore", pathlib.Path(__file__).with_name("install_agent.py")]
+        self.real_agent = await asyncio.create_subprocess_exec(*map(str, command), stdin=pipe, stdout=pipe)
+        server = await self.listen(program)
         clock = asyncio.create_task(self.advance_links())
         try:
             yield
@@ -228,6 +236,8 @@ class Machines:
 class Agent:
     """The API and the heartbeats of ironic-python-agent 13, as far as a deployment needs them."""
 
+    heartbeat_min_s: float = HEARTBEAT_MIN_S
+
     def __init__(self, machines: Machines, number: int) -> None:
         self.machines = machines
         self.number = number
@@ -243,12 +253,13 @@ class Agent:
                     return json.loads(await response.body.read())
             await asyncio.sleep(1)
 
-    async def run(self, api: str, mac: str) -> None:
+    async def run(self, api: str, mac: str, token: str | None = None) -> None:
+        """A boot medium can bring the `token`."""
         found = await self.look_up(api, mac)
         with contextlib.closing(await asyncio.start_server(self.serve, "127.0.0.1")) as server:
             heartbeat = {
                 "callback_url": f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}",
-                "agent_token": found["config"]["agent_token"],
+                "agent_token": token or found["config"]["agent_token"],
                 "agent_version": "13.0.0",
             }
             async with self.tasks:
@@ -264,7 +275,7 @@ class Agent:
                 async with request("POST", url, heartbeat) as response:
                     if response.status != 202:
                         self.heartbeat_due = 0
-            await asyncio.sleep(HEARTBEAT_MIN_S)
+            await asyncio.sleep(self.heartbeat_min_s)
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.closing(writer), contextlib.suppress(OSError, asyncio.IncompleteReadError):
@@ -285,19 +296,21 @@ class Agent:
         command = {"id": str(len(self.commands)), "command_name": name, "command_status": "SUCCEEDED"}
         command |= {"command_error": None, "command_result": RESULTS.get(name)}
         self.commands.append(command)
-        work: Coroutine[Any, Any, object]
-        if name == "execute_deploy_step":
-            work = self.write(sent["params"]["step"])
-        elif name == "install_bootloader":
-            work = asyncio.sleep(BOOT_LOADER_S)
-        else:
-            if name == "power_off":
-                asyncio.get_running_loop().call_later(0.1, self.powers_off.set)
+        if name == "power_off":
+            asyncio.get_running_loop().call_later(0.1, self.powers_off.set)
+        work = self.work(name, sent["params"])
+        if not work:
             return command, None
         command["command_status"] = "RUNNING"
         return command, self.tasks.create_task(self.finish(command, work))
 
-    async def finish(self, command: dict[str, Any], work: Coroutine[Any, Any, object]) -> None:
+    def work(self, name: str, params: dict[str, Any]) -> Work | None:
+        """Returns None for a command that has its result at once."""
+        if name == "execute_deploy_step":
+            return self.write(params["step"])
+        return asyncio.sleep(BOOT_LOADER_S) if name == "install_bootloader" else None
+
+    async def finish(self, command: dict[str, Any], work: Work) -> None:
         command |= {"command_result": await work, "command_status": "SUCCEEDED"}
         self.heartbeat_due = 0
 
