@@ -1,143 +1,160 @@
 # Alert rules for Prometheus. Load this file with `rule_files`, and scrape /metrics of the admin endpoint of each conductor.
+# Sites are told apart by the labels `job` and `site`.
 groups:
   - name: baton
     rules:
       - alert: BatonClusterWithoutLeader
-        expr: max(baton_cluster_has_leader) == 0
+        expr: max by (job, site) (baton_cluster_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The baton cluster has no leader, so nothing can be changed.
           runbook: docs/how-to/lose-quorum-and-recover.md
       - alert: BatonTwoClusters
-        expr: max(baton_cluster_has_intruder) > 0
+        expr: max by (job, site) (baton_cluster_has_intruder) > 0
         labels: {severity: critical}
         annotations:
           summary: Two clusters may command the same machines. `baton status` names the other one; stop it.
           runbook: docs/how-to/lose-quorum-and-recover.md
       - alert: BatonSilent
-        expr: absent(baton_cluster_has_leader)
+        expr: >-
+          (max by (job, site) (up) == 0 and max by (job, site) (max_over_time(baton_cluster_has_leader[1w])) >= 0)
+          or on () absent(baton_cluster_has_leader)
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: No conductor answers Prometheus. Nothing is known of the machines.
           runbook: docs/how-to/lose-quorum-and-recover.md
+      - alert: BatonNeedsAttention
+        # The causes that are left out have rules of their own.
+        expr: max by (job, site, cause) (baton_attention{cause!~"no_leader|other_cluster|conductor_down|impaired|certificate|disk_space|quota|damaged_data|hold|held|rollout_stopped|no_conductor|stale_power"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "`baton status` lists the cause {{ $labels.cause }}, with a count of {{ $value }}, and says what to do."
+          runbook: docs/how-to/troubleshooting.md
       - alert: BatonConductorDown
-        expr: max(baton_conductors{status="down"}) > 0
+        expr: max by (job, site) (baton_conductors{status="down"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} conductors are down. Others manage their nodes."
           runbook: docs/how-to/replace-a-dead-conductor.md
       - alert: BatonNodesWithoutConductor
-        expr: max(baton_nodes_without_conductor) > 0
+        expr: max by (job, site) (baton_nodes_without_conductor) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} nodes have no conductor. Check the conductor group and the driver of each node."
           runbook: docs/how-to/replace-a-dead-conductor.md
       - alert: BatonStalePowerStates
-        expr: sum(baton_power_state_stale_nodes) > 0
+        expr: sum by (job, site) (baton_power_state_stale_nodes) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} nodes have an old power state."
           runbook: docs/explanation/power-sync.md
       - alert: BatonManyPowerCorrections
-        expr: sum(increase(baton_power_corrections_total[10m])) > 5
+        expr: sum by (job, site) (increase(baton_power_corrections_total[10m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "Power sync has switched {{ $value | printf \"%.0f\" }} machines in 10 minutes. Something else switches them: another cluster, an Ironic, or the power of a rack."
           runbook: docs/explanation/power-sync.md
       - alert: BatonCorrectionsBraked
-        expr: max(baton_nodes_held{reason="brake"}) > 0
+        expr: max by (job, site) (baton_nodes_held{reason="brake"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} machines have changed their power state at once. Power sync leaves them so until an operator decides."
           runbook: docs/how-to/power-outage.md
       - alert: BatonMachinesOffAfterOutage
-        expr: max(baton_nodes_held{reason="outage"}) > 0
+        expr: max by (job, site) (baton_nodes_held{reason="outage"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} machines ran before a power outage, and are off. `baton corrections resume` starts them."
           runbook: docs/how-to/power-outage.md
       - alert: BatonMachinesOffWithFault
-        expr: max(baton_nodes_held{reason="fault"}) > 0
+        expr: max by (job, site) (baton_nodes_held{reason="fault"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} machines are not started because of a hardware fault. `baton corrections` shows it."
           runbook: docs/how-to/power-outage.md
       - alert: BatonMachinesKeepGoingOff
-        expr: max(baton_nodes_held{reason="repeated"}) > 0
+        expr: max by (job, site) (baton_nodes_held{reason="repeated"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} machines have gone off three times within an hour, and stay off. They may overheat."
           runbook: docs/how-to/power-outage.md
       - alert: BatonRestoredMachinesWait
-        expr: max(baton_nodes_held{reason="restore"}) > 0
+        expr: max by (job, site) (baton_nodes_held{reason="restore"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} machines were free in the restored backup, and may be in use now."
           runbook: docs/how-to/backup.md
       - alert: BatonCorrectionsHeldLong
-        expr: max(baton_power_corrections_held) > 0
+        expr: max by (job, site) (baton_power_corrections_held) > 0
         for: 12h
         labels: {severity: warning}
         annotations:
           summary: "Power corrections have been held for 12 hours. `baton corrections resume` ends the hold."
           runbook: docs/how-to/planned-shutdown.md
       - alert: BatonMachinesLeftAfterHold
-        expr: max(baton_nodes_held{reason="hold"}) > 0 and max(baton_power_corrections_held) == 0
+        expr: max by (job, site) (baton_nodes_held{reason="hold"}) > 0 and max by (job, site) (baton_power_corrections_held) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The hold on corrections has ended, and {{ $value }} machines still wait for a decision."
           runbook: docs/how-to/planned-shutdown.md
       - alert: BatonRolloutStopped
-        expr: max(baton_rollouts_stopped) > 0
+        expr: max by (job, site) (baton_rollouts_stopped) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Failures have stopped {{ $value }} rollouts. `baton rollout` lists them; resume or cancel each."
           runbook: docs/how-to/baselines.md
       - alert: BatonManyBmcsFail
-        expr: max(baton_nodes_with_fault{fault="power failure"}) > 10
+        expr: max by (job, site) (baton_nodes_with_fault{fault="power failure"}) > 10
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} BMCs do not respond or refuse the login. Look for a common cause: network, password, firmware."
           runbook: docs/reference/bad-bmcs.md
       - alert: BatonHardwareCritical
-        expr: max(baton_nodes_unhealthy{health="Critical"}) > 0
+        expr: max by (job, site) (baton_nodes_unhealthy{health="Critical"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} machines report critical hardware. `baton status` names them."
           runbook: docs/how-to/health.md
       - alert: BatonDeploymentsFail
-        expr: max(delta(baton_nodes{provision_state="deploy failed"}[30m])) > 5
+        expr: round(sum by (job, site) (increase(baton_provision_failures_total{provision_state="deploy failed"}[30m]))) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | printf \"%.0f\" }} more nodes than half an hour ago are in the state `deploy failed`."
+          summary: "{{ $value }} deployments have failed in half an hour."
           runbook: docs/how-to/deployment.md
       - alert: BatonCleaningsFail
-        expr: max(delta(baton_nodes{provision_state=~"clean failed|inspect failed"}[30m])) > 5
+        expr: round(sum by (job, site) (increase(baton_provision_failures_total{provision_state=~"clean failed|inspect failed"}[30m]))) > 5
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | printf \"%.0f\" }} more nodes than half an hour ago could not be cleaned or inspected."
+          summary: "{{ $value }} cleanings or inspections have failed in half an hour."
           runbook: docs/how-to/deployment.md
       - alert: BatonNovaNotInformed
-        expr: max(baton_compute_oldest_event_age_seconds) > 300
+        expr: max by (job, site) (baton_compute_oldest_event_age_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Nova has not received power events for more than five minutes.
           runbook: docs/explanation/compute-events.md
+      - alert: BatonNotificationsWait
+        expr: min_over_time(baton_notifications_waiting[5m]) > 0 and increase(baton_notifications_sent_total[5m]) == 0 or increase(baton_notifications_dropped_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: This conductor cannot send its notifications to RabbitMQ, or has dropped some.
+          runbook: docs/how-to/notifications.md
       - alert: BatonCertificateExpires
         expr: baton_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}
@@ -168,7 +185,7 @@ groups:
           runbook: docs/how-to/half-broken-conductors.md
       - alert: BatonManyElections
         # `increase` extrapolates, so it makes 4.3 of four events.
-        expr: round(max(increase(baton_cluster_elections_total[15m]))) > 4
+        expr: round(max by (job, site) (increase(baton_cluster_elections_total[15m]))) > 4
         labels: {severity: warning}
         annotations:
           summary: The leader has changed more than four times in 15 minutes. Check the network, the disks and the CPUs.

@@ -172,6 +172,10 @@ enum ConfigCommand {
     Check {
         /// The configuration file.
         file: PathBuf,
+        /// Check instead that the running conductor of this file uses all its options. The command
+        /// waits a few seconds for a reload.
+        #[arg(long)]
+        running: bool,
     },
     /// Print the effective configuration, with the source of each value.
     Show {
@@ -207,11 +211,13 @@ pub(crate) fn main() -> ExitCode {
     for warning in compat::warnings(line, &Cli::command()) {
         output::warn(&warning);
     }
-    let print_error = match cli.command {
-        Command::Run { .. } => crate::logging::print_last_error,
-        _ => output::print_error,
+    let is_conductor = matches!(cli.command, Command::Run { .. });
+    let print_error = match is_conductor {
+        true => crate::logging::print_last_error,
+        false => output::print_error,
     };
     match dispatch(cli.command) {
+        Ok(()) if output::has_failed() && !is_conductor => ExitCode::FAILURE,
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_error(&format!("baton: {error:#}"));
@@ -277,7 +283,15 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
         }
         Command::Cluster(command) => return block_on(cluster::run(command)),
         Command::ComputeSim(args) => return block_on(simulators::compute_sim(args)),
-        Command::Config(ConfigCommand::Check { file }) => {
+        Command::Config(ConfigCommand::Check {
+            file,
+            running: true,
+        }) => {
+            let config = Config::load(Some(&file), &Environment::of_process())?;
+            block_on(async { Ok(baton_cli::await_reload(&config).await?) })?;
+            output::print(&format!("{}: in effect", file.display()));
+        }
+        Command::Config(ConfigCommand::Check { file, .. }) => {
             let config = Config::load(Some(&file), &Environment::of_process())?;
             let warnings =
                 block_on(async { prepare::check_anywhere(&config).context(Misconfigured) })?;

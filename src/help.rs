@@ -54,6 +54,15 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Get help", &["explain", "completion", "man"]),
 ];
 
+/// Words that people try, and the command that they mean. By its letters, `logs` is like `logout`.
+const SYNONYMS: [(&[&str], &str); 5] = [
+    (&["machines", "servers", "hosts", "ls"], "nodes"),
+    (&["machine", "server", "host"], "node NAME"),
+    (&["find", "search"], "nodes find=TEXT"),
+    (&["logs", "log", "events"], "history NAME"),
+    (&["version"], "--version"),
+];
+
 const EXAMPLES: [&str; 4] = [
     "baton dev --demo",
     "baton nodes state=active",
@@ -99,7 +108,13 @@ pub(crate) fn with_suggestions(mut error: clap::Error, root: &clap::Command) -> 
         let dashes = if is_word { "" } else { "--" };
         (is_word || is_option).then(|| format!("baton {} {dashes}{word}", command.get_name()))
     };
-    let found = Vec::from_iter(root.get_subcommands().filter_map(suggest));
+    let synonym = SYNONYMS
+        .iter()
+        .filter(|(words, _)| words.contains(&word.as_str()));
+    let mut found = Vec::from_iter(synonym.map(|(_, command)| format!("baton {command}")));
+    if found.is_empty() {
+        found.extend(root.get_subcommands().filter_map(suggest));
+    }
     if !found.is_empty() {
         error.insert(
             ContextKind::SuggestedSubcommand,

@@ -7,10 +7,11 @@
 )]
 
 use crate::host_network;
+use baton_api::RunningConfig;
 use baton_cluster::Cluster;
-use baton_config::{Config, Raw};
+use baton_config::{Config, Raw, Unapplied};
 use baton_model::level::Feature;
-use baton_model::port::cluster::HostFacts;
+use baton_model::port::cluster::{HostFacts, UnappliedFile};
 use baton_setup::{OF_ONE_CONDUCTOR, sha256_of};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -20,10 +21,12 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::sync::watch;
 
 /// An operator who has corrected something soon sees the result. A round reads only a few KiB.
 const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The facts must fit into a small packet.
+const OPTIONS_NAMED_MAX: usize = 3;
 
 const DAY_S: u64 = 86_400;
 
@@ -55,8 +58,9 @@ const NOT_COMPARED: [&str; 17] = [
 /// The SHA-256 of files by path, with the inode and the change time that they had.
 type Checksums = BTreeMap<String, ((u64, i64, i64), String)>;
 
-/// Keeps the facts of this member up to date, until the sender of `config` is dropped.
-pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>>) {
+/// Keeps the facts of this member up to date, until the sender of the configuration is dropped.
+pub(crate) async fn report(cluster: Cluster, running: RunningConfig) {
+    let config = running.current.clone();
     let expiry = certificate_days(&config.borrow());
     let mut kept = (expiry, Checksums::new());
     while config.has_changed().is_ok() {
@@ -65,6 +69,11 @@ pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>
         // An older conductor could not read the newer facts.
         let has_level = cluster.state().read().has(Feature::Revocations);
         let has_plans = cluster.state().read().has(Feature::DeployPlans);
+        let compared = cluster
+            .state()
+            .read()
+            .has(Feature::UnappliedOptions)
+            .then(|| running.clone());
         let round = tokio::task::spawn_blocking(move || {
             let (expiry, checksums) = &mut kept;
             let backups = config.cluster.backup_directory.as_deref();
@@ -78,6 +87,7 @@ pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>
             let facts = HostFacts {
                 addresses,
                 macs,
+                unapplied: compared.and_then(|running| summary(running.unapplied())),
                 group: digest(&config.get("conductor", "conductor_group").to_string()),
                 options: options(&config),
                 agent: agent(&config, checksums),
@@ -99,6 +109,21 @@ pub(crate) async fn report(cluster: Cluster, config: watch::Receiver<Arc<Config>
         cluster.set_host_facts(facts);
         tokio::time::sleep(INTERVAL).await;
     }
+}
+
+fn summary(file: Unapplied) -> Option<UnappliedFile> {
+    if file.is_invalid {
+        return Some(UnappliedFile::Invalid);
+    }
+    let needs_restart = !file.need_restart.is_empty();
+    let mut names = file.need_restart.into_iter().chain(file.need_reload);
+    let first = Vec::from_iter(names.by_ref().take(OPTIONS_NAMED_MAX));
+    let more = u16::try_from(names.count()).unwrap_or(u16::MAX);
+    (!first.is_empty()).then_some(UnappliedFile::Differs {
+        first,
+        more,
+        needs_restart,
+    })
 }
 
 fn api_urls(config: &Config) -> Vec<String> {

@@ -24,7 +24,8 @@ const RAFT_THREADS_MAX: usize = 4;
 /// One thread sends about 10 Gbit/s, or half of that with TLS.
 const FILE_THREADS_MAX: usize = 16;
 
-/// The tokio runtimes for Raft, HTTP, downloads and calls to BMCs. The actors have a separate runtime.
+/// The tokio runtimes for Raft, HTTP, downloads and calls to BMCs. The actors have a separate
+/// runtime.
 pub(crate) struct Runtimes {
     raft: Runtime,
     io: Runtime,

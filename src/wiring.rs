@@ -39,7 +39,7 @@ use tokio::sync::watch;
 
 /// What a conductor may do with its machines.
 pub(crate) enum Mode<'a> {
-    Manage,
+    Manage(Option<&'a std::path::Path>),
     /// It only reads them. The token lets the observation enroll them.
     Observe(&'a Observation, Secret<String>),
 }
@@ -92,6 +92,10 @@ impl Process {
             options.transport = Arc::new(Isolated);
         }
         let notifications = Arc::new(Notifications::start(config, &env, broker, io));
+        let file = match mode {
+            Mode::Manage(file) => file.map(ToOwned::to_owned),
+            Mode::Observe(..) => None,
+        };
         let feeds = Feeds::default();
         let changes = Arc::new(Changes::default());
         let mut sinks = feeds.sinks();
@@ -108,7 +112,7 @@ impl Process {
         let bmc = start_bmc(config, &env, runtimes.bmc()).await?;
         let redfish = bmc.redfish().clone();
         let (bmc, observer, shown): (Arc<dyn Machines>, _, _) = match mode {
-            Mode::Manage => (Arc::new(bmc), None, cluster.state()),
+            Mode::Manage(_) => (Arc::new(bmc), None, cluster.state()),
             Mode::Observe(observation, token) => {
                 let gate = Arc::new(ReadOnly::new(bmc));
                 let shown = observation.shown.follow(cluster.state(), changes.clone());
@@ -182,7 +186,8 @@ impl Process {
         conductor.set_sensor_sink(notifications.clone());
         let (reloaded, current) = watch::channel(Arc::new(config.clone()));
         io.spawn(directory_watch::run(cluster.clone(), current.clone()));
-        io.spawn(host_facts::report(cluster.clone(), current));
+        let running = baton_api::RunningConfig { current, file };
+        io.spawn(host_facts::report(cluster.clone(), running.clone()));
         io.spawn(export_traces(config.clone(), conductor.ended()));
         let ports = ApiPorts {
             env,
@@ -193,6 +198,7 @@ impl Process {
             members: member.clone(),
             peers: Some(member.clone()),
             logs: Some(crate::recent_logs::reader(config)),
+            config: Some(running),
             departure: member,
             nodes: conductor.nodes(),
             lease,

@@ -8,6 +8,7 @@ use baton_model::deadlines;
 use baton_model::ids::{ConductorId, NodeId, WallMs};
 use baton_model::level::Feature;
 use baton_model::machine::{SensorCounts, SensorDigest, SensorSnapshot};
+use baton_model::node::provision::ProvisionState;
 use baton_model::port::BoxFuture;
 use baton_model::port::freshness::FreshnessReport;
 use baton_model::port::peer::Peers;
@@ -27,8 +28,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum of rows in a report for another conductor; about 10 KiB.
 const ROWS_MAX: u32 = 200;
 
-/// Maximum number of nodes with a problem in a report; about 200 KiB.
+/// Maximum number of problems with a text in a report; about 200 KiB.
 const PROBLEMS_MAX: usize = 500;
+
+/// Maximum number of further nodes whose BMC is silent; about 500 KiB.
+const SILENT_MAX: usize = 20_000;
 
 /// Builds this conductor's power report and collects those of the other conductors.
 pub(crate) struct PowerReporter {
@@ -86,21 +90,27 @@ impl PowerReporter {
         }
     }
 
-    /// Returns the problems of this conductor's nodes, boots first: an outage of the BMCs has its
-    /// own count in the statistics of the pool.
+    /// Returns the problems of this conductor's nodes. Silent BMCs come last, because the texts of
+    /// an outage are alike.
     fn problems(&self) -> Vec<(NodeId, WallMs, LiveProblem)> {
         // An older conductor that asks could not decode them.
         if !self.shared.state.read().has(Feature::LiveProblems) {
             return Vec::new();
         }
         let all = self.shared.problems();
-        let is_boot = |problem: &LiveProblem| matches!(problem, LiveProblem::Boot(_));
-        let boots = all.iter().filter(|(_, (_, problem))| is_boot(problem));
-        let others = all.iter().filter(|(_, (_, problem))| !is_boot(problem));
-        let first = boots.chain(others).take(PROBLEMS_MAX);
-        first
-            .map(|(node, (since, problem))| (*node, *since, problem.clone()))
-            .collect()
+        let all = all
+            .iter()
+            .map(|(node, (since, problem))| (*node, *since, problem));
+        let is_silent = |one: &(_, _, &LiveProblem)| matches!(one.2, LiveProblem::Bmc(_));
+        let mut silent = all.clone().filter(is_silent);
+        let first = all
+            .filter(|one| !is_silent(one))
+            .chain(&mut silent)
+            .take(PROBLEMS_MAX);
+        let mut found = Vec::from_iter(first.map(|(node, since, one)| (node, since, one.clone())));
+        let without_text = |(node, since, _)| (node, since, LiveProblem::Bmc("".into()));
+        found.extend(silent.take(SILENT_MAX).map(without_text));
+        found
     }
 
     async fn report_of(&self, conductor: ConductorId, worst: usize) -> PowerReportResult {
@@ -163,6 +173,11 @@ impl PowerReports for PowerReporter {
         self.shared
             .freshness()
             .report(now, worst, self.stale_after())
+    }
+
+    fn failures(&self, state: ProvisionState) -> u64 {
+        let count = self.shared.failures.get(&state);
+        count.map_or(0, |count| count.load(Ordering::Relaxed))
     }
 
     fn corrected(&self) -> u64 {

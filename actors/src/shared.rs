@@ -15,6 +15,7 @@ use baton_model::endpoint::BlockPrefix;
 use baton_model::env::{Env, Mono};
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
 use baton_model::machine::{BmcCommand, Call, PowerAction, SensorCounts};
+use baton_model::node::provision::ProvisionState;
 use baton_model::node::verdict::{Facts, Verdict};
 use baton_model::port::broker::SensorSink;
 use baton_model::port::cluster::{Proposer, Sessions};
@@ -202,6 +203,8 @@ pub struct Shared {
     /// How many times power sync has powered a machine on or off to restore its recorded power
     /// state.
     pub(crate) corrected: AtomicU64,
+    /// How many times a node has entered each failed state.
+    pub(crate) failures: BTreeMap<ProvisionState, AtomicU64>,
     pub(crate) downloads: Downloads,
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     provisioner: OnceLock<Arc<dyn Provisioner>>,
@@ -246,6 +249,9 @@ impl Shared {
             sensor_counts: Mutex::default(),
             sensor_sink: OnceLock::new(),
             corrected: AtomicU64::new(0),
+            failures: ProvisionState::failed()
+                .map(|state| (state, AtomicU64::new(0)))
+                .collect(),
             downloads: Downloads::default(),
             gateway: OnceLock::new(),
             provisioner: OnceLock::new(),

@@ -203,6 +203,7 @@ impl Options {
             // Read for the host facts.
             backup_directory: _,
             local_options: _,
+            site_name: _,
             // Read by `Config::session_periods`.
             session_ttl_ms: _,
         } = &config.cluster;

@@ -48,7 +48,7 @@ pub use boot_files::BootFiles;
 pub use compat::renamed;
 pub use config::Config;
 pub use from_ironic::{FromIronic, from_ironic};
-pub use live::{Change, LiveChange, NotLive, diff_live};
+pub use live::{Change, LiveChange, NotLive, Unapplied, diff_live};
 pub use option::kinds::{
     Devices, FakeDelay, Group, HostPattern, HostPort, Interval, Millis, NamedSubnet, Peer,
     PortRange, PortVlans, Proxy, ProxyUrl, Seconds, Subnet, TransportHost, TransportUrl, VerifyCa,

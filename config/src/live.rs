@@ -1,8 +1,10 @@
 //! Which options can change while baton runs (SIGHUP), and why the others cannot.
 
 use crate::config::Config;
-use crate::option::spec::Section;
+use crate::option::spec::{Section, Spec};
+use crate::source::env::Environment;
 use baton_model::error_code::ErrorCode;
+use std::path::Path;
 
 /// One option that changes.
 #[derive(Clone, Debug, PartialEq)]
@@ -84,6 +86,41 @@ pub fn diff_live(old: &Config, new: &Config) -> Result<LiveChange, Vec<NotLive>>
         })
     } else {
         Err(refused)
+    }
+}
+
+/// How a file differs from the configuration in effect. Options are named `section.key`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Unapplied {
+    /// Whether the file cannot be read, or has an error.
+    pub is_invalid: bool,
+    /// The changed options that make a reload fail.
+    pub need_restart: Vec<String>,
+    /// The other changed options.
+    pub need_reload: Vec<String>,
+}
+
+impl Config {
+    /// Compares this configuration with what its file says now.
+    #[must_use]
+    pub fn unapplied(&self, file: &Path, env: &Environment) -> Unapplied {
+        let Ok(new) = Self::load(Some(file), env) else {
+            return Unapplied {
+                is_invalid: true,
+                ..Unapplied::default()
+            };
+        };
+        let differs =
+            |spec: &&Spec| self.get(spec.section, spec.key) != new.get(spec.section, spec.key);
+        let names = |is_live| {
+            let changed = self.specs().filter(|spec| spec.is_live() == is_live);
+            changed.filter(differs).map(Spec::name).collect()
+        };
+        Unapplied {
+            is_invalid: false,
+            need_restart: names(false),
+            need_reload: names(true),
+        }
     }
 }
 

@@ -13,6 +13,9 @@ use crate::suggest::nearest;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+/// A file with more syntax errors has not just a typing error.
+const WRONG_LINES_MAX: usize = 20;
+
 /// The values read so far, and the errors.
 #[derive(Default)]
 struct Loading {
@@ -54,6 +57,38 @@ impl Config {
         loading.load(path, env)
     }
 
+    /// Returns the valid options of a file that has errors, for a command that only needs to reach
+    /// a conductor. Returns `None` if the file is unreadable, or no configuration at all.
+    #[must_use]
+    pub fn salvage(path: Option<&Path>, env: &Environment) -> Option<Self> {
+        let text = path.map_or_else(|| Some(String::new()), |path| file::read(path).ok())?;
+        let mut lines = Vec::from_iter(text.lines());
+        let wrong_line = |lines: &[&str]| {
+            let mut problems = file::parse("", &lines.join("\n")).1.into_iter();
+            problems.find_map(|problem| match problem {
+                Problem::Syntax {
+                    place: ConfigLocation::Line { line, .. },
+                    ..
+                } => Some(line.min(lines.len())),
+                // The whole file is wrong, so no line is left to drop.
+                Problem::Syntax { .. } => Some(0),
+                _ => None,
+            })
+        };
+        for _ in 0..WRONG_LINES_MAX {
+            let Some(line) = wrong_line(&lines) else {
+                let text = lines.join("\n");
+                return Some(Loading::default().take_all("", &text, env).config);
+            };
+            // The parser notices a missing `]` only in a later line, which may be right.
+            let before = lines.get(..line.saturating_sub(1))?;
+            let end = wrong_line(before).map_or(line, |_| before.len());
+            let mut suspects = lines.iter_mut().take(end).rev();
+            *suspects.find(|line| !line.trim().is_empty())? = "";
+        }
+        None
+    }
+
     /// Like [`Config::load`], but parses `text`; `file` is the name for error messages.
     ///
     /// # Errors
@@ -88,7 +123,11 @@ impl Loading {
         }
     }
 
-    fn read(mut self, file: &str, text: &str, env: &Environment) -> Result<Config, ConfigErrors> {
+    fn read(self, file: &str, text: &str, env: &Environment) -> Result<Config, ConfigErrors> {
+        self.take_all(file, text, env).finish()
+    }
+
+    fn take_all(mut self, file: &str, text: &str, env: &Environment) -> Self {
         let (in_file, problems) = file::parse(file, text);
         self.problems = problems;
         for mut source in [in_file, env.given().collect()] {
@@ -112,7 +151,7 @@ impl Loading {
                 self.config.log.audit_file = Some(self.config.cluster.data_dir.join("audit.log"));
             }
         }
-        self.finish()
+        self
     }
 
     /// Returns the current section and key of an option that is set under an old name.
@@ -243,6 +282,35 @@ fn dotted(section: &str, key: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_typing_error_costs_only_its_own_line() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for wrong in [
+            "fast_trak = true",
+            "fast_track = yes",
+            "fast_track true",
+            "listen = \"a",
+            "[deplo",
+            "[api]",
+            "agent_networks = [\"a\"",
+        ] {
+            for text in [
+                format!("[api]\nport = 1\n[deploy]\n{wrong}\n[admin]\nrequire_yes = true\n"),
+                format!("[api]\nport = 1\n[admin]\nrequire_yes = true\n[deploy]\n{wrong}\n"),
+            ] {
+                std::fs::write(&file, &text).unwrap();
+                Config::load(Some(file.path()), &Environment::empty()).unwrap_err();
+                let config =
+                    Config::salvage(Some(file.path()), &Environment::empty()).expect(&text);
+                assert_eq!(
+                    (config.api.port, config.admin.require_yes),
+                    (1, true),
+                    "{text}"
+                );
+            }
+        }
+    }
 
     #[test]
     fn a_former_name_works_with_a_warning_and_the_present_one_counts() {

@@ -42,6 +42,7 @@ fn the_compute_service_hears_of_every_change_though_it_was_down_and_the_sender_w
         event_status(&dev, 3, &name).filter(|told| told["status"] == "waiting")
     });
     assert_eq!(waits["power_state"], "power off");
+    crate::support::Monitor::of_dev(&dev).await_alerts(&["BatonNovaNotInformed"]);
     let owner = dev.nodes(1)[&name]["conductor"].clone();
     let owner = owner.as_str().expect("it is owned");
     let victim = owner.rsplit('-').next().and_then(|text| text.parse().ok());

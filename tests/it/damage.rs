@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::rack::{Conductor, Endpoint, Rack};
-use crate::support::eventually;
+use crate::support::{Monitor, eventually};
 use serde_json::{Value, json};
 use std::os::unix::fs::FileExt as _;
 
@@ -43,6 +43,7 @@ fn a_damaged_config_drive_is_repaired_or_named_with_a_remedy_that_works() {
         assert_eq!(rack.at(1).api("POST", "/v1/nodes", &node).unwrap().0, 201);
     }
     (1..=3).for_each(|number| rack.write(number));
+    let monitor = Monitor::of_rack(&rack);
     rack.stop_all();
     (1..=3).for_each(|number| damage(rack.at(number), "<everywhere>"));
     damage(rack.at(1), "<once>");
@@ -66,6 +67,7 @@ fn a_damaged_config_drive_is_repaired_or_named_with_a_remedy_that_works() {
         damaged(first).unwrap(),
         ["damaged config drive of node everywhere"]
     );
+    monitor.await_alerts(&["BatonDiskDamage", "BatonFieldDamaged"]);
 
     // Through a pipe, as `baton setup --backup` reads it.
     let backup = first.cluster(&["backup", "/dev/stdout"]);

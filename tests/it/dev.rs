@@ -151,10 +151,11 @@ mod nightly {
         let status = dev.baton(1, &["status"]).stdout;
         let status = String::from_utf8_lossy(&status);
         assert!(
-            status.contains("4 off after a power outage in r2"),
+            status.contains("4 machines: off after a power outage in r2"),
             "{status}"
         );
         assert!(power().all(|state| state == "off"));
+        crate::support::Monitor::of_dev(&dev).await_alerts(&["BatonMachinesOffAfterOutage"]);
         let resumed = dev.baton(2, &["corrections", "resume"]);
         assert!(resumed.status.success(), "{resumed:?}");
         dev.line("demo           rack r2 has recovered");

@@ -14,7 +14,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// Compiles the fault injection library, and returns its path.
-fn faults_library(dir: &Path) -> PathBuf {
+pub(crate) fn faults_library(dir: &Path) -> PathBuf {
     let library = dir.join("libfaults.so");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("chaos-tests/src/blackbox/faults.c");
     let built = Command::new("cc")

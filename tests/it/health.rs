@@ -38,7 +38,7 @@ fn a_broken_fan_is_seen_everywhere_until_it_is_repaired() {
     until_critical(true);
     let status = baton(&dev, &["status"]);
     assert!(
-        status.contains("2 hardware health Critical, since "),
+        status.contains("2 machines: hardware health Critical, since "),
         "{status}"
     );
     for name in names {
@@ -85,10 +85,11 @@ fn power_sync_starts_a_machine_with_a_failed_disk_but_not_with_a_failed_fan() {
     stops_with("fan");
     eventually("two held nodes", || {
         baton(&dev, &["status"])
-            .contains("2 left off because of a hardware fault")
+            .contains("2 machines: left off because of a hardware fault")
             .then_some(())
     });
     assert_eq!(power(), ["off", "off"]);
+    crate::support::Monitor::of_dev(&dev).await_alerts(&["BatonMachinesOffWithFault"]);
 }
 
 #[test]
@@ -134,7 +135,7 @@ fn the_event_logs_of_four_vendors_and_ipmi_are_told_once_and_cleared() {
         log_with(name, 0);
     }
     breaks("memory");
-    let alarms = "5 critical event in the log of the BMC, since ";
+    let alarms = "5 machines: critical event in the log of the BMC, since ";
     eventually("the alarms", || {
         baton(&dev, &["status"]).contains(alarms).then_some(())
     });

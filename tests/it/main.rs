@@ -1,5 +1,6 @@
 //! Black-box tests: the real binary, the real clients, real processes that are really killed.
 
+mod alerts;
 mod asked_for;
 mod bad_bmcs;
 mod balancer;
@@ -44,6 +45,7 @@ mod membership;
 mod metal3;
 mod namespace;
 mod neutron;
+mod night;
 mod nightly;
 mod notifications;
 mod objects;

@@ -234,7 +234,7 @@ fn refusals_of_neutron_end_the_work_and_its_ports_follow_the_records() {
     set(&node, "/maintenance", true.into());
     set(&port, "/address", "02:00:00:00:ff:ff".into());
     assert_eq!(vif_now()["mac_address"], "02:00:00:00:ff:ff");
-    assert_eq!(vif_now()["binding:host_id"], card["node_uuid"]);
+    assert_eq!(vif_now()["binding:host_id"], dev.nodes(1)[&name]["uuid"]);
     // With a profile, a driver of Neutron would change the switch.
     assert_eq!(vif_now()["binding:profile"], json!({}));
     dev.stop();

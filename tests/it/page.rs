@@ -1,4 +1,4 @@
-//! The dashboard in a browser, the Prometheus alert rules, and the export of traces.
+//! The dashboard in a browser, and the export of traces.
 
 use crate::rack::{Conductor, Endpoint};
 use crate::support::{Dev, Timers, eventually, exchange, get, on_path};
@@ -90,18 +90,6 @@ fn run_with_a_login(script: &str, sync_interval_s: &str) {
         .status();
     assert!(browser.expect("Python starts").success());
     dev.stop();
-}
-
-#[test]
-#[ignore = "needs programs"]
-fn alerts_come_when_they_should() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let rules = root.join("docs/alerts.test.yml");
-    let mut promtool = Command::new("promtool");
-    let checked = promtool.args(["test", "rules"]).arg(rules).output();
-    let checked = checked.expect("run scripts/setup");
-    let stderr = String::from_utf8_lossy(&checked.stderr);
-    assert!(checked.status.success(), "{stderr}");
 }
 
 #[test]

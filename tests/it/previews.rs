@@ -21,6 +21,7 @@ fn assert_stop_wins(dev: &Dev, arguments: &[&str]) {
         screen.read_exact(&mut byte).expect(&printed);
         printed.push(byte[0].into());
     }
+    assert!(printed.contains("[site conductor-1] "), "{printed}");
     let stop = dev.baton(1, &["power", "off", "--emergency", "--yes", NODE]);
     assert!(stop.status.success(), "{stop:?}");
     let stopped = dev.nodes(1);

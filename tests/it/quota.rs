@@ -35,6 +35,7 @@ fn machines_are_switched_at_the_quota_and_with_more_connections_than_file_descri
     let first = eventually("a large node", create);
     assert!(create().is_some() && create().is_none());
 
+    let monitor = crate::support::Monitor::of_dev(&dev);
     let connect = || TcpStream::connect(("127.0.0.1", api)).unwrap();
     let mut client = connect();
     let idle = Vec::from_iter(std::iter::repeat_with(connect).take(400));
@@ -58,6 +59,7 @@ fn machines_are_switched_at_the_quota_and_with_more_connections_than_file_descri
     eventually("the machine switch", || {
         (dev.machine(&name)["power"] == power).then_some(())
     });
+    monitor.await_alerts(&["BatonQuotaFills"]);
     drop(idle);
 
     let path = format!("/v1/nodes/{}", first["uuid"].as_str().unwrap());

@@ -32,7 +32,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    fn address(&self, offset: u16) -> SocketAddr {
+    pub(crate) fn address(&self, offset: u16) -> SocketAddr {
         SocketAddr::new(self.ip, self.port + offset)
     }
 

@@ -6,12 +6,14 @@ mod client;
 mod dev;
 mod fixture;
 mod http;
+mod monitor;
 mod wait;
 
 pub(crate) use client::{Client, client};
 pub(crate) use dev::Dev;
 pub(crate) use fixture::{Timers, print_log_of_failure, start_conductors};
 pub(crate) use http::{exchange, get, request};
+pub(crate) use monitor::{GRAFANA, Monitor, RULES};
 pub(crate) use wait::{DEADLINE, eventually, eventually_within};
 
 use rustix::process::{Pid, Signal, kill_process};

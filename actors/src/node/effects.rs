@@ -456,6 +456,9 @@ impl NodeActor {
             LogEvent::Moved { from, event, to } => {
                 let event = event.map(Verb::as_str);
                 tracing::info!(target: STATE_LOG, %node, event, %from, provision_state = %to, "provision state changed");
+                if let Some(count) = self.shared.failures.get(to) {
+                    count.fetch_add(1, Ordering::Relaxed);
+                }
                 if *to == ProvisionState::DeployFailed {
                     // Operators search the log for this message of Ironic.
                     let error = self.core.record().last_error.as_deref();

@@ -336,6 +336,7 @@ async fn assemble(
             observer: None,
             peers: Some(member.clone()),
             logs: None,
+            config: None,
             env: cluster.env(),
             state: state.clone(),
             changes,

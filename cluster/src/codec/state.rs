@@ -226,6 +226,7 @@ const fn kind_byte(kind: Kind) -> u8 {
         Kind::User => 16,
         Kind::HistoryPage => 17,
         Kind::Revocation => 18,
+        Kind::Removal => 19,
     }
 }
 

@@ -74,6 +74,9 @@ section! {
     /// Directory that gets a backup each day. `baton status` reports it if its newest backup is two
     /// days old. baton's user must be able to list it. Unset: backups are not watched.
     backup_directory: Option<PathBuf> = Nothing, ours;
+    /// The name of the site, which `baton status`, each question and the dashboard show. Unset: the
+    /// first of the conductors' host names.
+    site_name: Option<String> = Nothing, ours;
     /// Options that differ between conductors on purpose, each as `section.key`, so that `baton
     /// status` does not report them. Set it on all conductors.
     local_options: Vec<String> = [], ours;

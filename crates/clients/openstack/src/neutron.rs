@@ -34,7 +34,8 @@ const NEUTRON: Dialect = Dialect {
         "PortBound",
     ],
     asks_nova: false,
-    // The default policy lets only `service` write `binding:profile`, and `admin` does not imply it.
+    // The default policy lets only `service` write `binding:profile`, and `admin` does not imply
+    // it.
     roles: "the roles `service` and `admin`",
 };
 

@@ -92,6 +92,7 @@ pub struct BulkRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protection: Option<String>,
     /// For power actions: treat named machines like those of a pattern or a filter. Since 0.5.0.
+    /// Since 0.7.0, a name that no node has is skipped too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_protected: bool,
     /// Only check the first request for each machine, with the caller's permissions. Not for
@@ -103,6 +104,17 @@ pub struct BulkRequest {
     /// After more failures than this, no further machine is started.
     #[serde(default = "default_failures")]
     pub failures: usize,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct PreviewQuery {
+    #[serde(default)]
+    pub select: String,
+    /// Maximum number of nodes to list.
+    pub limit: Option<usize>,
+    /// Only warn of a name that no node has, as `skip_protected` does. Since 0.7.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_unknown: bool,
 }
 
 /// Options that older versions ignore. They refuse an unknown field of the body.

@@ -254,3 +254,14 @@ pub struct ConductorLogs {
     /// Why the conductor has not responded.
     pub error: Option<Box<str>>,
 }
+
+/// How the configuration file of a conductor differs from the options in effect.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct ConfigStatus {
+    /// Whether the conductor cannot read the file, or the file has an error.
+    pub is_invalid: bool,
+    /// The changed options that make a reload fail, as `section.key`.
+    pub need_restart: Vec<String>,
+    /// The other changed options.
+    pub need_reload: Vec<String>,
+}

@@ -138,6 +138,8 @@ pub struct Summary {
     #[schemars(extend("deprecated" = true))]
     pub unowned: u64,
     pub outbox: Outbox,
+    /// The name of the site. Since 0.7.0.
+    pub site: Option<String>,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
@@ -152,6 +154,10 @@ pub struct Outbox {
 /// One cause that needs an operator, with the nodes or conductors that it affects.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
+    /// As in the metric `baton_attention`. Since 0.7.0.
+    pub cause: Option<String>,
+    /// `what` with the count, such as `2 conductors not up`. Since 0.7.0.
+    pub headline: Option<String>,
     pub what: String,
     pub count: u64,
     pub since: Option<String>,

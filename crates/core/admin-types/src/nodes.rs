@@ -223,3 +223,17 @@ pub struct PinResult {
     #[schemars(extend("deprecated" = true))]
     pub owned_by: Option<&'static str>,
 }
+
+/// The deletion of a node.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Removal {
+    pub node_uuid: uuid::Uuid,
+    pub name: Option<Box<str>>,
+    /// Null if the request had no login.
+    pub user: Option<Box<str>>,
+    /// The conductor that took the request.
+    pub conductor: Box<str>,
+    pub created_at: Option<String>,
+    /// As in the history of a node.
+    pub event: String,
+}

@@ -12,6 +12,9 @@ pub const UNIX_USER_HEADER: &str = "x-baton-unix-user";
 /// The header that the responses of `baton observe` have.
 pub const OBSERVING_HEADER: &str = "x-baton-observing";
 
+/// A successful response of the admin API has the name of the site in this header. Since 0.7.0.
+pub const SITE_HEADER: &str = "x-baton-site";
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {

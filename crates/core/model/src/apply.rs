@@ -329,6 +329,7 @@ impl Entry<'_> {
         }
         self.release_registry(&record);
         self.forget_events_of(node);
+        self.remember_removal(&record);
         Ok(Reply::Done {
             index: self.position.index,
             revision: record.revision.next(),

@@ -260,6 +260,10 @@ features! {
         ReservedVifs,
         /// A live instance can be an image of Glance that names its files.
         LiveGlanceImages,
+        /// The cluster remembers who has deleted a node.
+        Removals,
+        /// Conductors report the options of their files that are not in effect.
+        UnappliedOptions,
     }
 }
 

@@ -41,7 +41,7 @@ mod v1;
 pub use admin::compute_metrics::register_notifier_metrics;
 pub use admin::host_metrics::{certificate_expiry, register_host_metrics};
 pub use admin::power_metrics::register_power_metrics;
-pub use admin::{AdminApi, AdminToken, ApiPorts, bulk_actions};
+pub use admin::{AdminApi, AdminToken, ApiPorts, RunningConfig, bulk_actions};
 pub use audit::check as check_audit_log;
 pub use cluster::Deps;
 pub use cluster::changes::Changes;

@@ -31,13 +31,16 @@ impl AdminArgs {
         let is_named = self.config.is_some() || self.admin.is_some() || names_admin_endpoint();
         let login = login_file().filter(|file| file.is_named || file.path.exists());
         if !is_named && let Some(file) = login {
-            let requires_yes = load(None)?.admin.require_yes;
+            let requires_yes = load_for_client(None)?.admin.require_yes;
             return Ok(AdminClient {
                 requires_yes,
                 ..AdminClient::logged_in(&file.path)?
             });
         }
-        AdminClient::new(&load(self.config.as_deref())?, self.admin.as_deref())
+        AdminClient::new(
+            &load_for_client(self.config.as_deref())?,
+            self.admin.as_deref(),
+        )
     }
 
     /// Ignores `baton login`, for the commands that concern one conductor or its configuration.
@@ -51,7 +54,10 @@ impl AdminArgs {
                 "this command concerns one conductor; name only that one in --admin",
             ));
         }
-        AdminClient::new(&load(self.config.as_deref())?, self.admin.as_deref())
+        AdminClient::new(
+            &load_for_client(self.config.as_deref())?,
+            self.admin.as_deref(),
+        )
     }
 }
 
@@ -164,4 +170,14 @@ pub(super) fn names(current: &OsStr) -> Vec<CompletionCandidate> {
 pub(super) fn load(file: Option<&Path>) -> Result<Config, ClientError> {
     let config = Config::load(Config::file(file), &Environment::of_process());
     config.map_err(ClientError::because("could not load the configuration"))
+}
+
+/// Like [`load`], but a typing error in the file must not keep anybody from an emergency stop.
+pub(super) fn load_for_client(file: Option<&Path>) -> Result<Config, ClientError> {
+    load(file).or_else(|error| {
+        let config = Config::salvage(Config::file(file), &Environment::of_process());
+        let config = config.ok_or(error)?;
+        output::warn("the configuration has an error, and only its valid options are used; `baton config show` names the error");
+        Ok(config)
+    })
 }

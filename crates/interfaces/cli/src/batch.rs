@@ -9,7 +9,7 @@ use baton_admin_types as wire;
 use hyper::Method;
 use serde::Serialize;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of machines that the summary names for each cause: what fits on a line.
 const NAMES_MAX: usize = 8;
@@ -28,7 +28,16 @@ impl AdminClient {
             last.replace(line.to_owned());
             print(line);
         };
-        let summary = self.follow_bulk(path, body, &remember).await?;
+        let begun = RefCell::new(BTreeSet::new());
+        let progress = |node: &str, text: &str| {
+            begun.borrow_mut().insert(node.to_owned());
+            remember(&format!("{node}: {text}"));
+        };
+        let summary = tokio::select! {
+            biased;
+            Ok(()) = tokio::signal::ctrl_c() => return Err(interrupt(&begun.borrow())),
+            summary = self.read_bulk(path, body, progress, &remember) => summary?,
+        };
         out.result(&summary);
         if let Some(id) = summary.rollout {
             print(&format!(
@@ -134,6 +143,22 @@ impl AdminClient {
         }
         summary.ok_or_else(|| ClientError::new(lost))
     }
+}
+
+/// Says what goes on after Ctrl-C, and ends the process by that signal, so that a shell's loop ends
+/// too. Returns only if that fails.
+fn interrupt(begun: &BTreeSet<String>) -> ClientError {
+    let names = Vec::from_iter(begun.iter().map(String::as_str)).join(",");
+    baton_terminal::output::print_error(&match begun.len() {
+        0 => "\nInterrupted. baton begins no further machine; `baton lock list` shows work that has begun.".to_owned(),
+        count => format!(
+            "\nInterrupted. baton begins no further machine, but continues the running operation of those that it has begun ({count}).\nTo stop them: baton abort {names}"
+        ),
+    });
+    drop(signal_hook::low_level::emulate_default_handler(
+        signal_hook::consts::SIGINT,
+    ));
+    ClientError::new("interrupted")
 }
 
 /// Names a machine by its place in a file, by its node, or by both.

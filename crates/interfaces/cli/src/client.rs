@@ -4,7 +4,7 @@
 use crate::endpoints::Endpoints;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use baton_admin_types::{OBSERVING_HEADER, UNIX_USER_HEADER};
+use baton_admin_types::{OBSERVING_HEADER, SITE_HEADER, UNIX_USER_HEADER};
 use baton_config::tls::{system_authorities, trusting};
 use baton_http::{HttpRequest, HttpResponse, NoResponse, Transport, error_text, json_request};
 use baton_model::deadlines;
@@ -86,6 +86,8 @@ pub(crate) struct Client {
     pub(crate) unix_user: Option<String>,
     /// Completed when the user knows that the server is `baton observe`.
     pub(crate) observer_noted: Once,
+    /// The name of the site, once a conductor has sent it.
+    pub(crate) site: std::sync::OnceLock<String>,
     /// Whether `send` has received status 401, with any body.
     pub(crate) was_refused: AtomicBool,
 }
@@ -125,6 +127,7 @@ impl Client {
             keystone: None,
             unix_user: None,
             observer_noted: Once::new(),
+            site: std::sync::OnceLock::new(),
             was_refused: AtomicBool::new(false),
         }
     }
@@ -158,7 +161,16 @@ impl Client {
         request: HttpRequest,
     ) -> Result<Response<Incoming>, NoResponse> {
         let attempt = |request| async move { timeout(limit, self.http.start(request)).await? };
-        Box::pin(self.endpoints.send(&self.http, request, attempt)).await
+        let response = Box::pin(self.endpoints.send(&self.http, request, attempt)).await?;
+        self.note_site(response.headers());
+        Ok(response)
+    }
+
+    fn note_site(&self, headers: &hyper::HeaderMap) {
+        if let Some(site) = headers.get(SITE_HEADER) {
+            self.site
+                .get_or_init(|| String::from_utf8_lossy(site.as_bytes()).into_owned());
+        }
     }
 
     /// Authenticates with the token of an admin endpoint.
@@ -267,6 +279,7 @@ impl Client {
             if response.status == 401 {
                 self.was_refused.store(true, Ordering::Relaxed);
             }
+            self.note_site(&response.headers);
             if response.headers.contains_key(OBSERVING_HEADER) {
                 self.observer_noted
                     .call_once(|| output::print_error(OBSERVING));

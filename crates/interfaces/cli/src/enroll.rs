@@ -2,7 +2,7 @@
 //! confirmation, and follows the enrollment.
 
 use super::args::Output;
-use super::screen::{ask, ask_hidden, password_in};
+use super::screen::{ask_hidden, password_in};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
 use base64::Engine as _;
@@ -97,7 +97,7 @@ impl EnrollArgs {
             new => format!("Trust {new} certificates and enroll {count} machines?"),
         };
         trusted.append(&mut new);
-        Ok((self.yes || ask(&question) == Some(true)).then_some(trusted))
+        Ok((self.yes || operator.ask(&question) == Some(true)).then_some(trusted))
     }
 }
 

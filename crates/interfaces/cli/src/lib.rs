@@ -46,7 +46,7 @@ pub use client::ClientError;
 pub use command::{FleetCommand, MembersCommand};
 pub use console::ConsoleArgs;
 pub use deploy::DeployArgs;
-pub use doctor::CheckStart;
+pub use doctor::{CheckStart, await_reload};
 pub use dry_run::DryRunArgs;
 pub use enroll::EnrollArgs;
 pub use export::NodesArgs;
@@ -372,26 +372,43 @@ impl AdminClient {
         if json {
             return Ok(format!("{found:#}"));
         }
-        let hardware = self.sensors(node).await.map(|readings| {
-            vec![
-                ("sensors", sensors::lines(&readings)),
-                ("event log", sensors::events(&readings.log)),
-            ]
-        });
         let node: wire::Node = parse(&found)?;
+        let path = format!("/admin/v1/fleet/details?nodes={}", node.uuid);
+        let details = self.fetch::<wire::FleetDetails>(&path).await.ok();
+        let mut hardware = Vec::new();
+        if let Some(one) = details.and_then(|all| all.nodes.into_iter().next()) {
+            hardware.push(("model", Vec::from_iter(one.model)));
+            hardware.push(("serial", Vec::from_iter(one.serial)));
+        }
+        if let Some(readings) = self.sensors(&node.uuid.to_string()).await {
+            hardware.push(("sensors", sensors::lines(&readings)));
+            hardware.push(("event log", sensors::events(&readings.log)));
+        }
         // Without a majority this read can wait, and the rest is needed at once.
         let path = format!("/v1/nodes/{}", node.uuid);
         let record = tokio::time::timeout(std::time::Duration::from_secs(2), self.get(&path)).await;
         let record = record.ok().and_then(Result::ok).unwrap_or_default();
-        Ok(render::node(&node, &record, &hardware.unwrap_or_default()))
+        Ok(render::node(&node, &record, &hardware))
     }
 
-    /// Formats the history of a node, the oldest row first.
+    /// Formats the history of a node, the oldest row first. Of a deleted node, only its deletion is
+    /// known.
     async fn history(&self, node: &str, form: &FormatArgs) -> Result<String, ClientError> {
-        let node: wire::Node = self.fetch(&format!("/admin/v1/nodes/{node}")).await?;
-        let rows = self
-            .list_all(&format!("nodes/{}/history", node.uuid), "detail=true")
-            .await?;
+        let rows = match self
+            .fetch::<wire::Node>(&format!("/admin/v1/nodes/{node}"))
+            .await
+        {
+            Ok(node) => {
+                self.list_all(&format!("nodes/{}/history", node.uuid), "detail=true")
+                    .await?
+            }
+            Err(error) => {
+                let removals = self
+                    .fetch::<Vec<_>>(&format!("/admin/v1/removals/{node}"))
+                    .await;
+                removals.ok().filter(|rows| !rows.is_empty()).ok_or(error)?
+            }
+        };
         let lines = rows.iter().map(|row| {
             let [at, event] = status::cells![row["created_at"], row["event"]];
             format!("{:.19}  {event}", at.replace('T', " "))

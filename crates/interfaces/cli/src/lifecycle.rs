@@ -5,7 +5,7 @@ use super::args::{AdminArgs, FormatArgs, names};
 use super::batch::{describe, end_dry_run, refusals};
 use super::power::question_of;
 use super::render;
-use super::screen::{ask, ask_hidden, password_in};
+use super::screen::{ask_hidden, password_in};
 use super::status::display_text;
 use super::{ClientError, with_query};
 use crate::args::selector;
@@ -371,7 +371,7 @@ impl Selection {
             let names = || render::names(&preview.names, count as u64);
             let shown = if effects.is_empty() { names() } else { effects };
             let shown = format!("{shown}\n{}", refusals(&preview));
-            match ask(&format!(
+            match operator.ask(&format!(
                 "{}\n{}",
                 shown.trim_end(),
                 question_of(what, &preview)

@@ -20,6 +20,9 @@ use clap_complete::engine::ArgValueCompleter;
 use hyper::Method;
 use std::io::IsTerminal as _;
 
+/// A longer selector goes into the body of a request, because hyper refuses such URLs.
+const URL_BYTES_MAX: usize = 65_000;
+
 /// The power actions of `baton power`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum PowerAction {
@@ -73,7 +76,7 @@ pub struct PowerArgs {
     #[arg(long, requires = "emergency", conflicts_with = "without_majority")]
     lockout: bool,
     /// Skip a machine that is in maintenance or has a coolant leak, even if you give the node's
-    /// exact name.
+    /// exact name. Also skip a name that no node has, with a warning.
     #[arg(long, conflicts_with = "emergency")]
     skip_protected: bool,
     /// Skip the confirmation prompt, which appears for more than one machine. There is no prompt if
@@ -174,7 +177,8 @@ pub(super) fn question_of(what: &str, preview: &wire::BulkPreview) -> String {
         format!(" ({})", special.join(", "))
     };
     let count = preview.matching;
-    format!("{what}: {count} machines{special}?")
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{what}: {count} machine{plural}{special}?")
 }
 
 impl AdminClient {
@@ -200,8 +204,22 @@ impl AdminClient {
         let path = args.path();
         // Only a dry run prints the names, which can be too many for one response.
         let (select, limit) = (args.selector(), (!args.dry_run).then_some(0));
-        let query = with_query(&path, &wire::SelectQuery { select, limit });
-        let (status, preview) = self.send(Method::GET, &query, None).await?;
+        let query = wire::PreviewQuery {
+            select,
+            limit,
+            skip_unknown: args.skip_protected,
+        };
+        let (status, preview) = match with_query(&path, &query) {
+            url if url.len() <= URL_BYTES_MAX => self.send(Method::GET, &url, None).await?,
+            _ => {
+                self.send(
+                    Method::POST,
+                    &format!("{path}/preview"),
+                    Some(serde_json::json!(query)),
+                )
+                .await?
+            }
+        };
         if is_unknown_path(status, &preview)
             && !out.is_json()
             && !args.lockout

@@ -1,4 +1,5 @@
-//! Shows where the time of a deployment goes: the work on its image, and the stages of its machines.
+//! Shows where the time of a deployment goes: the work on its image, and the stages of its
+//! machines.
 
 use super::render::span;
 use super::status::{cells, columns, display_text};

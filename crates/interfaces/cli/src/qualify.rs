@@ -2,7 +2,6 @@
 
 use super::args::{Output, names};
 use super::doctor::Recording;
-use super::screen::ask;
 use super::{AdminClient, ClientError, parse};
 use baton_admin_types as wire;
 use baton_model::causes::with_causes;
@@ -42,14 +41,14 @@ pub struct QualifyArgs {
 }
 
 impl QualifyArgs {
-    fn get_consent(&self, name: &str) -> Result<(), ClientError> {
+    fn get_consent(&self, operator: &AdminClient, name: &str) -> Result<(), ClientError> {
         let effect = match &*self.level {
             _ if self.yes => return Ok(()),
             "read" => return Ok(()),
             "boot" => format!("switches {name} off and on several times"),
             _ => format!("switches {name} off and on, and ERASES ALL ITS DISKS"),
         };
-        match ask(&format!("This {effect}. Continue?")) {
+        match operator.ask(&format!("This {effect}. Continue?")) {
             Some(true) => Ok(()),
             Some(false) => Err(ClientError::new("nothing was changed")),
             None => Err(ClientError::new(format!(
@@ -70,7 +69,7 @@ impl AdminClient {
             .fetch(&format!("/admin/v1/nodes/{}", args.node))
             .await?;
         let uuid = node.uuid.to_string();
-        args.get_consent(node.name.as_deref().unwrap_or(&uuid))?;
+        args.get_consent(self, node.name.as_deref().unwrap_or(&uuid))?;
         tokio::select! {
             biased;
             Ok(()) = tokio::signal::ctrl_c() => Err(ClientError::new(format!("interrupted; {RESTORED}"))),

@@ -45,7 +45,13 @@ pub(super) fn fleet(
 ) -> String {
     let conductors = &members.members;
     let up = conductors.iter().filter(|one| one.status == Some(Up));
-    let mut lines = vec![format!("nodes       {}", summary.nodes)];
+    let mut lines = Vec::from_iter(
+        summary
+            .site
+            .iter()
+            .map(|site| format!("site        {}", display_text(site))),
+    );
+    lines.push(format!("nodes       {}", summary.nodes));
     let kinds = [&summary.power_state, &summary.provision_state].map(counts);
     let kinds = kinds.iter().filter(|kinds| !kinds.is_empty());
     lines.extend(kinds.map(|kinds| format!("            {kinds}")));
@@ -70,7 +76,14 @@ pub(super) fn fleet(
     });
     for problem in problems {
         let count = problem.count;
-        let mut line = format!("{count:>6} {}", display_text(&problem.what));
+        let headline = problem
+            .headline
+            .clone()
+            .unwrap_or_else(|| format!("{count} {}", problem.what));
+        let mut line = match display_text(&headline).strip_prefix(&format!("{count} ")) {
+            Some(rest) => format!("{count:>6} {rest}"),
+            None => format!("       {}", display_text(&headline)),
+        };
         if let Some(since) = problem.since.as_deref() {
             line = format!("{}, since {since}", line.trim_end_matches('.'));
         }

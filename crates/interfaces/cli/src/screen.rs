@@ -58,9 +58,21 @@ pub(super) fn ask(question: &str) -> Option<bool> {
 }
 
 impl AdminClient {
-    /// Like [`ask`], for the commands that version 0.3 ran without a terminal and without `--yes`.
+    /// Like [`ask`], and names the site. A conductor before 0.7.0 is known only by its URL.
+    pub(super) fn ask(&self, question: &str) -> Option<bool> {
+        let site = self
+            .client
+            .site
+            .get()
+            .map_or(self.client.base(), |site| site);
+        let (before, last) = question.split_at(question.rfind('\n').map_or(0, |at| at + 1));
+        ask(&format!("{before}[site {site}] {last}"))
+    }
+
+    /// Like [`Self::ask`], for the commands that version 0.3 ran without a terminal and without
+    /// `--yes`.
     pub(super) fn confirm(&self, question: &str) -> bool {
-        ask(question).unwrap_or_else(|| {
+        self.ask(question).unwrap_or_else(|| {
             output::warn(match self.requires_yes {
                 true => "without a terminal, `[admin] require_yes` demands --yes",
                 false => "there is no terminal, so baton does not ask; --yes avoids this warning",

@@ -1,7 +1,6 @@
 //! `baton user`: the people and programs that can log in at all conductors.
 
 use super::args::ReportArgs;
-use super::screen::ask;
 use super::status::{cells, columns};
 use super::{ClientError, parse};
 use baton_admin_types::{self as wire, Role};
@@ -85,17 +84,18 @@ impl UserCommand {
                 Ok(report.form.either(&added, added.token.clone()))
             }
             Self::Revoke { report, name, yes } => {
-                if !yes && ask(&format!("Revoke the token of {name}?")) != Some(true) {
-                    return Err(ClientError::new(
-                        "nothing was changed; confirm, or give --yes",
-                    ));
+                let operator = report.admin.operator()?;
+                if !yes {
+                    // The response names the site.
+                    operator.get(USERS).await?;
+                    if operator.ask(&format!("Revoke the token of {name}?")) != Some(true) {
+                        return Err(ClientError::new(
+                            "nothing was changed; confirm, or give --yes",
+                        ));
+                    }
                 }
                 let path = format!("{USERS}/{}", utf8_percent_encode(&name, NON_ALPHANUMERIC));
-                let revoked = report
-                    .admin
-                    .operator()?
-                    .request(Method::DELETE, &path, None)
-                    .await?;
+                let revoked = operator.request(Method::DELETE, &path, None).await?;
                 let mut text = format!("revoked {name}");
                 for id in parse::<wire::User>(&revoked)?.paused_rollouts {
                     text +=

@@ -5,6 +5,15 @@
 
 use baton_model::text::for_terminal;
 use std::io::{ErrorKind, Write as _, stderr, stdout};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+static HAS_FAILED: AtomicBool = AtomicBool::new(false);
+
+/// Whether [`print`] has lost some output, for example on a full disk.
+#[must_use]
+pub fn has_failed() -> bool {
+    HAS_FAILED.load(Ordering::Relaxed)
+}
 
 /// Prints a text on standard output. A closed pipe (`baton config show | head`) is not an error.
 pub fn print(text: &str) {
@@ -14,6 +23,7 @@ pub fn print(text: &str) {
     let written = write!(out, "{text}{newline}").and_then(|()| out.flush());
     if let Err(error) = written
         && error.kind() != ErrorKind::BrokenPipe
+        && !HAS_FAILED.swap(true, Ordering::Relaxed)
     {
         print_error(&format!("baton: cannot write to standard output: {error}"));
     }

@@ -424,7 +424,7 @@ impl Images {
     ) -> Result<glance::LocatedImage, ImageError> {
         let glance = self.glance.as_ref().ok_or_else(|| ImageError::Glance {
             image: image.to_string().into(),
-            reason: "baton has no credentials for it; set [glance]".into(),
+            reason: "it is no URL, which would begin with https:// or file://, and baton has no credentials for Glance; set [glance]".into(),
         })?;
         glance.find(image, tenant).await
     }

@@ -54,9 +54,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// Bytes between two progress reports of one transfer: half a minute if 400 machines share
 /// 1 Gbit/s. A boot without reports is restarted.
 const REPORT_BYTES: u64 = 8 << 20;
-/// From this number of running ramdisk downloads on, a machine is sent to the conductor of its node.
-/// All machines of a wave come to the conductor whose DHCP server is the quickest. On 10 Gbit/s,
-/// these downloads take 3 s.
+/// From this number of running ramdisk downloads on, a machine is sent to the conductor of its
+/// node. All machines of a wave come to the conductor whose DHCP server is the quickest. On 10
+/// Gbit/s, these downloads take 3 s.
 const RAMDISKS_MAX: usize = 8;
 /// Maximum number of MAC addresses in one request.
 const MACS_MAX: usize = 32;
@@ -100,7 +100,8 @@ pub trait Attempts: Send + Sync {
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// the network. `Err` has the reason why the script is not available now.
     fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
-    /// Returns a future for the network data of the node's VIFs; `None` if it has no VIF in Neutron.
+    /// Returns a future for the network data of the node's VIFs; `None` if it has no VIF in
+    /// Neutron.
     fn network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {
         None
     }

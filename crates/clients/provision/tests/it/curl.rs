@@ -98,10 +98,13 @@ async fn a_server_gets_the_same_path_and_login_as_from_curl() {
         }
     });
     let cases = (LOGIN, HOST, PATH, QUERY, prop::option::of(LOCATION));
-    let mut runner = TestRunner::default();
+    let mut runner = TestRunner::deterministic();
     for _ in 0..CASES {
         let (login, host, path, query, location) = cases.new_tree(&mut runner).unwrap().current();
         let url = format!("http://{login}{host}:{port}{path}{query}");
+        // curl 7.88 takes a `/` or `?` in the fragment for a part of the base of a redirect.
+        let fragment = query.split_once('#').unwrap_or_default().1;
+        let location = location.filter(|_| !fragment.contains(['/', '?']));
         let location = location.map(|text| text.replace("HERE", &format!("{host}:{port}")));
         redirect.lock().unwrap().clone_from(&location);
         let expected = curl(&url, None).expect(&url);

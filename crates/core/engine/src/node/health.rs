@@ -207,17 +207,21 @@ impl NodeCore {
     pub(super) fn health_change(&self, context: Context<'_>) -> Option<NodeChange> {
         let recorded = self.record.health();
         let mut health = self.health;
-        // IPMI reports no overall health, so use the worst sensor.
-        if let Some(sensing) = self.periodic_sensors()
-            && PowerDriver::of(&self.record) == PowerDriver::Ipmi
-        {
-            health = health.max(sensing.readings.worst(recorded));
+        if let Some(readings) = self.periodic_sensors().map(|one| &one.readings) {
+            let of = |kind: SensorKind| readings.digest()?.worst[kind as usize];
+            let worst = match PowerDriver::of(&self.record) {
+                // IPMI reports no overall health.
+                PowerDriver::Ipmi => readings.worst(recorded),
+                // OpenBMC always reports good health. The fans of a machine that is off stand
+                // still.
+                _ if self.record.power_state == Some(PowerState::On) => readings
+                    .worst(recorded)
+                    .filter(|worst| *worst == Health::Critical),
+                _ => of(SensorKind::Temperature).filter(|worst| *worst == Health::Critical),
+            };
+            // A BMC need not include a leak in the health of the system.
+            health = health.max(worst).max(of(SensorKind::Leak));
         }
-        // A BMC need not include a leak in the health of the system.
-        let leak = self
-            .periodic_sensors()
-            .and_then(|one| one.readings.digest()?.worst[SensorKind::Leak as usize]);
-        let health = health.max(leak);
         let health = health.filter(|_| context.settings.health);
         (health != recorded).then(|| {
             let field = Kept::field("health", &health.map(Health::as_str).into());

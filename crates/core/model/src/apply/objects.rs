@@ -13,6 +13,7 @@ use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
 use crate::object::allocation::{self, Allocate};
 use crate::object::history_page::Header;
+use crate::object::removal::{self, Removal};
 use crate::object::rules::{check_create, check_delete, check_replace};
 use crate::object::{self, Kind, Object, ObjectCommand, PER_NODE_MAX, SERIAL_BITS, history, vif};
 use crate::state::Change;
@@ -184,6 +185,28 @@ impl Entry<'_> {
             self.trim_history(action.node, true);
         }
         Ok(reply)
+    }
+
+    pub(super) fn remember_removal(&mut self, node: &NodeRecord) {
+        if !self.state.has(Feature::Removals) {
+            return;
+        }
+        let removal = Removal {
+            name: node.name.clone(),
+            user: self.user.clone(),
+            conductor: self.state.host_of(self.by),
+        };
+        self.put_new(removal.object(node));
+        let ids = || {
+            self.state
+                .objects()
+                .after(Kind::Removal, None)
+                .map(|one| one.id)
+        };
+        let oldest = ids().nth(removal::KEPT_MAX).and_then(|_| ids().next());
+        if let Some(oldest) = oldest {
+            self.remove_object(Kind::Removal, oldest);
+        }
     }
 
     /// Drops what exceeds the limits for the rows of `users` or for the others, and fills pages.

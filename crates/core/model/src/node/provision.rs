@@ -436,6 +436,11 @@ impl ProvisionState {
         )
     }
 
+    /// Returns the states that are [`Self::is_failed`].
+    pub fn failed() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|state| state.is_failed())
+    }
+
     /// The target state that entering this state sets; `None` for stable states.
     #[must_use]
     pub const fn default_target(self) -> Option<Self> {

@@ -9,6 +9,7 @@
 pub mod allocation;
 pub mod history;
 pub(crate) mod history_page;
+pub mod removal;
 pub mod revocation;
 pub mod rules;
 pub mod runbook;
@@ -90,11 +91,14 @@ pub enum Kind {
     /// The end of an access that a file grants.
     #[serde(serialize_with = "Since::<5>::unit_variant")]
     Revocation,
+    /// The deletion of a node. The object has the id that the node had.
+    #[serde(serialize_with = "Since::<7>::unit_variant")]
+    Removal,
 }
 
 impl Kind {
     /// Every kind.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Port,
         Self::Portgroup,
         Self::Chassis,
@@ -113,6 +117,7 @@ impl Kind {
         Self::User,
         Self::HistoryPage,
         Self::Revocation,
+        Self::Removal,
     ];
 
     /// The noun of messages, as in `Port X could not be found.`
@@ -136,6 +141,7 @@ impl Kind {
             Self::Report => "Inspection report",
             Self::User => "User",
             Self::Revocation => "Revocation",
+            Self::Removal => "Removal",
         }
     }
 }
@@ -252,6 +258,7 @@ impl Object {
             | Kind::Firmware
             | Kind::Report
             | Kind::Revocation
+            | Kind::Removal
             | Kind::User => None,
         }
     }

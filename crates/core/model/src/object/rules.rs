@@ -89,6 +89,7 @@ pub(crate) fn check_replace(
             | Kind::Firmware
             | Kind::Report
             | Kind::Revocation
+            | Kind::Removal
             | Kind::User => {}
         }
     }
@@ -159,6 +160,7 @@ pub(crate) fn check_delete(state: &ClusterState, object: &Object) -> Result<(), 
         | Kind::Firmware
         | Kind::Report
         | Kind::Revocation
+        | Kind::Removal
         | Kind::User => {}
     }
     check_lock(state, node)

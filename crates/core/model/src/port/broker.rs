@@ -19,8 +19,8 @@ pub struct Message {
 /// Publishes messages. Whether to try again is decided by the caller.
 pub trait Broker: Send {
     /// Connects if necessary, and publishes the messages in order, within a bounded time. Returns
-    /// the positions of the messages that the broker rejected; it accepted the others. An error is a text
-    /// for operators. After an error, it is unknown which of the messages have arrived.
+    /// the positions of the messages that the broker rejected; it accepted the others. An error is
+    /// a text for operators. After an error, it is unknown which of the messages have arrived.
     fn publish<'a>(&'a mut self, batch: &'a [Message])
     -> BoxFuture<'a, Result<Vec<usize>, String>>;
 }

@@ -151,6 +151,25 @@ pub struct HostFacts {
     /// The MAC addresses of the first few network cards of its host.
     #[serde(with = "crate::level::Since::<7>")]
     pub macs: Vec<[u8; 6]>,
+    /// How its configuration file differs from the options in effect.
+    #[serde(with = "crate::level::Since::<7>")]
+    pub unapplied: Option<UnappliedFile>,
+}
+
+/// Why the configuration file of a conductor is not in effect.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum UnappliedFile {
+    /// The conductor cannot load it.
+    Invalid,
+    /// It has other values.
+    Differs {
+        /// The first few options, as `section.key`.
+        first: Vec<String>,
+        /// The number of further options.
+        more: u16,
+        /// Whether a reload would be refused.
+        needs_restart: bool,
+    },
 }
 
 /// A large field that a member cannot read, and that no other member has supplied.

@@ -6,6 +6,7 @@ use super::freshness::FreshnessReport;
 use crate::ids::{ConductorId, NodeId, WallMs};
 use crate::level::Since;
 use crate::machine::{SensorCounts, SensorDigest, SensorSnapshot};
+use crate::node::provision::ProvisionState;
 use crate::rollout::Counts;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -17,7 +18,8 @@ pub struct PowerReport {
     pub freshness: FreshnessReport,
     /// The statistics of its sync pool.
     pub pool: PoolReport,
-    /// The first few hundred of its nodes with a problem, each with the time when it began.
+    /// Its nodes with a problem, each with the time when it began. Only the first few hundred
+    /// problems have a text.
     #[serde(with = "Since::<3>")]
     pub problems: Vec<(NodeId, WallMs, LiveProblem)>,
     /// Whether it has switched machines off without a majority, and has not committed that yet.
@@ -133,6 +135,9 @@ pub trait PowerReports: Send + Sync {
 
     /// How many machines power sync has switched since this process started.
     fn corrected(&self) -> u64;
+
+    /// How often a node of this conductor has entered this failed state since the process started.
+    fn failures(&self, state: ProvisionState) -> u64;
 
     /// The last readings of each node owned here whose sensors are read periodically.
     fn sensors(&self) -> Vec<SensorDigest>;

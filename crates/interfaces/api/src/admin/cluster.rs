@@ -200,6 +200,7 @@ pub(super) async fn summary(State(admin): AdminState) -> JsonReply<wire::Summary
         changing_power: counts.busy_power,
         without_conductor: Some(without_conductor),
         unowned: without_conductor,
+        site: admin.site(),
         outbox: wire::Outbox {
             sending: admin.ports.notifier.is_sending(),
             depth: state.outbox_len(),

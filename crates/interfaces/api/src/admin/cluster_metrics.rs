@@ -5,6 +5,8 @@ use super::cluster::Counts;
 use super::scrape::{Scrape, on_scrape};
 use super::{Admin, ApiPorts};
 use baton_model::node::held::HoldReason;
+use baton_model::node::provision::ProvisionState;
+use baton_model::node::record::Fault;
 use baton_model::port::cluster::ClusterReport;
 use baton_model::state::ConductorStatus::{Down, Draining, Up};
 use prometheus_client::registry::Registry;
@@ -33,7 +35,10 @@ fn write(out: &mut Scrape<'_>, ports: &ApiPorts, counts: &Counts) -> fmt::Result
     let has_hold = state.read().corrections().hold_at(now).is_some();
     let report = ports.cluster.report();
     let (has_leader, has_intruder) = (report.leader.is_some(), report.intruder.is_some());
-    let (provision, faults) = (counts.provision.clone(), counts.faults.clone());
+    let mut provision = BTreeMap::from(ProvisionState::ALL.map(|state| (state.as_str(), 0)));
+    provision.extend(&counts.provision);
+    let mut faults = BTreeMap::from(Fault::ALL.map(|fault| (fault.as_str(), 0)));
+    faults.extend(&counts.faults);
     let unowned = counts.owned.get(&None).copied().unwrap_or(0);
 
     let help = "Whether this conductor knows the leader of the cluster";

@@ -47,6 +47,32 @@ struct Inventory {
     disks: Value,
 }
 
+impl Inventory {
+    /// The list of problems names a damaged inventory, which is empty here.
+    fn of(stored: &Object) -> Self {
+        let read = || serde_json::from_str::<StoredInventory>(stored.load_body().ok()?.text()).ok();
+        read().unwrap_or_default().inventory
+    }
+
+    /// Returns the maker and the product. `maker` is used if the inventory names none.
+    fn model(&self, maker: &Value) -> Option<String> {
+        let maker = text(&self.system_vendor["manufacturer"]).or_else(|| text(maker));
+        match (maker, text(&self.system_vendor["product_name"])) {
+            (Some(maker), Some(product)) if !product.starts_with(&maker) => {
+                Some(format!("{maker} {product}"))
+            }
+            (maker, product) => product.or(maker),
+        }
+    }
+}
+
+/// Each is empty if the stored inventory lacks it.
+pub(super) fn model_and_serial(stored: &Object) -> [String; 2] {
+    let inventory = Inventory::of(stored);
+    let serial = text(&inventory.system_vendor["serial_number"]);
+    [inventory.model(&Value::Null), serial].map(Option::unwrap_or_default)
+}
+
 /// Returns a positive number, which clients of Ironic often write as a string.
 fn number(value: &Value) -> Option<u64> {
     let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
@@ -75,18 +101,10 @@ fn details(
     stored: Option<&Object>,
     found: &[Finding<'_>],
 ) -> wire::Details {
-    // The list of problems names a damaged inventory.
-    let stored = stored.and_then(|one| serde_json::from_str(one.load_body().ok()?.text()).ok());
-    let StoredInventory { inventory } = stored.unwrap_or_default();
+    let inventory = stored.map(Inventory::of).unwrap_or_default();
     let properties = Value::Object(node.properties.to_map());
     let vendor = &inventory.system_vendor;
-    let maker = text(&vendor["manufacturer"]).or_else(|| text(&properties["vendor"]));
-    let model = match (maker, text(&vendor["product_name"])) {
-        (Some(maker), Some(product)) if !product.starts_with(&maker) => {
-            Some(format!("{maker} {product}"))
-        }
-        (maker, product) => product.or(maker),
-    };
+    let model = inventory.model(&properties["vendor"]);
     let disks = inventory.disks.as_array().into_iter().flatten();
     let sizes = disks.filter_map(|disk| number(&disk["size"]));
     let mut disk_bytes: Vec<u64> = sizes.take(DISKS_MAX).collect();

@@ -47,6 +47,19 @@ impl AdminError {
     }
 }
 
+/// Gives the errors of axum's extractors, which are plain text, the form of all other errors.
+pub(super) async fn as_json(response: Response) -> Response {
+    let (status, kind) = (
+        response.status(),
+        response.headers().get(header::CONTENT_TYPE),
+    );
+    if status.is_success() || !kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain")) {
+        return response;
+    }
+    let text = axum::body::to_bytes(response.into_body(), super::BODY_BYTES_MAX).await;
+    AdminError::new(status, String::from_utf8_lossy(&text.unwrap_or_default())).into_response()
+}
+
 impl IntoResponse for AdminError {
     fn into_response(self) -> Response {
         let mut response = Reply::of(&ErrorBody { error: self.text }).into_response();

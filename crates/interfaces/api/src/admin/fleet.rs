@@ -57,7 +57,7 @@ fn each_selected(
     admin: &Admin,
     state: &ClusterState,
     select: &str,
-    impact: Impact,
+    (impact, skips_unknown): (Impact, bool),
     mut visit: impl FnMut(&ClusterState, &Arc<NodeRecord>),
 ) -> Result<(usize, Option<String>), AdminError> {
     let selector = Matcher::parse(select).map_err(AdminError::of_select)?;
@@ -78,13 +78,15 @@ fn each_selected(
     if let Some(text) = expected.ambiguity() {
         return Err(AdminError::of_select(text));
     }
+    let skipped = skips_unknown.then(|| expected.skip_names()).flatten();
     if let Some(text) = expected.missing() {
         return Err(AdminError::not_found(format!("select: {text}")));
     }
     let warning = impact.judge(slip).map_err(AdminError::of_select)?;
     Ok((
         state.node_count(),
-        warning
+        skipped
+            .or(warning)
             .or(selector.warning())
             .or_else(|| selector.unused_term(state)),
     ))
@@ -96,21 +98,30 @@ pub(super) fn selected(
     admin: &Admin,
     select: &str,
 ) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
-    selected_in(admin, &admin.ports.state.copy(), select, Impact::Changes)
+    selected_in(
+        admin,
+        &admin.ports.state.copy(),
+        select,
+        Impact::Changes,
+        false,
+    )
 }
 
-/// Like [`selected`], in a copy of the state that the caller has.
+/// Like [`selected`], in a copy of the state that the caller has. With `skips_unknown`, a name that
+/// no node has is only a warning.
 pub(super) fn selected_in(
     admin: &Admin,
     state: &ClusterState,
     select: &str,
     impact: Impact,
+    skips_unknown: bool,
 ) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
     blocking(|| {
         let mut nodes = Vec::new();
-        let (_, warning) = each_selected(admin, state, select, impact, |_, node| {
-            nodes.push(Arc::clone(node))
-        })?;
+        let (_, warning) =
+            each_selected(admin, state, select, (impact, skips_unknown), |_, node| {
+                nodes.push(Arc::clone(node))
+            })?;
         nodes.sort_by_cached_key(|node| node.label());
         Ok((nodes, warning))
     })
@@ -137,7 +148,7 @@ fn columns(
         admin,
         &state,
         &query.select,
-        Impact::Reads,
+        (Impact::Reads, false),
         |state, node| {
             matching += 1;
             if query.limit.is_some_and(|limit| matching > limit) {

@@ -124,10 +124,16 @@ pub(super) async fn select(
         .zip(nodes)
         .map(|(serial, node)| record_of(serial, node));
     blocking(|| records.for_each(|record| state.load(Stored::Node(record.into()))));
-    let nodes = selected_in(&admin, &state, &select, baton_admin_types::Impact::Changes)?
-        .0
-        .iter()
-        .map(|node| node.id.0)
-        .collect();
+    let nodes = selected_in(
+        &admin,
+        &state,
+        &select,
+        baton_admin_types::Impact::Changes,
+        false,
+    )?
+    .0
+    .iter()
+    .map(|node| node.id.0)
+    .collect();
     Ok(JsonReply::of(&wire::ImportSelection { nodes }))
 }

@@ -17,6 +17,7 @@ mod cluster_metrics;
 mod compute;
 pub(crate) mod compute_metrics;
 mod conductors;
+mod configuration;
 mod corrections;
 mod details;
 mod dry_run;
@@ -58,6 +59,7 @@ mod watch;
 pub use auth::AdminToken;
 pub(crate) use auth::OnApiPort;
 pub use bulk::bulk_actions;
+pub use configuration::RunningConfig;
 pub(crate) use error::AdminError;
 
 use self::cache::Cache;
@@ -78,9 +80,10 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::request::Parts;
-use axum::http::{Request, StatusCode, header};
+use axum::http::{HeaderValue, Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use baton_admin_types::SITE_HEADER;
 use baton_fleet::kinds::enroll::Detector;
 use baton_fleet::rollouts::Driver;
 use baton_model::env::Env;
@@ -112,6 +115,9 @@ use tower::ServiceExt;
 /// Maximum size of the body of an admin request. Bodies are small: for example, a request to break
 /// a lock has only an id and a reason. Only a new rollout and a list of machines can be larger.
 const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// The same for a bulk action, whose selector can list the names of a whole fleet.
+const BULK_BYTES_MAX: usize = 1 << 20;
 
 /// A stream ends within this time after its user has lost access.
 const GRANT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -150,6 +156,8 @@ pub struct ApiPorts {
     pub peers: Option<Arc<dyn AdminPeers>>,
     /// Reads the logs of this process and of its deploy agents, if it has any.
     pub logs: Option<ReadLogs>,
+    /// The configuration of this process, if it has one.
+    pub config: Option<RunningConfig>,
     /// Validates config drives.
     pub drives: Arc<dyn Drives>,
     /// Checks disk images; `None` if this conductor does not deploy.
@@ -405,6 +413,7 @@ impl AdminApi {
         let limit = match parts.uri.path() {
             _ if has_file => enroll::BODY_BYTES_MAX,
             rollouts::PATH => rollouts::create::BODY_BYTES_MAX,
+            _ if path.ends_with("/preview") || bulk::takes_many_names(path) => BULK_BYTES_MAX,
             _ => BODY_BYTES_MAX,
         };
         let (account, method) = (Account::Project(None), parts.method.clone());
@@ -420,7 +429,12 @@ impl AdminApi {
         };
         let grant = parts.extensions.get::<Grant>().cloned();
         let request = Request::from_parts(parts, Body::from(body));
-        let Ok(mut response) = self.router.clone().oneshot(request).await;
+        let Ok(response) = self.router.clone().oneshot(request).await;
+        let mut response = error::as_json(response).await;
+        let site = self.admin.site().filter(|_| response.status().is_success());
+        if let Some(site) = site.and_then(|site| HeaderValue::try_from(site).ok()) {
+            response.headers_mut().insert(SITE_HEADER, site);
+        }
         if let Some(grant) = grant {
             let admin = Arc::clone(&self.admin);
             response = typed::streaming_until(response, async move {
@@ -440,6 +454,7 @@ impl AdminApi {
 async fn metrics(State(admin): AdminState) -> Response {
     let (mut text, mut of_cluster) = (String::new(), Registry::default());
     cluster_metrics::register(&mut of_cluster, &admin).await;
+    attention::register(&mut of_cluster, &admin).await;
     // The sensor metrics grow with the fleet, and the host's metrics read files. If such a read
     // hangs, further scrapes wait without a thread.
     static SCRAPE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

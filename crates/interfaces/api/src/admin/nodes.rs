@@ -17,6 +17,7 @@ use baton_model::machine::{Call, CallResponse, PowerReading};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
+use baton_model::object::removal::Removal;
 use baton_model::ownership::{OwnedBy, owner_of, without_route};
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use baton_model::state::ClusterState;
@@ -230,4 +231,26 @@ pub(super) async fn ignore_update(
     }
     admin.request(node.id, NodeRequest::IgnoreUpdate).await?;
     Ok(Accepted)
+}
+
+/// `GET /admin/v1/removals/{node}`
+pub(super) async fn removals(
+    State(admin): AdminState,
+    Path(ident): Path<String>,
+) -> JsonReply<Vec<wire::Removal>> {
+    let state = admin.ports.state.copy();
+    let rows = Removal::find(&state, &ident).map(|(stored, one)| wire::Removal {
+        event: format!(
+            "{} deleted the node {} through {}.",
+            one.user.as_deref().unwrap_or("A caller without a login"),
+            stored.id,
+            one.conductor
+        ),
+        node_uuid: stored.id,
+        created_at: time(stored.created_at),
+        name: one.name,
+        user: one.user,
+        conductor: one.conductor,
+    });
+    JsonReply::of(&rows.collect())
 }

@@ -4,6 +4,7 @@
 use super::scrape::{Scrape, on_scrape};
 use super::sensor_metrics;
 use baton_model::machine::Discard;
+use baton_model::node::provision::ProvisionState;
 use baton_model::port::machine::Machines;
 use baton_model::port::power::PowerReports;
 use prometheus_client::registry::Registry;
@@ -42,6 +43,14 @@ fn write(out: &mut Scrape<'_>, power: &dyn PowerReports) -> fmt::Result {
 
     let help = "Times that power sync has restored the recorded power state of a machine";
     out.counter("baton_power_corrections", help, power.corrected())?;
+    let help = "Times that a node of this conductor has entered a failed provision state";
+    let failures = ProvisionState::failed().map(|state| (state.as_str(), power.failures(state)));
+    out.counters(
+        "baton_provision_failures",
+        help,
+        "provision_state",
+        failures,
+    )?;
     let help = "Nodes of this conductor by what polls their power state";
     out.gauges("baton_power_state_nodes", help, "read_by", read_by)?;
     let help = "Nodes of this conductor whose BMCs report power changes as events";

@@ -16,13 +16,15 @@ const WAIT_MAX: Duration = Duration::from_millis(250);
 /// As long as the reports are cached.
 const REFRESH_EVERY: Duration = Duration::from_secs(2);
 
-/// What the conductors have reported. Each limits its report to some hundred nodes.
+/// What the conductors have reported. Each limits the size of its report.
 #[derive(Default)]
 pub(super) struct Reported {
     /// Each with the time at which it began.
     pub(super) problems: BTreeMap<NodeId, (WallMs, LiveProblem)>,
     /// Nodes whose power state is older than `stale_after`.
     pub(super) stale: BTreeSet<NodeId>,
+    /// Their number, with those that no report has named.
+    pub(super) stale_count: u64,
     pub(super) stale_after: Duration,
     pub(super) racks: BTreeMap<Box<str>, RackPower>,
 }
@@ -58,6 +60,7 @@ impl Reported {
             sum.milliwatts += part.milliwatts;
             sum.nodes += part.nodes;
         }
+        let stale_count = known.clone().map(|report| report.freshness.stale).sum();
         let worst = known.flat_map(|report| &report.freshness.worst);
         let stale = worst.filter(|row| u128::from(row.age_ms) > stale_after.as_millis());
         let result = Arc::new(Self {
@@ -65,6 +68,7 @@ impl Reported {
                 .map(|(node, since, one)| (node, (since, one)))
                 .collect(),
             stale: stale.map(|row| row.node).collect(),
+            stale_count,
             stale_after,
             racks,
         });

@@ -6,9 +6,9 @@ use super::rights::{
     ADMIN, ADMIN_LOGIN, ENROLL, OWN_LOGIN, PER_ITEM, POWER, READ, READ_BMC, Right, Rights,
 };
 use super::{
-    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, corrections, details,
-    dry_run, enroll, fleet, import, locks, logs, members, nodes, operations, pins, qualify, racks,
-    rebalance, rollouts, sensors, staleness, users, watch,
+    Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, configuration,
+    corrections, details, dry_run, enroll, fleet, import, locks, logs, members, nodes, operations,
+    pins, qualify, racks, rebalance, rollouts, sensors, staleness, users, watch,
 };
 use crate::http::reply::Reply;
 use axum::Router;
@@ -95,6 +95,8 @@ fn routes() -> Routes {
             "Number of nodes by power state, provision state and fault")
         .add(GET, "/admin/v1/nodes/{node}", READ, nodes::show,
             "Everything that baton knows about a node beyond the Ironic API")
+        .add(GET, "/admin/v1/removals/{node}", READ, nodes::removals,
+            "Who has deleted the nodes that had this name or UUID, among the last 1000 deletions.")
         .add(GET, "/admin/v1/nodes/{node}/redfish", READ_BMC, nodes::resource,
             "The Redfish resource at this path, as the BMC shows it")
         .add(GET, "/admin/v1/nodes/{node}/sensors", READ, sensors::show,
@@ -153,6 +155,8 @@ fn routes() -> Routes {
             "Sets the rack of the selected nodes")
         .add(GET, "/admin/v1/cluster", READ, cluster::report,
             "The cluster as this conductor sees it")
+        .add(GET, "/admin/v1/config", READ, configuration::show,
+            "The options in the file of this conductor that are not in effect.")
         .add(GET, "/admin/v1/members", READ, cluster::members,
             "All conductors with role, status, version, feature level, rack, conductor group, drivers, number of nodes")
         .add(GET, "/admin/v1/leases", READ, conductors::leases,
@@ -189,6 +193,8 @@ fn routes() -> Routes {
             "The nodes that a bulk action would take. Changes nothing.")
         .add(POST, "/admin/v1/bulk/{action}", PER_ITEM, bulk::run,
             "Runs a bulk action, and reports each node in a line of JSON.")
+        .add(POST, "/admin/v1/bulk/{action}/preview", PER_ITEM, bulk::preview_by_body,
+            "The preview for a selector that is too long for a URL. Changes nothing.")
         .require(GET, "/admin/v1/bulk/sync", READ)
         .require(POST, "/admin/v1/bulk/sync", ADMIN)
         .add(POST, "/admin/v1/bulk/deploy/user-data", PER_ITEM, bulk::deploy::check_user_data,

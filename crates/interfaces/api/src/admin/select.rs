@@ -6,6 +6,7 @@
 
 mod index;
 mod pattern;
+mod search;
 
 use self::pattern::{Block, HostRange, split_list};
 use super::trouble::{has_log_alarm, held_for, power_word};
@@ -20,13 +21,17 @@ use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::object::Kind;
 use baton_model::ownership::without_route;
 use baton_model::state::ClusterState;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// Maximum number of terms. It is high because a selector can list many node names.
+/// Maximum number of terms that each cost work for each node.
 const WORDS_MAX: usize = 2000;
+
+/// Maximum number of names and of host ranges: Slurm can list a whole fleet.
+const NAMES_MAX: usize = 100_000;
+const RANGES_MAX: usize = 20_000;
 
 /// A pattern with fewer digits fits some UUID by chance: `db*` fits one in 256.
 const UUID_DIGITS_MIN: usize = 4;
@@ -41,8 +46,10 @@ const AMBIGUOUS_OWNER: &str = "`owner` may mean the conductor or the project of 
 /// A parsed selector.
 #[derive(Debug, Default)]
 pub(super) struct Matcher {
-    /// In lower case.
-    names: Vec<String>,
+    /// The names without `*`, in lower case.
+    names: BTreeSet<String>,
+    /// The names with `*`, in lower case.
+    patterns: Vec<String>,
     /// The names as they were typed.
     typed: HashSet<String>,
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
@@ -124,6 +131,7 @@ enum FilterKey {
     Class,
     Driver,
     Error,
+    Find,
     /// Compares the time that the node has been in its provision state with this duration.
     Age(Duration),
 }
@@ -184,8 +192,8 @@ impl FilterKey {
             Self::Class => node.resource_class.as_deref().unwrap_or("none").to_owned(),
             Self::Driver => node.driver.to_string(),
             Self::Error => node.last_error.as_deref().unwrap_or_default().to_owned(),
-            // Ages are compared as durations, and a node can have several protections.
-            Self::Age(_) | Self::Protection => String::new(),
+            // Ages are compared as durations, and the other two have several values.
+            Self::Age(_) | Self::Protection | Self::Find => String::new(),
         }
     }
 
@@ -217,13 +225,14 @@ impl FilterKey {
             | Self::Class
             | Self::Driver
             | Self::Error
+            | Self::Find
             | Self::Age(_) => Vec::new(),
         };
         all.into_iter().map(|one| one.replace(' ', "-")).collect()
     }
 }
 
-const KEYS: [(&str, FilterKey); 17] = [
+const KEYS: [(&str, FilterKey); 18] = [
     ("state", FilterKey::State),
     ("power", FilterKey::Power),
     ("fault", FilterKey::Fault),
@@ -241,6 +250,7 @@ const KEYS: [(&str, FilterKey); 17] = [
     ("class", FilterKey::Class),
     ("driver", FilterKey::Driver),
     ("error", FilterKey::Error),
+    ("find", FilterKey::Find),
 ];
 
 impl Matcher {
@@ -249,12 +259,8 @@ impl Matcher {
     /// # Errors
     /// A message that describes the invalid term.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let words: Vec<&str> = text.split_whitespace().collect();
-        if words.len() > WORDS_MAX {
-            return Err(format!("the selector has more than {WORDS_MAX} terms"));
-        }
         let mut selector = Self::default();
-        for word in words {
+        for word in text.split_whitespace() {
             if Selector::is_filter(word) {
                 selector.tests.push(NodeFilter::parse(word)?);
             } else {
@@ -266,8 +272,17 @@ impl Matcher {
                 }
             }
         }
-        if selector.names.len() + selector.ranges.len() + selector.blocks.len() > WORDS_MAX {
-            return Err(format!("the selector has more than {WORDS_MAX} terms"));
+        let values = selector.tests.iter().map(|test| test.wanted.len().max(1));
+        let others = selector.patterns.len() + selector.marks.len() + selector.blocks.len();
+        for (count, max, what) in [
+            (selector.names.len(), NAMES_MAX, "names"),
+            (selector.ranges.len(), RANGES_MAX, "host ranges"),
+            (others.max(selector.tests.len()), WORDS_MAX, "terms"),
+            (values.sum(), NAMES_MAX, "values"),
+        ] {
+            if count > max {
+                return Err(format!("the selector has more than {max} {what}"));
+            }
         }
         Ok(selector)
     }
@@ -282,9 +297,11 @@ impl Matcher {
             && let Some(range) = HostRange::parse(name)?
         {
             self.ranges.push(range);
+        } else if name.contains('*') {
+            self.patterns.push(name.to_owned());
         } else {
             self.marks.extend(mark);
-            self.names.push(name.to_owned());
+            self.names.insert(name.to_owned());
         }
         Ok(())
     }
@@ -304,7 +321,7 @@ impl Matcher {
     /// probably a typo. These terms are the names without `*`, and the values of negated free-form
     /// filters, such as `r1` in `rack!=r1`.
     pub(super) fn expected(&self) -> Expected {
-        let names = self.names.iter().filter(|name| !name.contains('*'));
+        let names = self.names.iter();
         let marks = names
             .clone()
             .filter_map(|name| Some((name.clone(), MachineIdent::parse(name)?)));
@@ -337,16 +354,14 @@ impl Matcher {
     fn of_uuids(&self, state: &ClusterState) -> &[String] {
         self.of_uuids.get_or_init(|| {
             let may_be = |word: &&String| {
-                word.contains('*')
-                    && word
-                        .chars()
-                        .all(|c| c.is_ascii_hexdigit() || "*-".contains(c))
+                word.chars()
+                    .all(|c| c.is_ascii_hexdigit() || "*-".contains(c))
             };
             let fits_no_name = |word: &&String| {
                 let mut names = state.nodes().filter_map(|node| node.name.as_deref());
                 !names.any(|name| glob_matches(word, &name.to_lowercase()))
             };
-            self.names
+            self.patterns
                 .iter()
                 .filter(may_be)
                 .filter(fits_no_name)
@@ -362,11 +377,8 @@ impl Matcher {
             word.chars().filter(char::is_ascii_hexdigit).count() >= digits_min
                 && glob_matches(word, &node.id.to_string())
         };
-        let fits_name = |word: &String| match *word == name {
-            true => !self.means_namesake(state, node),
-            false => glob_matches(word, &name),
-        };
-        self.names.iter().any(fits_name)
+        self.names.contains(&name) && !self.means_namesake(state, node)
+            || self.patterns.iter().any(|word| glob_matches(word, &name))
             || self.of_uuids(state).iter().any(fits_uuid)
             || self.marks.iter().any(|mark| mark.is_of(state, node))
             || self.ranges.iter().any(|range| range.matches(&name))
@@ -377,10 +389,16 @@ impl Matcher {
     /// only in letter case.
     fn means_namesake(&self, state: &ClusterState, node: &NodeRecord) -> bool {
         let name = node.name.as_deref().unwrap_or_default();
-        let is_namesake = |typed: &String| {
-            typed.eq_ignore_ascii_case(name) && state.node_by_name(typed).is_some()
+        let is_typed = |node: &NodeRecord| {
+            node.name
+                .as_deref()
+                .is_some_and(|name| self.typed.contains(name))
         };
-        !self.typed.contains(name) && self.typed.iter().any(is_namesake)
+        let namesakes = || index::named(state, &name.to_lowercase()).into_iter();
+        !is_typed(node)
+            && namesakes()
+                .filter_map(|id| state.node(id))
+                .any(|one| is_typed(one))
     }
 
     /// Describes a match by a name or a host range that fits another node too, in another case.
@@ -399,25 +417,25 @@ impl Matcher {
 
     /// Whether the selector matches this node.
     pub(super) fn matches(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
-        let has_no_names = self.names.is_empty() && !self.has_groups();
+        let has_no_names = self.names.is_empty() && self.patterns.is_empty() && !self.has_groups();
         (has_no_names || self.names(state, node, 0))
             && self.tests.iter().all(|test| test.fits(state, node, now))
     }
 
     /// Warns of a pattern or a host range that matches nothing, which other names would hide.
     pub(super) fn unused_term(&self, state: &ClusterState) -> Option<String> {
-        if self.names.len() + self.ranges.len() < 2 {
+        let count = self.patterns.len() + self.ranges.len();
+        if count == 0 || count + self.names.len() < 2 {
             return None;
         }
-        let names = || state.nodes().map(|node| node.label().to_lowercase());
-        let mut patterns = self.names.iter().filter(|word| word.contains('*'));
-        if let Some(word) = patterns.find(|word| !names().any(|name| glob_matches(word, &name))) {
+        let names = Vec::from_iter(state.nodes().map(|node| node.label().to_lowercase()));
+        let mut patterns = self.patterns.iter();
+        if let Some(word) = patterns.find(|word| !names.iter().any(|name| glob_matches(word, name)))
+        {
             return Some(format!("`{word}` matches no name"));
         }
-        let are_used = self
-            .ranges
-            .iter()
-            .all(|range| names().any(|name| range.matches(&name)));
+        let mut ranges = self.ranges.iter();
+        let are_used = ranges.all(|range| names.iter().any(|name| range.matches(name)));
         (!are_used).then(|| "a host range matches no name; leading zeros count".to_owned())
     }
 
@@ -475,6 +493,11 @@ impl NodeFilter {
         } else {
             wanted.extend(value.split(',').map(str::to_owned));
         }
+        if of == FilterKey::Find
+            && (wanted.len() > WORDS_MAX || wanted.iter().any(String::is_empty))
+        {
+            return Err("`find=` needs a text to search for, or a few with commas".to_owned());
+        }
         let values = of.values();
         let wrong = wanted.iter().find(|wanted| {
             !values.is_empty() && !values.iter().any(|value| glob_matches(wanted, value))
@@ -502,6 +525,10 @@ impl NodeFilter {
             let since = node.provision_updated_at.unwrap_or(node.created_at);
             let age = Duration::from_millis(now.0.saturating_sub(since.0));
             return (age > span) != self.is_negated;
+        }
+        if self.of == FilterKey::Find {
+            let mut wanted = self.wanted.iter();
+            return wanted.any(|text| search::finds(text, state, node)) != self.is_negated;
         }
         if self.of == FilterKey::Protection {
             let all = node.protections();
@@ -563,6 +590,15 @@ impl Expected {
         self.is_misread.then_some(AMBIGUOUS_OWNER)
     }
 
+    /// Stops expecting the names that no node had, and returns a warning about them.
+    pub(super) fn skip_names(&mut self) -> Option<String> {
+        let names = std::mem::take(&mut self.names);
+        let (first, count) = (names.iter().min()?, names.len());
+        Some(format!(
+            "skipped names that no node has: {count}, such as '{first}'"
+        ))
+    }
+
     /// Returns an error message for a name or value that no node had.
     pub(super) fn missing(self) -> Option<String> {
         let name = self.names.into_iter().min();
@@ -570,7 +606,7 @@ impl Expected {
             if name == "age" {
                 return "there is no node 'age'; in a shell, quote a filter such as 'age>1h'".to_owned();
             }
-            format!("there is no node '{name}'; `{name}*` matches names with this prefix, `*{name}*` names that contain it, `rack={name}` a rack")
+            format!("there is no node '{name}'; `find={name}` searches names, addresses and hardware, `{name}*` matches names with this prefix, `rack={name}` a rack")
         });
         let value = self.values.into_iter().next();
         name.or_else(|| value.map(|(of, value)| format!("no node has the {} '{value}'", of.key())))
@@ -669,7 +705,7 @@ mod tests {
             "power!=of",
             "age>soon",
             "age>10",
-            &"x ".repeat(2001),
+            &"x* ".repeat(2001),
         ] {
             assert!(Matcher::parse(text).is_err(), "{text}");
         }

@@ -224,7 +224,7 @@ impl NodeProblem<'_> {
             }
             Self::Protected(kind) => kind.description().to_owned(),
             Self::ErasureNotBegun => Self::Protected(ProtectionKind::Erasure).description(),
-            Self::NoConductor => "node without a conductor".to_owned(),
+            Self::NoConductor => "machine without a conductor".to_owned(),
             Self::NoRoute(host) => {
                 format!("BMC not reachable from conductor {host}, but from another one")
             }

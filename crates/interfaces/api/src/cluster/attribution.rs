@@ -62,6 +62,9 @@ fn describe(state: &StateView, command: &Command) -> Option<(NodeId, String)> {
     let (verb, object) = match command {
         Command::NodeCreate(node) => return Some((node.id, "created the node".to_owned())),
         Command::NodeEdit(edit) => return Some((edit.node, describe_edits(&edit.edits)?)),
+        Command::NodeDelete(delete) if state.read().has(Feature::Removals) => {
+            return Some((delete.node, "deleted the node".to_owned()));
+        }
         Command::LockBreak(lock) => return Some((lock.node, "broke the lock".to_owned())),
         Command::Object(ObjectCommand::Create(object)) => ("created", &**object),
         Command::Object(ObjectCommand::Replace { object, .. }) => ("changed", &**object),

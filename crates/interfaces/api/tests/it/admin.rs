@@ -43,6 +43,10 @@ pub(crate) const HANGS_REPORTS: &str = "hangs-reports";
 impl PowerReports for Reports {
     fn set_operations(&self, _: baton_model::port::power::ListOperations) {}
 
+    fn failures(&self, _: baton_model::node::provision::ProvisionState) -> u64 {
+        0
+    }
+
     fn corrected(&self) -> u64 {
         7
     }
@@ -348,6 +352,7 @@ fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken)
         observer: None,
         peers: None,
         logs: None,
+        config: None,
         state: world.cluster.state.clone(),
         proposer: Arc::clone(&world.cluster) as Arc<dyn Proposer>,
         nodes: Arc::clone(&world.owner) as Arc<dyn NodeGateway>,

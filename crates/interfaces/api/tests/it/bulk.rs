@@ -158,10 +158,9 @@ async fn protected(kind: ProtectionKind) -> World {
 async fn the_status_shows_every_protection_with_a_command_that_ends_it() {
     for kind in ProtectionKind::ALL {
         let status = baton(&protected(kind).await, "status").await;
-        assert!(
-            status.contains(&format!(" 1 {}", kind.description())),
-            "{status}"
-        );
+        // Either in the counts at the top, or as an entry that needs attention.
+        let lines = [" 1 ", " 1 machine: "].map(|count| format!("{count}{}", kind.description()));
+        assert!(lines.iter().any(|line| status.contains(line)), "{status}");
         let command = kind.remedy().split('`').nth(1).expect("a command");
         assert!(status.contains(command), "{status}");
     }

@@ -8,9 +8,11 @@ mod boot_servers;
 mod harmless;
 mod machine;
 mod record;
+mod running;
 
 pub(super) use machine::fetch_with;
 pub(super) use record::Recording;
+pub use running::await_reload;
 
 use super::{AdminClient, ClientError};
 use crate::args::Output;
@@ -173,6 +175,9 @@ async fn examine(config: &Config, check_start: CheckStart) -> Vec<CheckResult> {
         Ok(operator) => operator.get("/admin/v1/cluster").await.is_ok(),
         Err(_) => false,
     };
+    if is_running {
+        found.extend(running::check(config).await);
+    }
     found.extend(listeners(config, is_running));
     for (who, address) in conductors(config) {
         found.push(reach(&who, &address, is_running).await);
@@ -354,7 +359,19 @@ fn unreadable_secrets(config: &Config) -> Vec<CheckResult> {
             "{file}: the user of baton (id {id}) cannot read it; run `chown {id} {file}`"
         ))
     });
-    failures.collect()
+    let data = &config.cluster.data_dir;
+    let entries = data.read_dir().into_iter().flatten().flatten();
+    let entries = entries.filter(|entry| entry.file_name() != "lost+found");
+    let mut written = entries.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?)));
+    let foreign = written
+        .find(|(_, file)| !may_read(file, owner.uid(), owner.gid()))
+        .map(|(path, _)| {
+            let (path, data, id) = (path.display(), data.display(), owner.uid());
+            Err(format!(
+                "{path}: the user of baton (id {id}) cannot read it; run `chown -R {id} {data}`"
+            ))
+        });
+    failures.chain(foreign).collect()
 }
 
 fn may_read(file: &Metadata, user: u32, group: u32) -> bool {

@@ -2,7 +2,7 @@
 
 mod options;
 
-use super::args::load;
+use super::args::load_for_client;
 use super::batch::Outcome;
 use super::{AdminClient, ClientError, parse};
 use baton_admin_types as wire;
@@ -73,7 +73,7 @@ fn client(options: &Options) -> Result<AdminClient, ClientError> {
     let admin = options.admin.as_deref().filter(|list| !list.is_empty());
     match &options.login_file {
         Some(file) => AdminClient::logged_in(file),
-        None => AdminClient::new(&load(options.config.as_deref())?, admin),
+        None => AdminClient::new(&load_for_client(options.config.as_deref())?, admin),
     }
 }
 

@@ -1,9 +1,11 @@
 //! The problems of the cluster and its conductors.
 
-use super::Problem;
 use super::storage::{self, Finding};
+use super::{Cause, Problem};
+use crate::http::out::time;
 use baton_model::port::cluster::{
     CLOCK_TOLERANCE_MS, ClusterReport, HostFacts, Impairment, MemberReport, SLOW_SYNC_MS,
+    UnappliedFile,
 };
 use baton_model::state::{ClusterState, ConductorStatus};
 use std::collections::BTreeSet;
@@ -16,32 +18,49 @@ const OLD_BACKUP_DAYS: u64 = 2;
 
 /// Returns one problem for each cause, with the hosts that it affects.
 pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Problem> {
-    let mut problems: Vec<Problem> = Vec::new();
-    let mut add = |(what, help): Finding, host: Option<&str>| {
-        let names = Vec::from_iter(host.map(Box::from));
-        match problems.iter_mut().find(|known| known.what == what) {
-            Some(known) => {
-                known.count += 1;
-                known.names.extend(names);
-            }
-            None => problems.push(Problem {
-                what,
-                count: 1,
-                names,
-                help: help.into(),
-                ..Problem::default()
-            }),
+    let mut problems: Vec<(Cause, Problem)> = Vec::new();
+    find(report, state, |(cause, what, help), host| {
+        let known = problems.iter().position(|(_, known)| known.what == what);
+        let at = known.unwrap_or_else(|| {
+            problems.push((
+                cause,
+                Problem {
+                    what,
+                    help: help.into(),
+                    ..Problem::default()
+                },
+            ));
+            problems.len() - 1
+        });
+        let problem = &mut problems[at].1;
+        problem.count += 1;
+        problem.names.extend(host.map(Box::from));
+        if matches!(cause, Cause::ConductorDown | Cause::Drained) {
+            let mut records = state.conductors().values();
+            let record =
+                records.find(|one| Some(&*one.host) == host && one.status != ConductorStatus::Up);
+            let since = record.and_then(|one| time(one.updated_at));
+            problem.since = problem.since.take().into_iter().chain(since).min();
         }
-    };
+    });
+    let all = problems.into_iter();
+    all.map(|(cause, problem)| cause.label(problem)).collect()
+}
+
+fn find(report: &ClusterReport, state: &ClusterState, mut add: impl FnMut(Finding, Option<&str>)) {
     if let Some(error) = &report.write_error {
         let own = report.members.iter().find(|member| member.id == report.me);
         let help = "Make room on that disk, or repair it; the conductor then restarts by itself. Until then, use another conductor. If none works, this one can still run `baton power off --emergency --without-majority`.";
         add(
-            (format!("conductor is read-only: {error}"), help),
+            (
+                Cause::ReadOnly,
+                format!("conductor is read-only: {error}"),
+                help,
+            ),
             own.map(|own| &*own.host),
         );
         // It knows nothing about the other conductors.
-        return problems;
+        return;
     }
     if let Some(intruder) = &report.intruder {
         let what = format!(
@@ -49,30 +68,40 @@ pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Prob
             intruder.cluster
         );
         let help = "Stop baton there, or here if this cluster is the wrong one, and move its data directory away.";
-        add((what, help), Some(&intruder.host));
+        add((Cause::OtherCluster, what, help), Some(&intruder.host));
     }
     if report.leader.is_none() {
         let help = "A majority of the voting conductors must run and reach each other.";
-        add(("no leader: nothing can be changed".into(), help), None);
+        add(
+            (
+                Cause::NoLeader,
+                "no leader: nothing can be changed".into(),
+                help,
+            ),
+            None,
+        );
     }
     for (id, conductor) in state.conductors() {
         let runs = |member: &MemberReport| member.id == *id && is_running(member);
-        let (what, help) = match conductor.status {
+        let (cause, what, help) = match conductor.status {
             ConductorStatus::Up => continue,
             ConductorStatus::Down if report.members.iter().any(runs) => (
+                Cause::ConductorDown,
                 "conductor running, but without a session",
                 "It returns by itself when it is healthy: within 30 s, if it has lost its session repeatedly.",
             ),
             ConductorStatus::Down => (
+                Cause::ConductorDown,
                 "conductor not up",
                 "Start it, or remove it permanently with `baton cluster remove`.",
             ),
             ConductorStatus::Draining => (
+                Cause::Drained,
                 "conductor drained",
                 "It manages no nodes, also after a restart, until `baton cluster undrain`.",
             ),
         };
-        add((what.into(), help), Some(&conductor.host));
+        add((cause, what.into(), help), Some(&conductor.host));
     }
     for member in &report.members {
         let connection = connection(member, state);
@@ -84,7 +113,6 @@ pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Prob
             add(finding, Some(&member.host));
         }
     }
-    problems
 }
 
 /// Whether a member responds, or sends requests although it has long been unreachable.
@@ -98,7 +126,13 @@ fn connection(member: &MemberReport, state: &ClusterState) -> Option<Finding> {
     let record = state.conductor(member.id);
     let is_down = record.is_some_and(|record| record.status == ConductorStatus::Down);
     let help = "Check its host, and the firewalls, routes and MTU for its cluster port.";
-    (is_running(member) || !is_down).then(|| (format!("connection fails: {error}"), help))
+    (is_running(member) || !is_down).then(|| {
+        (
+            Cause::Connection,
+            format!("connection fails: {error}"),
+            help,
+        )
+    })
 }
 
 /// Reports what a member says about itself, and its distance.
@@ -117,22 +151,30 @@ fn health(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
             Impairment::Slow => "Check the load of its host and of its network link.",
             Impairment::LosesLargePackets => "Check the MTU of its interface and of the network.",
         };
-        found.push((format!("conductor cannot serve nodes: {cause}"), help));
+        found.push((
+            Cause::Impaired,
+            format!("conductor cannot serve nodes: {cause}"),
+            help,
+        ));
     }
     if health.sync_ms >= SLOW_SYNC_MS && health.impairment != Some(Impairment::DiskHangs) {
         let what = format!("slow disk: a write takes {} ms", health.sync_ms);
         let help = "Changes and elections are slow. Give the data directory a faster disk, or one of its own.";
-        found.push((what, help));
+        found.push((Cause::SlowDisk, what, help));
     }
     // Without a leader, that is the cause everywhere.
     if let (Some(error), Some(_)) = (&health.request_error, report.leader) {
         let help = "Its requests to the leader fail. `baton cluster status` shows the leader.";
-        found.push((format!("requests of conductor fail: {error}"), help));
+        found.push((
+            Cause::FailedRequests,
+            format!("requests of conductor fail: {error}"),
+            help,
+        ));
     }
     if let Some(ms) = health.round_trip_ms.filter(|ms| *ms >= report.heartbeat_ms) {
         let what = format!("round trip of {ms} ms, which exceeds the heartbeat interval");
         let help = "Check the network, or raise the timers in `[cluster]` on all conductors.";
-        found.push((what, help));
+        found.push((Cause::RoundTrip, what, help));
     }
     let offset_ms = health.clock_offset_ms;
     if offset_ms.unsigned_abs() > CLOCK_TOLERANCE_MS {
@@ -140,7 +182,7 @@ fn health(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
         let seconds = (offset_ms.unsigned_abs() + 500) / 1000;
         let help =
             "Synchronize the clocks with NTP. Until then, baton uses the time of the majority.";
-        found.push((format!("clock {seconds} s {direction}"), help));
+        found.push((Cause::Clock, format!("clock {seconds} s {direction}"), help));
     }
     found
 }
@@ -163,7 +205,7 @@ fn host(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
             _ => format!("certificate expires within {} days", days + 1),
         };
         let help = "Run `baton setup --renew` there, or replace your own certificate files. No restart is needed.";
-        found.push((what, help));
+        found.push((Cause::Certificate, what, help));
     }
     if let Some(days @ OLD_BACKUP_DAYS..) = own.backup_days {
         let what = match days {
@@ -172,12 +214,13 @@ fn host(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
         };
         let help =
             "`journalctl -u baton-backup` there shows why. `baton setup --backup` makes one now.";
-        found.push((what, help));
+        found.push((Cause::Backup, what, help));
     }
     if own.is_dnsmasq_stopped {
         let help = "Machines cannot boot from the network through this conductor. Run `systemctl start baton-dnsmasq` there.";
-        found.push(("dnsmasq is stopped".to_owned(), help));
+        found.push((Cause::Dnsmasq, "dnsmasq is stopped".to_owned(), help));
     }
+    found.extend(own.unapplied.as_ref().map(unapplied));
     let group = report.members.iter().filter_map(facts);
     let group: Vec<_> = group.filter(|other| other.group == own.group).collect();
     let differs = |value: &dyn Fn(&HostFacts) -> Option<u32>| {
@@ -187,22 +230,60 @@ fn host(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
     if own.agent.is_none() {
         let help =
             "`baton doctor` there names the file. `baton setup --update-agent` gets it again.";
-        found.push(("deploy agent cannot be read".to_owned(), help));
+        found.push((
+            Cause::DeployAgent,
+            "deploy agent cannot be read".to_owned(),
+            help,
+        ));
     } else if differs(&|facts| facts.agent.or(own.agent)) {
         let help = "Give all conductors the same kernel and ramdisk, for example with `baton setup --update-agent` on each.";
-        found.push(("deploy agent differs between conductors".to_owned(), help));
+        found.push((
+            Cause::DeployAgent,
+            "deploy agent differs between conductors".to_owned(),
+            help,
+        ));
     }
     let sections = group.iter().flat_map(|facts| facts.options.keys());
     for section in sections.collect::<BTreeSet<_>>() {
         if differs(&|facts| facts.options.get(section).copied()) {
             let help = "Compare `baton config show` on the conductors, and restart those whose file has changed. List intended differences in `[cluster] local_options`.";
             found.push((
+                Cause::OptionsDiffer,
                 format!("options in [{section}] differ between conductors"),
                 help,
             ));
         }
     }
     found
+}
+
+fn unapplied(file: &UnappliedFile) -> Finding {
+    let (what, help) = match file {
+        UnappliedFile::Invalid => (
+            "configuration file cannot be loaded".to_owned(),
+            "A restart would fail. `baton config check FILE` there names the error; baton's user must be able to read the file.",
+        ),
+        UnappliedFile::Differs {
+            first,
+            more,
+            needs_restart,
+        } => {
+            let more = (*more > 0).then(|| format!(" and {more} more"));
+            let what = format!(
+                "changed options not in effect: {}{}",
+                first.join(", "),
+                more.unwrap_or_default()
+            );
+            match needs_restart {
+                true => (
+                    what,
+                    "A reload is refused. Run `systemctl restart baton` there, while the other conductors are up.",
+                ),
+                false => (what, "Run `systemctl reload baton` there."),
+            }
+        }
+    };
+    (Cause::OptionsNotInEffect, what, help)
 }
 
 #[cfg(test)]

@@ -1,15 +1,16 @@
 //! `GET /admin/v1/attention`: problems that need an operator, one entry per common cause, each with
 //! advice.
 //!
-//! Forty machines behind a dead switch are one problem: nodes are reported together if they share a
-//! rack and their errors differ only in names and numbers.
+//! Forty machines behind a dead switch are one problem: nodes are reported together if their errors
+//! differ only in names and numbers.
 
+mod cause;
 mod conductors;
 mod storage;
 
 use super::reported::Reported;
+use super::scrape::on_scrape;
 use super::select::Matcher;
-use super::staleness::reports;
 use super::trouble::{Finding, NodeProblem, findings};
 use super::typed::JsonReply;
 use super::{Admin, AdminState};
@@ -17,14 +18,18 @@ use crate::http::out::time;
 use axum::extract::State;
 use baton_admin_types::Problem;
 use baton_fleet::bulk;
-use baton_model::ids::WallMs;
+use baton_model::ids::{NodeId, WallMs};
 use baton_model::node::rack;
-use baton_model::node::record::{Fault, NodeRecord};
+use baton_model::node::record::NodeRecord;
 use baton_model::port::node::LAST_ACTIVITY;
+use baton_model::port::power::LiveProblem;
 use baton_model::state::ClusterState;
 use baton_model::text::one_line;
+use cause::Cause;
+use prometheus_client::registry::Registry;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Maximum number of names listed per problem.
 const NAMES_MAX: usize = 100;
@@ -32,10 +37,10 @@ const NAMES_MAX: usize = 100;
 const PROBLEMS_MAX: usize = 100;
 /// A rack counts as the common cause if at least this many of its nodes are affected.
 const RACK_MIN: u64 = 3;
-/// A `Problem` has a selector (a filter expression for nodes), which can exclude racks with
-/// `rack!=`. This is the maximum number of excluded racks; a longer selector is impractical to
-/// type.
-const EXCLUDED_MAX: usize = 10;
+/// A problem names this many racks, and its selector can have more: as many as are practical to
+/// read, and to paste.
+const RACKS_NAMED_MAX: usize = 5;
+const RACKS_SELECTED_MAX: usize = 100;
 /// The filters of this many problems are tried on the fleet, which takes a scan each. Further
 /// problems get the names of their nodes as selector.
 const TRIED_MAX: usize = 20;
@@ -48,69 +53,94 @@ struct Group {
     since: Option<WallMs>,
     names: Vec<Box<str>>,
     count: u64,
-    /// The whole error of the first node in `names`.
-    error: String,
+    /// The number of nodes in each rack, if a rack can be the cause.
+    racks: BTreeMap<String, u64>,
+    /// The first node with an error, and that error.
+    example: Option<(Box<str>, String)>,
     errors_differ: bool,
 }
 
 impl Group {
-    fn join(&mut self, other: Self) {
-        if self.count == 0 {
-            *self = other;
-            return;
+    /// Returns the words for where the nodes are, and a filter if the racks have all of them.
+    fn location(&self) -> (String, String) {
+        let mut racks = Vec::from_iter(self.racks.iter().filter(|(_, count)| **count >= RACK_MIN));
+        if racks.is_empty() {
+            return Default::default();
         }
-        self.count += other.count;
-        self.since = self.since.into_iter().chain(other.since).min();
-        self.errors_differ |= other.errors_differ || self.error != other.error;
-        let room = NAMES_MAX.saturating_sub(self.names.len());
-        self.names.extend(other.names.into_iter().take(room));
+        racks.sort_by_key(|(_, count)| Reverse(**count));
+        let names = Vec::from_iter(racks.iter().map(|(name, _)| name.as_str()));
+        let (named, others) = names.split_at(names.len().min(RACKS_NAMED_MAX));
+        let is_all = racks.iter().map(|(_, count)| **count).sum::<u64>() == self.count;
+        let rest = match others.len() {
+            0 if is_all => String::new(),
+            0 | 1 => " and elsewhere".to_owned(),
+            more => format!(" and {more} more racks"),
+        };
+        let filter = (is_all && names.len() <= RACKS_SELECTED_MAX)
+            .then(|| format!(" rack={}", names.join(",")));
+        (
+            format!(" in {}{rest}", named.join(", ")),
+            filter.unwrap_or_default(),
+        )
     }
 
-    /// Returns `None` for an empty group.
-    fn problem(mut self, kind: NodeProblem<'_>, location: &str, filter: &str) -> Option<Problem> {
-        let (first, error) = (self.names.first()?, one_line(&self.error, GIST_CHARS_MAX));
-        let cause = match (error.is_empty(), self.errors_differ) {
-            (true, _) => error,
-            (false, true) => format!(": for example {first}: {error}"),
-            (false, false) => format!(": {error}"),
+    fn problem(mut self, kind: NodeProblem<'_>) -> Problem {
+        let (location, filter) = self.location();
+        let cause = match self
+            .example
+            .map(|(node, error)| (node, one_line(&error, GIST_CHARS_MAX)))
+        {
+            None => String::new(),
+            Some((node, error)) if self.errors_differ => format!(": for example {node}: {error}"),
+            Some((_, error)) => format!(": {error}"),
         };
         self.names.sort_unstable();
-        Some(Problem {
+        Cause::of(kind).label(Problem {
             what: format!("{}{location}{cause}", kind.description()),
             count: self.count,
             since: self.since.and_then(time),
             names: self.names,
-            select: Some(kind.select() + filter),
+            select: Some(kind.select() + &filter),
             actions: kind.actions().iter().map(|&one| one.into()).collect(),
             help: kind.help().into(),
             decisions: kind.decisions().iter().map(|&one| one.into()).collect(),
+            ..Problem::default()
         })
     }
 }
 
-/// Nodes by their problem, the [`bulk::pattern`] of their error, and their rack.
-type Groups<'a> = BTreeMap<(NodeProblem<'a>, String, Option<String>), Group>;
+/// Nodes by their problem and the [`bulk::pattern`] of their error.
+type Groups<'a> = BTreeMap<(NodeProblem<'a>, String), Group>;
 
 fn add<'a>(groups: &mut Groups<'a>, node: &NodeRecord, finding: &Finding<'a>) {
     use NodeProblem::{Health, Log, Update};
-    let kind = finding.kind;
-    // An outage is one problem, whatever error it causes in each protocol.
-    let error = finding
-        .error
-        .filter(|_| kind != NodeProblem::Fault(Fault::Power.as_str()));
+    let (kind, cause) = (finding.kind, Cause::of(finding.kind));
+    let error = finding.error.filter(|_| cause != Cause::PowerFailure);
     let error = error.and_then(|error| error.split(LAST_ACTIVITY).next());
-    let error = error.unwrap_or_default();
+    let error = error.filter(|error| !error.is_empty());
+    // An outage or a changed password is one problem, whatever error it causes in each protocol.
+    let distinct = error.filter(|_| !matches!(cause, Cause::SilentBmc | Cause::LoginRefused));
+    let pattern = one_line(
+        &bulk::pattern(distinct.unwrap_or_default(), None),
+        GIST_CHARS_MAX,
+    );
+    let group = groups.entry((kind, pattern)).or_default();
+    group.count += 1;
+    group.since = group.since.into_iter().chain(finding.since).min();
+    group
+        .names
+        .extend((group.names.len() < NAMES_MAX).then(|| node.label()));
+    if let Some(error) = error {
+        let (_, first) = group
+            .example
+            .get_or_insert_with(|| (node.label(), error.to_owned()));
+        group.errors_differ |= first != error;
+    }
     let can_be_rack = !is_general(kind) && !matches!(kind, Health(_) | Log | Update);
     let rack = can_be_rack.then(|| String::from(node.rack()));
-    let pattern = one_line(&bulk::pattern(error, None), GIST_CHARS_MAX);
-    let key = (kind, pattern, rack.filter(|name| name != rack::UNKNOWN));
-    groups.entry(key).or_default().join(Group {
-        since: finding.since,
-        names: vec![node.label()],
-        count: 1,
-        error: error.to_owned(),
-        errors_differ: false,
-    });
+    if let Some(rack) = rack.filter(|name| name != rack::UNKNOWN) {
+        *group.racks.entry(rack).or_default() += 1;
+    }
 }
 
 /// Problems of conductors, logins and locks, which are listed before the others.
@@ -122,30 +152,9 @@ const fn is_general(kind: NodeProblem<'_>) -> bool {
     )
 }
 
-/// Groups nodes with the same error into `Problem`s: one for each rack with several affected nodes,
-/// and one for all remaining nodes.
 fn by_cause(found: Groups<'_>) -> Vec<Problem> {
-    let mut causes: BTreeMap<_, (Vec<String>, Group)> = BTreeMap::new();
-    let mut problems = Vec::new();
-    for ((kind, pattern, rack), group) in found {
-        let (racks, rest) = causes.entry((kind, pattern)).or_default();
-        match rack.filter(|_| group.count >= RACK_MIN) {
-            Some(rack) => {
-                let (location, filter) = (format!(" in {rack}"), format!(" rack={rack}"));
-                problems.extend(group.problem(kind, &location, &filter));
-                racks.push(rack);
-            }
-            None => rest.join(group),
-        }
-    }
-    for ((kind, _), (racks, rest)) in causes {
-        let filter = match racks.len() {
-            1..=EXCLUDED_MAX => format!(" rack!={}", racks.join(",")),
-            _ => String::new(),
-        };
-        problems.extend(rest.problem(kind, "", &filter));
-    }
-    problems
+    let all = found.into_iter();
+    all.map(|((kind, _), group)| group.problem(kind)).collect()
 }
 
 /// Reminds the operator of an active hold. A hold is an operator's order that stops power sync from
@@ -155,81 +164,62 @@ fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
     let hold = state.corrections().hold_at(now)?;
     let until = hold.until.and_then(time);
     let until = until.map_or_else(String::new, |until| format!(" until {until}"));
-    Some(Problem {
+    Some(Cause::Hold.label(Problem {
         what: format!("hold on all power corrections{until}: {}", hold.reason),
         count: 1,
         since: time(hold.since),
         help: "Power sync switches no machine. `baton corrections resume` ends the hold.".into(),
         ..Problem::default()
-    })
+    }))
 }
 
 fn stopped_rollouts(state: &ClusterState) -> Option<Problem> {
     let stopped = || state.rollouts().stopped();
     let since = stopped().map(|one| one.updated_at).min()?;
-    Some(Problem {
+    Some(Cause::RolloutStopped.label(Problem {
         what: "rollout stopped by failures".to_owned(),
         count: stopped().count() as u64,
         since: time(since),
         help: "`baton rollout` lists them. Correct the cause, then run `baton rollout resume` or `cancel`.".into(),
         ..Problem::default()
-    })
+    }))
 }
 
-/// Reports nodes whose power state has not been read for too long. The conductors count all of
-/// them, and name only some.
-async fn stale(admin: &Admin, reported: &Reported) -> Option<Problem> {
-    let reports = reports(admin).await;
-    let known = reports.iter().filter_map(|(_, one)| one.as_ref().ok());
-    let count = known.map(|report| report.freshness.stale).sum();
+/// Reports nodes whose power state has not been read for too long, unless their BMCs are reported
+/// as silent. The conductors count all of them, and name only some.
+fn stale(state: &ClusterState, reported: &Reported) -> Option<Problem> {
+    let is_silent =
+        |node: &&NodeId| matches!(reported.problems.get(node), Some((_, LiveProblem::Bmc(_))));
+    let (silent, others): (Vec<&NodeId>, Vec<_>) = reported.stale.iter().partition(is_silent);
+    let count = reported.stale_count.saturating_sub(silent.len() as u64);
     let kind = NodeProblem::Stale(reported.stale_after.as_secs());
-    let state = admin.ports.state.read();
-    let nodes = reported.stale.iter().filter_map(|node| state.node(*node));
-    (count > 0).then(|| Problem {
-        what: kind.description(),
-        count,
-        names: nodes.map(|node| node.label()).take(NAMES_MAX).collect(),
-        help: kind.help().into(),
-        ..Problem::default()
+    let nodes = others.iter().filter_map(|node| state.node(**node));
+    (count > 0 && (silent.is_empty() || !others.is_empty())).then(|| {
+        Cause::StalePower.label(Problem {
+            what: kind.description(),
+            count,
+            names: nodes.map(|node| node.label()).take(NAMES_MAX).collect(),
+            help: kind.help().into(),
+            ..Problem::default()
+        })
     })
 }
 
-/// The network is the likely cause if at least this many BMCs do not respond. A large fleet always
-/// has a few unresponsive BMCs, so `silent` also requires that at least a tenth of all BMCs are
-/// unresponsive.
-const SILENT_MIN: u64 = 5;
-
-/// Reports unresponsive BMCs. This happens long before baton sets the `fault` field of their nodes.
-async fn silent(admin: &Admin) -> Option<Problem> {
-    let reports = reports(admin).await;
-    let pools = reports
-        .iter()
-        .filter_map(|(_, report)| Some(&report.as_ref().ok()?.pool));
-    let (count, all) = pools.fold((0, 0), |(silent, all), pool| {
-        (silent + pool.silent, all + pool.bmcs)
-    });
-    (count >= SILENT_MIN && count * 10 >= all).then(|| Problem {
-        what: format!("BMC does not respond at the moment, of {all}"),
-        count,
-        help: "Check the management network. `/admin/v1/bmcs` shows which conductors are affected."
-            .into(),
-        ..Problem::default()
+fn refused_events(state: &ClusterState) -> Option<Problem> {
+    let count = state.dead_letters().count() as u64;
+    (count > 0).then(|| {
+        Cause::RefusedEvent.label(Problem {
+            what: "power event refused by Nova".to_owned(),
+            count,
+            help: "`/admin/v1/compute/dead` shows the reasons.".into(),
+            ..Problem::default()
+        })
     })
 }
 
-/// The result of a scan of all nodes.
+/// The problems that a scan of all nodes has found, the most important first.
 #[derive(Default)]
-pub(super) struct Scanned {
-    general: Vec<Problem>,
-    by_cause: Vec<Problem>,
-    dead_letters: u64,
-}
-
-/// Keeps the most important problems. Those that need a decision come first.
-fn rank(problems: &mut Vec<Problem>) {
-    problems.sort_by_key(|problem| (problem.decisions.is_empty(), Reverse(problem.count)));
-    problems.truncate(PROBLEMS_MAX);
-}
+pub(super) struct Scanned(Vec<Problem>);
 
 /// Makes the selector of a problem take its nodes and no others. Its filter alone can take more,
 /// such as all nodes of the same state. A problem with too many nodes to name then gets none.
@@ -245,7 +235,7 @@ fn make_exact(problem: &mut Problem, state: &ClusterState, now: WallMs, may_scan
     };
     let can_filter = may_scan && !filter.is_empty();
     problem.select = if can_filter && Matcher::parse(&filter).is_ok_and(takes_no_others) {
-        Some(filter)
+        Some(filter.trim().to_owned())
     } else {
         // Without the last comma, a single name would count as consent despite a maintenance.
         let names = format!("{}, {}", problem.names.join(","), filter.trim());
@@ -253,65 +243,126 @@ fn make_exact(problem: &mut Problem, state: &ClusterState, now: WallMs, may_scan
     };
 }
 
-/// `has_outage` says whether [`silent`] reports the unresponsive BMCs.
-fn scan(state: &ClusterState, reported: &Reported, now: WallMs, has_outage: bool) -> Scanned {
+fn scan(state: &ClusterState, reported: &Reported, now: WallMs) -> Scanned {
     let (mut general, mut others) = (Groups::new(), Groups::new());
     for node in state.nodes() {
         for finding in findings(state, node, reported, now) {
             match finding.kind {
                 NodeProblem::Stale(_) => {}
-                NodeProblem::Silent if has_outage => {}
                 kind if is_general(kind) => add(&mut general, node, &finding),
                 _ => add(&mut others, node, &finding),
             }
         }
     }
-    let (mut general, mut by_cause) = (by_cause(general), by_cause(others));
-    rank(&mut by_cause);
-    for (number, problem) in general.iter_mut().chain(&mut by_cause).enumerate() {
+    let (mut all, mut others) = (by_cause(general), by_cause(others));
+    // Those that need a decision come first.
+    others.sort_by_key(|problem| (problem.decisions.is_empty(), Reverse(problem.count)));
+    all.extend(
+        stale(state, reported)
+            .into_iter()
+            .chain(refused_events(state))
+            .chain(others),
+    );
+    for (number, problem) in all.iter_mut().take(PROBLEMS_MAX).enumerate() {
         make_exact(problem, state, now, number < TRIED_MAX);
     }
-    Scanned {
-        general,
-        by_cause,
-        dead_letters: state.dead_letters().count() as u64,
-    }
+    Scanned(all)
+}
+
+/// Returns the problems of the cluster, and those of its nodes.
+async fn problems(admin: &Admin, reported: &Reported) -> (Vec<Problem>, Arc<Scanned>) {
+    let (state, now) = (&admin.ports.state, admin.ports.env.clock.wall());
+    let scanned = admin
+        .problems
+        .scan(state, |state| scan(state, reported, now))
+        .await;
+    let mut problems = conductors::problems(&admin.ports.cluster.report(), &state.read());
+    problems.extend(hold(admin, now));
+    problems.extend(stopped_rollouts(&state.read()));
+    (problems, scanned)
 }
 
 /// Handles `GET /admin/v1/attention`.
 pub(super) async fn list(State(admin): AdminState) -> JsonReply<Vec<Problem>> {
-    let (state, now) = (&admin.ports.state, admin.ports.env.clock.wall());
-    let (reported, outage) = (Reported::fetch(&admin).await, silent(&admin).await);
-    let scanned = admin
-        .problems
-        .scan(state, |state| scan(state, &reported, now, outage.is_some()))
-        .await;
-    let mut problems = conductors::problems(&admin.ports.cluster.report(), &state.read());
-    problems.extend(hold(&admin, now));
-    problems.extend(stopped_rollouts(&state.read()));
-    problems.extend_from_slice(&scanned.general);
-    problems.extend(outage);
-    problems.extend(stale(&admin, &reported).await);
-    if scanned.dead_letters > 0 {
-        problems.push(Problem {
-            what: "power event refused by Nova".to_owned(),
-            count: scanned.dead_letters,
-            help: "`/admin/v1/compute/dead` shows the reasons.".into(),
-            ..Problem::default()
-        });
+    let (first, scanned) = problems(&admin, &*Reported::fetch(&admin).await).await;
+    JsonReply::of(
+        &first
+            .iter()
+            .chain(&scanned.0)
+            .take(PROBLEMS_MAX)
+            .cloned()
+            .collect(),
+    )
+}
+
+/// Registers `baton_attention` for one scrape.
+pub(super) async fn register(registry: &mut Registry, admin: &Arc<Admin>) {
+    let (first, scanned) = problems(admin, &*Reported::recent(admin).await).await;
+    let mut counts = BTreeMap::from_iter(Cause::ALL.iter().map(|cause| (cause.name(), 0)));
+    for problem in first.iter().chain(&scanned.0) {
+        if let Some(count) = problem
+            .cause
+            .as_deref()
+            .and_then(|name| counts.get_mut(name))
+        {
+            *count += problem.count;
+        }
     }
-    problems.extend_from_slice(&scanned.by_cause);
-    problems.truncate(PROBLEMS_MAX);
-    JsonReply::of(&problems)
+    let help = "What `baton status` lists, by cause: the number of machines, conductors, rollouts or events";
+    on_scrape(registry, move |out| {
+        out.gauges("baton_attention", help, "cause", counts.clone())
+    });
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use baton_model::ids::NodeId;
     use baton_model::json::Json;
     use baton_model::node::provision::ProvisionState;
     use uuid::Uuid;
+
+    #[test]
+    fn a_larger_outage_keeps_its_racks_its_selector_and_its_beginning() {
+        for (racks, expected) in [
+            (
+                1,
+                "200 machines: unresponsive BMC in r0: for example n0: no IPMI",
+            ),
+            (
+                7,
+                "1400 machines: unresponsive BMC in r0, r1, r2, r3, r4 and 2 more racks: for example n0: no IPMI",
+            ),
+        ] {
+            let (mut reported, mut records) = (Reported::default(), Vec::new());
+            for number in 0..racks * 200 + 50 {
+                let id = NodeId(Uuid::from_u128(number.into()));
+                let mut node = NodeRecord::new(id, "ipmi".into(), WallMs(0));
+                (node.name, node.serial) = (Some(format!("n{number}").into()), number);
+                node.rack_name = Some(format!("r{}", number / 200).into());
+                records.push(baton_model::state::Stored::Node(Arc::new(node)));
+                let error = ["no IPMI", "no Redfish", ""][usize::try_from(number % 3).unwrap()];
+                if number < racks * 200 {
+                    reported
+                        .problems
+                        .insert(id, (WallMs(1000 + number), LiveProblem::Bmc(error.into())));
+                    reported.stale.insert(id);
+                    reported.stale_count += 1;
+                }
+            }
+            let mut found = scan(&ClusterState::restore(records), &reported, WallMs(0)).0;
+            found.retain(|one| one.cause.as_deref() != Some("no_conductor"));
+            let [one] = &found[..] else {
+                panic!("{} problems", found.len())
+            };
+            assert_eq!(one.headline.as_deref(), Some(expected));
+            assert!(
+                one.select
+                    .as_ref()
+                    .is_some_and(|text| text.starts_with("rack=r0"))
+            );
+            assert_eq!(one.since.as_deref(), Some("1970-01-01T00:00:01+00:00"));
+        }
+    }
 
     #[test]
     fn nodes_with_the_same_cause_are_one_problem() {
@@ -354,12 +405,8 @@ mod tests {
             summaries,
             [
                 (
-                    7,
-                    "clean failed in 10.1.3.0/24: for example n1: BMC 10.1.3.1:623 did not respond within 4995 ms"
-                ),
-                (
-                    2,
-                    "clean failed: for example n8: BMC 10.1.8.8:623 did not respond within 4995 ms"
+                    9,
+                    "clean failed in 10.1.3.0/24 and elsewhere: for example n1: BMC 10.1.3.1:623 did not respond within 4995 ms"
                 ),
                 (
                     1,
@@ -367,9 +414,7 @@ mod tests {
                 )
             ]
         );
-        let selectors: Vec<_> = problems.iter().flat_map(|one| &one.select).collect();
-        let wanted = ["=", "!="].map(|is| format!("state=clean-failed rack{is}10.1.3.0/24"));
-        assert_eq!(selectors[..2], [&wanted[0], &wanted[1]]);
+        assert_eq!(problems[0].select.as_deref(), Some("state=clean-failed"));
         assert_eq!(
             problems[0].since.as_deref(),
             Some("1970-01-01T00:00:00+00:00")

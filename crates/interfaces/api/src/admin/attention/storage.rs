@@ -1,5 +1,6 @@
 //! The problems of a conductor's disk and quota.
 
+use super::Cause;
 use baton_model::large::Content;
 use baton_model::port::cluster::{DamagedField, MemberReport, StorageHealth};
 use baton_model::state::ClusterState;
@@ -11,8 +12,8 @@ const DISK_MARGIN_BYTES: u64 = 1 << 30;
 /// As in the alert `BatonQuotaFills`. A project that has all records is refused from 72 %.
 const QUOTA_PERCENT_MAX: u64 = 70;
 
-/// A description and the advice for it.
-pub(super) type Finding = (String, &'static str);
+/// A cause, its description and the advice for it.
+pub(super) type Finding = (Cause, String, &'static str);
 
 pub(super) fn findings(member: &MemberReport, state: &ClusterState) -> Vec<Finding> {
     let health = member.health.as_ref();
@@ -22,13 +23,17 @@ pub(super) fn findings(member: &MemberReport, state: &ClusterState) -> Vec<Findi
     let mut found = Vec::from_iter(disk(storage).into_iter().chain(quota(storage)));
     found.extend(storage.hung_directory.as_ref().map(|path| {
         let help = "Repair its file system, such as an NFS mount. Work that needs the directory waits or fails until then.";
-        (format!("directory does not respond: {path}"), help)
+        (Cause::HungDirectory, format!("directory does not respond: {path}"), help)
     }));
     let named = &storage.damaged_fields;
     found.extend(named.iter().map(|field| damaged(field, state)));
     if let more @ 1.. = storage.damaged.saturating_sub(named.len() as u64) {
         let help = "Check its disk. baton names further fields when the first ones are replaced.";
-        found.push((format!("{more} more fields are damaged"), help));
+        found.push((
+            Cause::DamagedData,
+            format!("{more} more fields are damaged"),
+            help,
+        ));
     }
     found
 }
@@ -37,10 +42,15 @@ fn disk(storage: &StorageHealth) -> Option<Finding> {
     let floor_mib = storage.floor_bytes >> 20;
     if storage.is_disk_full() {
         let help = "Make room on the disk of its data directory, or the conductor may have to give up its nodes. While the other voters are no majority, baton refuses requests that add data.";
-        Some((format!("disk full: less than {floor_mib} MiB free"), help))
+        Some((
+            Cause::DiskSpace,
+            format!("disk full: less than {floor_mib} MiB free"),
+            help,
+        ))
     } else if storage.room_bytes() < DISK_MARGIN_BYTES {
         let help = "Make room on the disk of its data directory, before baton has to refuse requests that add data.";
         Some((
+            Cause::DiskSpace,
             "disk nearly full: less than 1 GiB left for records".to_owned(),
             help,
         ))
@@ -61,7 +71,7 @@ fn quota(storage: &StorageHealth) -> Option<Finding> {
         _ => format!("over {QUOTA_PERCENT_MAX} % of the quota of {quota_mib} MiB is used"),
     };
     let help = "Delete data, or give the conductors more memory; see `[cluster] quota_mib`.";
-    Some((what, help))
+    Some((Cause::Quota, what, help))
 }
 
 fn damaged(field: &DamagedField, state: &ClusterState) -> Finding {
@@ -84,5 +94,9 @@ fn damaged(field: &DamagedField, state: &ClusterState) -> Finding {
             "Start any conductor that is down. If none has a copy, these rows are lost, and newer rows will displace them."
         }
     };
-    (format!("damaged {}{of}", field.content), help)
+    (
+        Cause::DamagedData,
+        format!("damaged {}{of}", field.content),
+        help,
+    )
 }

@@ -16,7 +16,7 @@ use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use baton_admin_types::{BulkLine, BulkPreview, BulkQuery, BulkRequest, SelectQuery};
+use baton_admin_types::{BulkLine, BulkPreview, BulkQuery, BulkRequest, PreviewQuery};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{Item, Limits};
 use baton_fleet::kinds::deploy::ConductorHosts;
@@ -25,6 +25,7 @@ use baton_model::hardware::Provided;
 use baton_model::level::Feature;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
+use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::precondition::Confirmation;
 use baton_model::state::ClusterState;
@@ -68,6 +69,12 @@ fn parse(word: &str) -> Result<Action, AdminError> {
     })
 }
 
+/// Whether this is the path of a power action, which Slurm can request for a whole fleet.
+pub(super) fn takes_many_names(path: &str) -> bool {
+    let word = path.strip_prefix("/admin/v1/bulk/");
+    word.is_some_and(|word| matches!(parse(word), Ok(Action::Power(_))))
+}
+
 /// The nodes that an action affects, sorted by name.
 struct Plan {
     nodes: Vec<Arc<NodeRecord>>,
@@ -86,8 +93,11 @@ impl Plan {
         records: &ClusterState,
         action: Action,
         select: &str,
+        skip_unknown: bool,
     ) -> Result<Self, AdminError> {
-        let (mut nodes, mut warning) = selected_in(admin, records, select, action.impact())?;
+        let skips_unknown = skip_unknown && matches!(action, Action::Power(_));
+        let (mut nodes, mut warning) =
+            selected_in(admin, records, select, action.impact(), skips_unknown)?;
         let all = nodes.len();
         if let Action::Power(request) = action {
             let words: HashSet<&str> = select.split_whitespace().collect();
@@ -141,7 +151,7 @@ impl Plan {
 pub(super) async fn preview(
     State(admin): AdminState,
     Path(action): Path<String>,
-    Query(query): Query<SelectQuery>,
+    Query(query): Query<PreviewQuery>,
     caller: Result<Caller, AdminError>,
 ) -> JsonResult<BulkPreview> {
     let action = parse(&action)?;
@@ -154,26 +164,45 @@ pub(super) async fn preview(
     blocking(|| describe(&admin, provided, &records, action, &query))
 }
 
+/// `POST /admin/v1/bulk/{action}/preview`
+pub(super) async fn preview_by_body(
+    admin: AdminState,
+    action: Path<String>,
+    caller: Result<Caller, AdminError>,
+    body: JsonBody<PreviewQuery>,
+) -> JsonResult<BulkPreview> {
+    let query = body.parse(r#"{"select": "<selector>"}"#)?;
+    preview(admin, action, Query(query), caller).await
+}
+
 fn describe(
     admin: &Admin,
     provided: Provided,
     records: &ClusterState,
     action: Action,
-    query: &SelectQuery,
+    query: &PreviewQuery,
 ) -> JsonResult<BulkPreview> {
-    let plan = Plan::new(admin, records, action, &query.select)?;
+    let plan = Plan::new(admin, records, action, &query.select, query.skip_unknown)?;
     let limit = query.limit.unwrap_or(usize::MAX);
     let listed = plan.nodes.iter().take(limit);
     let is_active: fn(&NodeRecord) -> bool = match action {
         Action::Deploy => NodeRecord::has_instance,
         _ => |node| node.provision_state == ProvisionState::Active,
     };
+    let is_on: fn(&NodeRecord) -> bool = match action {
+        // With fast track, each enrolled machine runs the deploy agent, which is no sign of use.
+        Action::Deploy => |node| {
+            node.power_state == Some(PowerState::On)
+                && (node.has_instance() || Ramdisk::of(node).is_none())
+        },
+        _ => |node| node.power_state == Some(PowerState::On),
+    };
     let count = |is: fn(&NodeRecord) -> bool| plan.nodes.iter().filter(|node| is(node)).count();
     Ok(JsonReply::of(&BulkPreview {
         names: listed.map(|node| node.label()).collect(),
         matching: plan.nodes.len(),
         active: count(is_active),
-        powered_on: count(|node| node.power_state == Some(PowerState::On)),
+        powered_on: count(is_on),
         protected: count(|node| node.protected),
         in_maintenance: count(|node| node.maintenance),
         locked: count(NodeRecord::is_locked),
@@ -226,7 +255,15 @@ pub(super) async fn run(
         ));
     }
     let records = records(&admin, action).await;
-    let mut plan = blocking(|| Plan::new(&admin, &records, action, &request.select))?;
+    let mut plan = blocking(|| {
+        Plan::new(
+            &admin,
+            &records,
+            action,
+            &request.select,
+            request.skip_protected,
+        )
+    })?;
     if request
         .digest
         .as_ref()

@@ -24,7 +24,11 @@ impl Matcher {
     }
 
     fn look_up(&self, state: &ClusterState) -> Option<BTreeSet<NodeId>> {
-        if self.names.is_empty() || self.has_groups() || !self.tests.is_empty() {
+        if self.names.is_empty()
+            || !self.patterns.is_empty()
+            || self.has_groups()
+            || !self.tests.is_empty()
+        {
             return None;
         }
         let mut found = BTreeSet::new();

@@ -2,31 +2,49 @@
 //! host lists of Slurm and ClusterShell.
 
 use std::net::IpAddr;
-use std::ops::RangeInclusive;
 
 /// Digits of a number in a range; more would not fit into 64 bits.
 const DIGITS_MAX: usize = 18;
 
-/// A range of numbers, such as `01-40`. Each number is padded with zeros to the width of the
-/// range's first number.
+/// Ranges of numbers, such as `01-40,45`. Each number is padded with zeros to the width of its
+/// range's first number. The entries are the width and the first number, and the last number.
+/// They are sorted, and those of one width do not overlap.
 #[derive(Debug)]
-struct Range {
-    numbers: RangeInclusive<u64>,
-    width: usize,
-}
+struct Numbers(Vec<((usize, u64), u64)>);
 
-impl Range {
-    fn parse(text: &str) -> Option<Self> {
-        let (first, last) = text.split_once('-').unwrap_or((text, text));
-        let numbers = number(first)?..=number(last)?;
-        let width = first.len();
-        (!numbers.is_empty()).then_some(Self { numbers, width })
+impl Numbers {
+    fn parse(list: &str) -> Option<Self> {
+        let range = |text: &str| {
+            let (first, last) = text.split_once('-').unwrap_or((text, text));
+            let (width, first, last) = (first.len(), number(first)?, number(last)?);
+            (first <= last).then_some(((width, first), last))
+        };
+        let mut all: Vec<_> = list.split(',').map(range).collect::<Option<_>>()?;
+        all.sort_unstable();
+        all.dedup_by(|((width, first), last), ((known_width, _), known_last)| {
+            let overlaps = width == known_width && first <= known_last;
+            if overlaps {
+                *known_last = (*known_last).max(*last);
+            }
+            overlaps
+        });
+        Some(Self(all))
     }
 
     fn contains(&self, digits: &str) -> bool {
-        let has_width =
-            digits.len() == self.width || digits.len() > self.width && !digits.starts_with('0');
-        has_width && number(digits).is_some_and(|number| self.numbers.contains(&number))
+        let narrowest = if digits.starts_with('0') {
+            digits.len()
+        } else {
+            1
+        };
+        number(digits).is_some_and(|number| {
+            (narrowest..=digits.len()).any(|width| {
+                let before = &self.0[..self.0.partition_point(|one| one.0 <= (width, number))];
+                before
+                    .last()
+                    .is_some_and(|((own, _), last)| *own == width && number <= *last)
+            })
+        })
     }
 }
 
@@ -39,7 +57,7 @@ fn number(digits: &str) -> Option<u64> {
 enum Part {
     Text(String),
     Any,
-    Numbers(Vec<Range>),
+    Numbers(Numbers),
 }
 
 /// A pattern with host ranges, such as `node[01-40]`. It is never expanded into a list of names, so
@@ -64,8 +82,7 @@ impl HostRange {
                 rest = after;
             } else if let Some(after) = rest.strip_prefix('[') {
                 let (inside, after) = after.split_once(']').ok_or_else(invalid)?;
-                let ranges: Option<Vec<Range>> = inside.split(',').map(Range::parse).collect();
-                parts.push(Part::Numbers(ranges.ok_or_else(invalid)?));
+                parts.push(Part::Numbers(Numbers::parse(inside).ok_or_else(invalid)?));
                 rest = after;
             } else {
                 let (text, after) = rest.split_at(rest.find(['*', '[']).unwrap_or(rest.len()));
@@ -80,6 +97,10 @@ impl HostRange {
     }
 
     pub(super) fn matches(&self, text: &str) -> bool {
+        // Most ranges of a long list end here.
+        if matches!(self.0.first(), Some(Part::Text(start)) if !text.starts_with(start)) {
+            return false;
+        }
         // The offsets in `text` at which a match of the parts processed so far can end, in
         // ascending order.
         let mut ends = vec![0];
@@ -97,7 +118,7 @@ impl HostRange {
                 Part::Numbers(ranges) => {
                     let is_number = |start: usize, end: usize| {
                         let digits = text.get(start..end).filter(|d| d.len() <= DIGITS_MAX);
-                        digits.is_some_and(|d| ranges.iter().any(|range| range.contains(d)))
+                        digits.is_some_and(|d| ranges.contains(d))
                     };
                     (first..=text.len())
                         .filter(|end| ends.iter().any(|start| is_number(*start, *end)))

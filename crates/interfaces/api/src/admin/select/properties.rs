@@ -208,7 +208,7 @@ proptest! {
     fn every_word_counts_or_is_refused(word in "(age|power|state|group|owner|x)?[!=<>]{0,2}[^\\s]{1,6}") {
         if let Ok(selector) = Matcher::parse(&word) {
             let names = selector.names.len() + selector.ranges.len() + selector.blocks.len();
-            let terms = names + selector.tests.len();
+            let terms = names + selector.patterns.len() + selector.tests.len();
             prop_assert!(terms == 1 || terms > 1 && word.contains(','));
         }
     }

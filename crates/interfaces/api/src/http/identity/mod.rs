@@ -203,7 +203,14 @@ fn credentials(header: &[u8]) -> Result<(String, String), ApiError> {
     let undecodable = || bad("Could not decode authorization token".to_owned());
     let text = std::str::from_utf8(header).map_err(|_| unparsable())?;
     let (scheme, token) = text.trim().split_once(' ').ok_or_else(unparsable)?;
-    if !scheme.eq_ignore_ascii_case("basic") {
+    if token
+        .trim_start()
+        .starts_with(baton_admin_types::TOKEN_PREFIX)
+    {
+        return Err(bad(
+            "The token is incomplete or has extra characters; copy it again".to_owned(),
+        ));
+    } else if !scheme.eq_ignore_ascii_case("basic") {
         let scheme: String = scheme.chars().take(64).collect();
         return Err(bad(format!("Unsupported authorization type \"{scheme}\"")));
     }
@@ -264,6 +271,10 @@ mod tests {
         for (header, text) in [
             ("Basic", "Could not parse Authorization header"),
             ("Bearer x", "Unsupported authorization type \"Bearer\""),
+            (
+                "Bearer baton_01",
+                "The token is incomplete or has extra characters; copy it again",
+            ),
             ("Basic !!", "Could not decode authorization token"),
             ("Basic bWU=", "Could not decode authorization token"),
         ] {

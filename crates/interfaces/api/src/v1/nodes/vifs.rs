@@ -66,8 +66,8 @@ impl<'a> PortCandidate<'a> {
 
 /// Chooses the port or port group for a VIF: the one in `wanted`, or else a free one. `physical`
 /// lists the physical networks of the VIF. Candidates that Neutron can bind are preferred, then
-/// those in one of these networks, then port groups, then ports with PXE (Ironic `drivers/modules/network/common.py`,
-/// `get_free_port_like_object`).
+/// those in one of these networks, then port groups, then ports with PXE (Ironic
+/// `drivers/modules/network/common.py`, `get_free_port_like_object`).
 fn free_port(
     state: &ClusterState,
     node: &NodeRecord,
