@@ -7,7 +7,7 @@
 //! | a user's query | at once | never |
 //! | boot state, firmware | after verification, or a deployment that sets the boot mode | after a passing error, or a takeover without BIOS settings |
 //! | BIOS registry | once the core is idle after BIOS settings were stored | without capacity |
-//! | vendor | after a power state read that matches the record | until the record has a vendor |
+//! | vendor | after verification, or a power state read that matches the record | until the record has a vendor |
 //! | tasks | periodically, while one prevents power changes | never |
 //! | hardware faults | after a power state read of a held node | never |
 //! | power state | periodically, while paused work locks a machine that must stay off | never |
@@ -169,6 +169,14 @@ impl SideReads {
     }
 }
 
+/// Whether the vendor lookup must not wait for a power sync: a deployment can begin at any time,
+/// and its end depends on the vendor.
+fn vendor_is_urgent(node: &NodeRecord, context: Context<'_>) -> bool {
+    use ProvisionState::{Available, Manageable};
+    matches!(node.provision_state, Manageable | Available)
+        && !context.settings.makers_without_disk_override.is_empty()
+}
+
 impl NodeCore {
     /// Starts a side read. If too many are in flight, the read is dropped, unless it is for the
     /// sensors, the event log or the vendor.
@@ -277,6 +285,11 @@ impl NodeCore {
         if countdown == 1 && context.is_owner {
             self.query_boot_and_firmware(out);
         }
+        self.look_up_vendor(context, out);
+    }
+
+    /// Looks the vendor up if that is due.
+    fn look_up_vendor(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         let is_due = self.side_reads.vendor_due <= context.now;
         if is_due && context.is_owner && PowerDriver::of(&self.record).has_bmc() {
             self.side_reads.reset_vendor(context.now + VENDOR_RETRY);
@@ -308,6 +321,9 @@ impl NodeCore {
         if reads.registry_due <= context.now && context.has(Feature::BiosRegistry) {
             reads.registry_due = NEVER;
             self.start_side_read(None, Call::ReadBiosRegistry, out);
+        }
+        if vendor_is_urgent(&self.record, context) {
+            self.look_up_vendor(context, out);
         }
         false
     }
@@ -439,6 +455,9 @@ impl NodeCore {
             self.contact.detectors = Default::default();
         } else if is_verified || is_worse {
             self.contact.detectors.search_again(now);
+        }
+        if is_verified && vendor_is_urgent(node, context) && !vendor::is_named(&node.properties) {
+            reads.vendor_due = Mono(0);
         }
         if is_verified || is_set_up {
             (reads.firmware_countdown, reads.firmware_retries) = (0, 0);

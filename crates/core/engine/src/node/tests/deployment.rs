@@ -300,6 +300,20 @@ fn a_machine_that_would_lose_its_uefi_boot_entry_gets_no_override_to_the_disk() 
 }
 
 #[test]
+fn the_vendor_is_stored_before_a_new_node_can_be_deployed() {
+    let mut world = World::deployable(|node| node.provision_state = ProvisionState::Enroll);
+    world.vendor = Some("Lenovo".into());
+    world.settings.makers_without_disk_override = vec!["lenovo".into()];
+    assert_eq!(
+        world.verb(Verb::Manage, json!({})),
+        Ok(NodeResponse::Accepted)
+    );
+    world.advance(Duration::from_secs(2));
+    assert_eq!(world.state(), ProvisionState::Manageable);
+    assert_eq!(world.record().properties.to_map()["vendor"], "Lenovo");
+}
+
+#[test]
 fn a_new_owner_goes_on_wherever_the_former_one_was() {
     for after in [0, 1, 4, 20, 39, 41, 45] {
         let mut world = World::deployable(|_| {});
