@@ -93,15 +93,32 @@ def differences(theirs: Any, ours: Any, place: str = "") -> Iterator[tuple[str, 
         yield place, theirs, ours
 
 
+class Explanations:
+    """The patterns of `differences.json`: either those for `effects.py`, or the others."""
+
+    def __init__(self, effects: bool) -> None:
+        explained = json.loads(pathlib.Path(__file__).with_name("differences.json").read_text())
+        self.patterns = {pattern for pattern in explained if pattern.startswith("^effect ") == effects}
+        self.unused = set(self.patterns)
+
+    def has(self, difference: str) -> bool:
+        found = {pattern for pattern in self.patterns if re.search(pattern, difference)}
+        self.unused -= found
+        return bool(found)
+
+    def report_unused(self) -> bool:
+        for pattern in sorted(self.unused):
+            print("this explanation is not needed any more: " + pattern)
+        return bool(self.unused)
+
+
 def main() -> None:
     ironic, baton = Server(sys.argv[1]), Server(sys.argv[2])
-    explained = json.loads(pathlib.Path(__file__).with_name("differences.json").read_text())
-    patterns = [re.compile(pattern) for pattern in explained]
+    explanations = Explanations(effects=False)
     texts = "--texts" in sys.argv
     _, root = ironic.ask("GET", "/", None, "1.1")
     newest = root["default_version"]["version"]
     answers = 0
-    used: set[re.Pattern[str]] = set()
     unexplained: dict[tuple[str, ...], list[str]] = {}
     for method, path, *rest in QUESTIONS:
         body = rest[0] if rest else None
@@ -124,9 +141,7 @@ def main() -> None:
                 found = [("/phrase", their_body, our_body)]
             for place, their, our in found:
                 name = f"{method} {path} {place}"
-                reasons = {pattern for pattern in patterns if pattern.search(f"{name}{codes} ({version})")}
-                used |= reasons
-                if not reasons:
+                if not explanations.has(f"{name}{codes} ({version})"):
                     seen = name, json.dumps(their)[:300], json.dumps(our)[:300]
                     unexplained.setdefault(seen, []).append(version)
             if method == "settle" or (method != "GET" and theirs < 400):
@@ -138,11 +153,8 @@ def main() -> None:
             unexplained[json.dumps(headers), their, our] = ["version"]
     for (name, their, our), versions in unexplained.items():
         print(f"{name} ({', '.join(versions)})\n    Ironic {their}\n    baton  {our}")
-    idle = [pattern.pattern for pattern in patterns if pattern not in used]
-    for pattern in idle:
-        print("this explanation is not needed any more: " + pattern)
     print(f"{answers} answers compared, {len(unexplained)} unexplained differences")
-    sys.exit(bool(unexplained or idle))
+    sys.exit(explanations.report_unused() or bool(unexplained))
 
 
 if __name__ == "__main__":

@@ -21,6 +21,13 @@ fn answers_are_those_of_ironic() {
 mod nightly {
     use super::*;
 
+    /// Quicker: `a_machine_is_in_the_networks_of_its_tenant_and_in_no_others`.
+    #[test]
+    #[ignore = "needs programs"]
+    fn neutron_bmcs_and_agents_get_what_they_get_from_ironic() {
+        run(&["effects"]);
+    }
+
     /// Quicker: `every_field_of_every_record_is_imported`.
     #[test]
     #[ignore = "needs programs"]

@@ -120,7 +120,11 @@ class Cloud:
     def port(self, server: Any) -> Any:
         """Neutron knows where the server is, and has no port of the ramdisk any more."""
         [port] = self.neutron.ports(mac_address=self.card.address)
-        assert (port.device_id, port.binding_host_id, port.status) == (server.id, self.node, "ACTIVE"), port
+        assert (port.device_id, port.binding_host_id) == (server.id, self.node), port
+        # As with Ironic, no driver gets the switch port of a node with `flat`.
+        assert port.status == "ACTIVE" if self.machine().network_interface == "neutron" else not port.binding_profile, (
+            port
+        )
         return port
 
     def delete(self, server: Any) -> None:

@@ -1,9 +1,10 @@
 """The real Keystone, Placement, Glance, Neutron, Cinder and Nova, as small as they work, on free ports of loopback.
 
 Neutron sets a switch through networking-generic-switch, whose fake device logs its commands. Cinder exports files
-through the real `tgtd`.
+through the real `tgtd`. baton's user comes from the manual.
 
-`prepare()` starts all but Nova, `start_nova()` what needs conductors that answer. `stop()` ends whatever was started.
+`prepare()` starts all but Nova. `start_nova()` starts what needs conductors that answer. `stop()` ends whatever was
+started. For routed networks without the other services, call `prepare_neutron()` and `start_network_agent()`.
 """
 
 import configparser
@@ -20,8 +21,9 @@ from typing import Any
 import openstack
 
 BIN = pathlib.Path(sys.executable).parent
+MANUAL = pathlib.Path(__file__).parents[2] / "docs/how-to/nova.md"
 PASSWORD = "s3cret"
-SERVICES = ("placement", "glance", "neutron", "cinder", "nova", "baton")
+SERVICES = ("placement", "glance", "neutron", "cinder", "nova")
 # How long a service may take to listen. Their first start compiles thousands of modules.
 START_MAX = 180
 COMPARES_EVERY = 10
@@ -53,17 +55,33 @@ class Stack:
             **{f"OS_{name.upper()}_CONFIG_DIR": str(self.etc) for name in ("keystone", *SERVICES)},
         }
 
-    def prepare(self, baremetal_url: str) -> None:
-        """Starts all but Nova."""
+    def prepare_neutron(self, baremetal_url: str, is_routed: bool) -> None:
+        """Starts Keystone and Neutron, which has either routed networks, or trunks and events for conductors."""
         self.start_database()
         self.start_queue()
-        self.configure()
+        self.configure(is_routed)
+        self.start_keystone()
+        self.fill_catalog()
+        self.register_baton(baremetal_url)
+        self.run("neutron-db-manage", "--config-file", self.etc / "neutron.conf", "upgrade", "heads")
+        self.serve("neutron", "neutron.wsgi.api")
+
+    def prepare(self, baremetal_url: str) -> None:
+        """Starts all but Nova."""
+        self.prepare_neutron(baremetal_url, is_routed=False)
         self.create_tables()
-        self.serve("keystone", "keystone.wsgi.api")
-        self.fill_catalog(baremetal_url)
-        for name in ("placement", "glance", "neutron"):
+        for name in ("placement", "glance"):
             self.serve(name, f"{name}.wsgi.api")
         self.start_cinder()
+
+    def start_network_agent(self) -> None:
+        """The agent of networking-baremetal tells Neutron in which physical networks each node has ports."""
+        self.start("neutron-rpc", "neutron-rpc-server", "--config-file", self.etc / "neutron.conf")
+        self.start("network-agent", "ironic-neutron-agent", "--config-file", self.etc / "neutron.conf")
+
+    def connected_nodes(self) -> set[str]:
+        """The nodes whose physical networks Neutron knows."""
+        return {agent.host for agent in self.connect().network.agents() if agent.configuration["bridge_mappings"]}
 
     def start_cinder(self) -> None:
         port, file = self.ports["tgtd"], f"--config-file={self.etc / 'cinder.conf'}"
@@ -204,7 +222,7 @@ class Stack:
     def database(self, name: str) -> dict[str, object]:
         return {"connection": f"mysql+pymysql://stack:{PASSWORD}@127.0.0.1:{self.ports['mariadb']}/{name}"}
 
-    def configure(self) -> None:
+    def configure(self, is_routed: bool) -> None:
         packaged = BIN.parent / "etc"
         queue = f"rabbit://guest:guest@127.0.0.1:{self.ports['rabbitmq']}/"
 
@@ -217,6 +235,8 @@ class Stack:
         keys: dict[str, dict[str, object]] = {
             kind: {"key_repository": self.dir / kind} for kind in ("fernet_tokens", "credential")
         }
+        # Otherwise logins and the checks of tokens take more time than all the rest.
+        keys |= {"identity": {"password_hash_rounds": 4}, "cache": {"enabled": True, "backend": "dogpile.cache.memory"}}
         self.write("keystone.conf", {"database": self.database("keystone"), **keys})
         self.write(
             "placement.conf",
@@ -242,16 +262,27 @@ class Stack:
                 "DEFAULT": {
                     "transport_url": queue,
                     "core_plugin": "ml2",
-                    "service_plugins": "trunk",
+                    "service_plugins": "segments" if is_routed else "trunk",
+                    "rpc_workers": 1,
+                    "rpc_state_report_workers": 0,
+                    "agent_down_time": 3600,
                     "api_paste_config": packaged / "neutron/api-paste.ini",
                     "state_path": self.dir / "neutron",
                 },
                 "oslo_concurrency": {"lock_path": self.dir / "locks"},
                 "database": self.database("neutron"),
-                "ml2": {"type_drivers": "flat,vlan", "tenant_network_types": "", "mechanism_drivers": "genericswitch"},
-                "ml2_type_vlan": {"network_vlan_ranges": "racks"},
+                "ml2": {
+                    "type_drivers": "flat,vlan",
+                    "tenant_network_types": "",
+                    "mechanism_drivers": "genericswitch,baremetal" if is_routed else "genericswitch",
+                },
+                "ml2_type_vlan": {"network_vlan_ranges": "racks,far"},
+                "AGENT": {"report_interval": 10},
+                # These need OVN.
+                "l2vni": {f"enable_l2vni_trunk_reconciliation{end}": "false" for end in ("", "_events")},
+                "baremetal_agent": {"enable_ha_chassis_group_alignment": "false", "enable_router_ha_binding": "false"},
                 "genericswitch:leaf": {"device_type": "netmiko_fake"},
-                "ironic": {**login("admin"), **system, "enable_notifications": "true"},
+                "ironic": {**login("admin"), **system, "enable_notifications": not is_routed},
                 "ml2_type_flat": {"flat_networks": "racks"},
                 "nova": login("neutron"),
                 "placement": login("neutron"),
@@ -305,16 +336,18 @@ class Stack:
         shutil.copy(packaged / "nova/api-paste.ini", self.etc)
         (self.dir / "nova/instances").mkdir(parents=True)
 
-    def create_tables(self) -> None:
+    def start_keystone(self) -> None:
         owner = ("--keystone-user", os.getuid(), "--keystone-group", os.getgid())
         keystone = ("keystone-manage", "--config-file", self.etc / "keystone.conf")
         for command in (("db_sync",), ("fernet_setup", *owner), ("credential_setup", *owner)):
             self.run(*keystone, *command)
         places = [f"--bootstrap-{who}-url={self.keystone}" for who in ("public", "internal")]
         self.run(*keystone, "bootstrap", f"--bootstrap-password={PASSWORD}", "--bootstrap-region-id=one", *places)
+        self.serve("keystone", "keystone.wsgi.api")
+
+    def create_tables(self) -> None:
         self.run("placement-manage", "--config-file", self.etc / "placement.conf", "db", "sync")
         self.run("glance-manage", "--config-file", self.etc / "glance-api.conf", "db_sync")
-        self.run("neutron-db-manage", "--config-file", self.etc / "neutron.conf", "upgrade", "heads")
         self.run("cinder-manage", "--config-file", self.etc / "cinder.conf", "db", "sync")
         nova = ("nova-manage", "--config-file", self.etc / "nova.conf")
         cell0 = self.database("nova_cell0")["connection"]
@@ -323,20 +356,30 @@ class Stack:
         self.run(*nova, "db", "sync")
         self.run(*nova, "cell_v2", "create_cell", "--name", "cell1")
 
-    def fill_catalog(self, baremetal_url: str) -> None:
+    def fill_catalog(self) -> None:
         people = self.connect().identity
         project = people.create_project(name="service", domain_id="default")
         roles = [people.find_role(name) or people.create_role(name=name) for name in ("admin", "service")]
-        kinds = ("placement", "image", "network", "block-storage", "compute", "baremetal")
+        kinds = ("placement", "image", "network", "block-storage", "compute")
         for name, kind in zip(SERVICES, kinds, strict=True):
             user = people.create_user(name=name, password=PASSWORD, domain_id="default")
             for role in roles:
                 people.assign_project_role_to_user(project, user, role)
-            url = baremetal_url if kind == "baremetal" else self.url(name)
             service = people.create_service(name=name, type=kind)
             for interface in ("public", "internal"):
-                address = url + {"compute": "/v2.1", "block-storage": "/v3"}.get(kind, "")
+                address = self.url(name) + {"compute": "/v2.1", "block-storage": "/v3"}.get(kind, "")
                 people.create_endpoint(service_id=service.id, interface=interface, url=address, region_id="one")
+
+    def register_baton(self, url: str) -> None:
+        """Runs the commands of the manual's first step."""
+        step = MANUAL.read_text().split("\n## ")[1].replace("https://baremetal.example:6385", url)
+        for command in re.findall(r"^\$ openstack (.*)", step, re.MULTILINE):
+            self.openstack(*command.replace("--password-prompt", f"--password {PASSWORD}").split())
+
+    def baton_login(self) -> str:
+        """The section `[nova]` of the manual."""
+        section = re.findall(r"^\[nova\]\n[^[]*", MANUAL.read_text(), re.MULTILINE)[0]
+        return str(section.replace("https://identity.example/v3", self.keystone).replace('"..."', f'"{PASSWORD}"'))
 
     def add_project(self, name: str, user: str) -> str:
         """Creates a project with a user who is a member of it and nothing else. The id of the project."""
