@@ -158,7 +158,7 @@ fn configuration(dev: &Dev) {
     expect(
         command(dev, "power off --emergency sim-00000"),
         true,
-        "the configuration has an error",
+        "has an error, and only its valid options",
     );
     assert_eq!(dev.machine("sim-00000")["power"], "off");
     std::fs::write(&file, original).unwrap();

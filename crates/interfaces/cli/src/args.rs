@@ -175,9 +175,12 @@ pub(super) fn load(file: Option<&Path>) -> Result<Config, ClientError> {
 /// Like [`load`], but a typing error in the file must not keep anybody from an emergency stop.
 pub(super) fn load_for_client(file: Option<&Path>) -> Result<Config, ClientError> {
     load(file).or_else(|error| {
-        let config = Config::salvage(Config::file(file), &Environment::of_process());
-        let config = config.ok_or(error)?;
-        output::warn("the configuration has an error, and only its valid options are used; `baton config show` names the error");
+        let file = Config::file(file);
+        let config = Config::salvage(file, &Environment::of_process()).ok_or(error)?;
+        let place = file.map_or_else(String::new, |file| format!(" of {}", file.display()));
+        output::warn(&format!(
+            "the configuration{place} has an error, and only its valid options are used; `baton config show` names the error"
+        ));
         Ok(config)
     })
 }
