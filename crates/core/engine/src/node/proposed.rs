@@ -33,7 +33,7 @@ impl NodeCore {
         changes.extend(self.logins_change());
         changes.extend(self.contact.possible_stop_change(&self.record));
         changes.extend(self.new_layout.take().map(NodeChange::Layout));
-        self.side_reads.schedule_registry(&self.record, &changes);
+        self.side_reads.on_proposal(&self.record, &changes);
         let verbs = changes.iter().filter_map(|change| match change {
             NodeChange::Provision { verb, .. } => Some(*verb),
             _ => None,

@@ -135,12 +135,23 @@ impl SideReads {
         Some(self.in_flight.swap_remove(at))
     }
 
-    /// Schedules a read of the BIOS attribute registry if `changes` store the values of BIOS
-    /// settings.
-    pub(super) fn schedule_registry(&mut self, node: &NodeRecord, changes: &[NodeChange]) {
-        let is_bios = |change: &NodeChange| matches!(change, NodeChange::Findings { kind, .. } if *kind == Kind::Bios);
-        if node.interfaces.bios == BiosInterface::Redfish && changes.iter().any(is_bios) {
+    /// Runs before `changes` are proposed. New BIOS settings need a read of their attribute
+    /// registry. New settings or firmware versions outdate all that was read before them.
+    pub(super) fn on_proposal(&mut self, node: &NodeRecord, changes: &[NodeChange]) {
+        let stores = |wanted: Kind| {
+            let mut changes = changes.iter();
+            changes.any(|one| matches!(one, NodeChange::Findings { kind, .. } if *kind == wanted))
+        };
+        if node.interfaces.bios == BiosInterface::Redfish && stores(Kind::Bios) {
             (self.registry_due, self.registry) = (Mono(0), None);
+        }
+        if stores(Kind::Bios) || stores(Kind::Firmware) {
+            for read in &mut self.in_flight {
+                read.is_current &= !matches!(read.topic, Topic::Firmware | Topic::Other);
+            }
+            if self.firmware.take().is_some() {
+                self.schedule_firmware();
+            }
         }
     }
 

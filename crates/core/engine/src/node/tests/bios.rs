@@ -190,6 +190,22 @@ fn a_reset_waits_until_the_bmc_says_that_none_is_pending() {
     assert_eq!(world.bios_settings()["Virtualization"]["value"], "True");
 }
 
+/// For example, the read of a dry run, or the read that follows the verification.
+#[test]
+fn settings_that_were_read_before_a_step_do_not_replace_its_result() {
+    let mut world = World::new(redfish);
+    world.findings = findings("False");
+    world.findings_later = Some((Mono(60_000), findings("True")));
+    assert_eq!(
+        world.verb(Verb::Clean, apply_steps()),
+        Ok(NodeResponse::Accepted)
+    );
+    world.request(2, NodeRequest::Ask(Call::ReadFirmware));
+    world.advance(Duration::from_secs(120));
+    assert_eq!(world.state(), ProvisionState::Manageable);
+    assert_eq!(world.bios_settings()["Virtualization"]["value"], "True");
+}
+
 #[test]
 fn a_takeover_begins_the_step_again() {
     let mut world = World::new(redfish);
