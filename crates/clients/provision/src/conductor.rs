@@ -48,7 +48,9 @@ use baton_model::port::cluster::Proposer;
 use baton_model::port::lease::LeaseCheck;
 use baton_model::port::network::Networks;
 use baton_model::port::node::{NodeGateway, NodeRequest};
-use baton_model::port::provision::{FilePeers, FileRequest, FileResponse, Provisioner};
+use baton_model::port::provision::{
+    FilePeers, FileRequest, FileResponse, Preparation, Provisioner,
+};
 use baton_model::port::volume::Volumes;
 use baton_model::port::work::WorkRules;
 use baton_model::secret::Secret;
@@ -410,7 +412,7 @@ impl Inner {
     /// Returns a handle that reports the progress of its work to a node.
     fn images_for(&self, node: NodeId) -> Images {
         let (nodes, runtime) = (Arc::clone(&self.nodes), self.runtime.clone());
-        let report = move |now| report(&nodes, &runtime, node, Entry::prepared(now));
+        let report = move |now| report(&nodes, &runtime, node, Preparation::entry(now));
         self.images
             .observed(PREPARATION_REPORT_EVERY, Arc::new(report))
     }

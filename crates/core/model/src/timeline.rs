@@ -1,7 +1,6 @@
 //! The entries of a node's timeline: what was done to its machine, and what any conductor has
 //! observed about it.
 
-use crate::port::provision::Preparation;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -110,17 +109,6 @@ impl Entry {
         let kind = EntryKind::Fetched { item, is_complete };
         let subject = format!("{peer} fetched the {}", item.as_str());
         Self::new(kind, &subject, format_args!("{percent} %"))
-    }
-
-    /// Creates the entry for the progress of the conductor's work on the image.
-    #[must_use]
-    pub fn prepared(now: Preparation) -> Self {
-        let (item, is_complete) = (Item::Image, false);
-        let length = now.length.map(|length| format!(" of {}", length >> 20));
-        let (stage, done) = (now.stage.as_str(), now.bytes >> 20);
-        let details = format!("{stage}, {done}{} MiB", length.unwrap_or_default());
-        let kind = EntryKind::Fetched { item, is_complete };
-        Self::new(kind, "preparing the image", details)
     }
 
     /// Returns the whole text.

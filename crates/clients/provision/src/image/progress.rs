@@ -72,7 +72,7 @@ impl Meters {
     }
 }
 
-/// Somebody who is told the progress, at most once in `interval`.
+/// Somebody who is notified of the progress, at most once in `interval`.
 #[derive(Clone)]
 pub(super) struct Observer {
     pub(super) interval: Duration,
@@ -88,14 +88,14 @@ pub(super) async fn observe<T>(
     let Some(observer) = observer else {
         return work.await;
     };
-    let (mut work, mut told) = (pin!(work), None);
+    let (mut work, mut reported) = (pin!(work), None);
     loop {
         if let Ok(result) = timeout(observer.interval, &mut work).await {
             return result;
         }
         let progress = meter.lock().progress;
         if let Some((preparation, at)) = progress
-            && told.replace(at) != Some(at)
+            && reported.replace(at) != Some(at)
         {
             (observer.on_progress)(preparation);
         }
@@ -109,8 +109,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn work_that_stalls_is_neither_reported_nor_waited_for() {
-        let (meter, told) = (Meter::default(), Arc::new(Mutex::new(Vec::new())));
-        let seen = Arc::clone(&told);
+        let (meter, reported) = (Meter::default(), Arc::new(Mutex::new(Vec::new())));
+        let seen = Arc::clone(&reported);
         let observer = Observer {
             interval: Duration::from_secs(1),
             on_progress: Arc::new(move |now| seen.lock().unwrap().push(now.bytes)),
@@ -127,6 +127,6 @@ mod tests {
             assert!(!meter.is_worth_waiting());
         };
         observe(Some(&observer), &meter, work).await;
-        assert_eq!(*told.lock().unwrap(), [7, 14]);
+        assert_eq!(*reported.lock().unwrap(), [7, 14]);
     }
 }

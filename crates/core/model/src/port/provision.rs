@@ -8,6 +8,7 @@ use crate::level::Since;
 use crate::machine::{CallResponse, ProvisionCall, ProvisionError};
 use crate::node::record::NodeRecord;
 use crate::rollout::Unbootable;
+use crate::timeline::{Entry, EntryKind, Item};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::sync::{Arc, Weak};
@@ -61,6 +62,19 @@ pub struct Preparation {
     pub bytes: u64,
     /// The bytes of the whole stage, if they are known.
     pub length: Option<u64>,
+}
+
+impl Preparation {
+    /// Returns the entry for the node's timeline.
+    #[must_use]
+    pub fn entry(self) -> Entry {
+        let (item, is_complete) = (Item::Image, false);
+        let length = self.length.map(|length| format!(" of {}", length >> 20));
+        let (stage, done) = (self.stage.as_str(), self.bytes >> 20);
+        let details = format!("{stage}, {done}{} MiB", length.unwrap_or_default());
+        let kind = EntryKind::Fetched { item, is_complete };
+        Entry::new(kind, "preparing the image", details)
+    }
 }
 
 /// A part of the work on an image.

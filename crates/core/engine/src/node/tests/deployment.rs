@@ -414,7 +414,7 @@ fn the_preparation_of_an_image_times_out_only_without_progress() {
     for bytes in 1..=4 {
         world.advance(Duration::from_secs(1500));
         assert_eq!(world.state(), ProvisionState::Deploying);
-        let entry = Entry::prepared(Preparation {
+        let entry = Preparation::entry(Preparation {
             stage: PreparationStage::Converting,
             bytes: bytes << 30,
             length: None,
