@@ -60,7 +60,7 @@ pub fn diff_live(old: &Config, new: &Config) -> Result<LiveChange, Vec<NotLive>>
     for (before, after) in old.sections().into_iter().zip(new.sections()) {
         for spec in before.specs() {
             let (from, to) = (before.get(spec.key), after.get(spec.key));
-            if from == to {
+            if from == to || !is_used_while_running(spec) {
                 continue;
             }
             let change = Change {
@@ -113,7 +113,8 @@ impl Config {
         let differs =
             |spec: &&Spec| self.get(spec.section, spec.key) != new.get(spec.section, spec.key);
         let names = |is_live| {
-            let changed = self.specs().filter(|spec| spec.is_live() == is_live);
+            let used = self.specs().filter(|spec| is_used_while_running(spec));
+            let changed = used.filter(|spec| spec.is_live() == is_live);
             changed.filter(differs).map(Spec::name).collect()
         };
         Unapplied {
@@ -122,6 +123,12 @@ impl Config {
             need_reload: names(true),
         }
     }
+}
+
+/// `join` and `peers` only help a conductor to become a member. `baton setup --invite` changes
+/// `join` in the file of a running conductor.
+fn is_used_while_running(spec: &Spec) -> bool {
+    !matches!((spec.section, spec.key), ("cluster", "join" | "peers"))
 }
 
 fn shown(value: &str) -> String {

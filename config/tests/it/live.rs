@@ -41,6 +41,13 @@ fn one_option_that_is_not_live_refuses_the_reload_with_its_reason() {
 }
 
 #[test]
+fn new_addresses_for_a_join_do_not_refuse_the_reload() {
+    let new = parse("[cluster]\njoin = [\"c2:6387\"]\n").expect("valid");
+    let change = diff_live(&Config::default(), &new).expect("a member does not use them");
+    assert_eq!(change.changes, []);
+}
+
+#[test]
 fn a_changed_credential_is_noticed_and_not_shown() {
     let new = parse("[nova]\npassword = \"hunter2\"\n").expect("valid");
     let refused = diff_live(&Config::default(), &new).expect_err("not live");
