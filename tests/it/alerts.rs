@@ -268,6 +268,7 @@ mod nightly {
         reaches(&dev, 1, "sim-00000", "available");
         let (monitor, backup) = (Monitor::of_dev(&dev), dir.path().join("backup"));
         baton(&dev, &format!("cluster backup {}", backup.display()));
+        baton(&dev, "power on sim-00000");
         let restart = dev.terminate(1);
         std::fs::remove_dir_all(dev.config(1).with_file_name("data")).unwrap();
         baton(&dev, &format!("cluster restore {}", backup.display()));

@@ -222,8 +222,12 @@ fn each_admin_route_needs_a_login_with_its_role() {
                 (_, "nodes/node/power/read" | "bulk/off") if method == "POST" => 1,
                 (_, "nodes/node/redfish") => 2,
                 (_, "logs" | "users") => 3,
-                // Users may cancel their own commands. The check of user data changes nothing.
-                ("GET", _) | (_, "operations/operation/cancel" | "bulk/deploy/user-data") => 0,
+                // Users may cancel their own commands. A preview or a check changes nothing.
+                ("GET", _)
+                | (
+                    _,
+                    "operations/operation/cancel" | "bulk/off/preview" | "bulk/deploy/user-data",
+                ) => 0,
                 _ => 3,
             };
             let refusal = format!("needs the role `{}`", roles[needed]);

@@ -657,6 +657,7 @@ mod tests {
         for (management, expected) in [("redfish", BootMode::Uefi), ("noop", BootMode::Bios)] {
             let mut node = NodeRecord::default();
             (node.interfaces.management, node.boot_mode) = (management.into(), Some("bios".into()));
+            node.interfaces.power = "redfish".into();
             node.properties = Json::parse(r#"{"capabilities": "boot_mode:uefi"}"#).unwrap();
             assert_eq!(boot_mode(&node), expected, "{management}");
         }

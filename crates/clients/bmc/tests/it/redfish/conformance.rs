@@ -28,7 +28,7 @@ fn every_simulated_firmware_that_goes_its_own_way_is_in_the_manual() {
         .map(|cell| cell.trim().trim_matches('`'))
         .collect();
     let mut known: Vec<&str> = ALL.iter().map(|one| one.name).collect();
-    known.retain(|name| !["generic", "ilo", "xcc"].contains(name));
+    known.retain(|name| !["generic", "ilo"].contains(name));
     listed.sort_unstable();
     known.sort_unstable();
     assert_eq!(listed, known);
