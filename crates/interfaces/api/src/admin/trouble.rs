@@ -343,7 +343,7 @@ impl NodeProblem<'_> {
                 "A processor may overheat: `baton node NAME` shows the event log. `baton corrections resume` starts the machine; `baton corrections accept` leaves it off."
             }
             Self::Held(HoldReason::Outage, _) => {
-                "They ran before their BMCs or the conductors stopped responding. When power and cooling are stable, `baton corrections resume` starts them; `baton corrections accept` leaves them off."
+                "They ran before their BMCs or the conductors stopped responding, or before their BMCs ignored a start; `baton node NAME` shows which. When power and cooling are stable, `baton corrections resume` starts them; `baton corrections accept` leaves them off."
             }
             Self::Held(HoldReason::Restore, _) => {
                 "They cannot be allocated, cleaned or deployed. Run `baton adopt NAME` for those that are in use; `baton corrections accept NAME` frees the others."
@@ -352,7 +352,7 @@ impl NodeProblem<'_> {
                 "Store the right password with `baton password set`. If the BMC was corrected instead, run `baton maintenance on NAME`, then `off`."
             }
             Self::Fault("power failure") => {
-                "Check the network and the power of the BMCs. The fault clears automatically when they respond."
+                "`baton node NAME` shows the error. If the BMCs do not respond, check their network and their power. The fault clears automatically when they respond."
             }
             Self::Failed(state) if state == ProvisionState::CleanFailed.as_str() => {
                 "Correct the cause, then run `baton maintenance off NAME` and `baton release NAME`. To keep what is left on the disks, run `baton adopt NAME` instead."
