@@ -16,8 +16,8 @@ feature level, as `baton X.Y.Z (feature level N)`. A `SELECTOR` [selects nodes](
 Scripts can rely on commands, options, JSON and exit codes, but [not on other output](stability.md).
 ";
 
-/// Options that many commands share. The page describes them once.
-const COMMON: [&str; 3] = ["config", "admin", "json"];
+/// The command whose arguments many others share. The page describes these arguments once.
+const TYPICAL_COMMAND: &str = "adopt";
 
 const EXIT_CODES: [(u8, &str); 5] = [
     (0, "The command succeeded."),
@@ -85,35 +85,35 @@ fn row(arg: &Arg) -> String {
     format!("| {short}`{}` | {meaning} |\n", syntax(arg))
 }
 
-fn table<'a>(args: impl Iterator<Item = &'a Arg>) -> String {
-    let rows: String = args.map(row).collect();
+fn table(rows: &[String]) -> String {
     if rows.is_empty() {
-        return rows;
+        return String::new();
     }
-    format!("\n| argument | meaning |\n|---|---|\n{rows}")
+    format!("\n| argument | meaning |\n|---|---|\n{}", rows.concat())
 }
 
-fn is_common(arg: &Arg) -> bool {
-    arg.get_long().is_some_and(|long| COMMON.contains(&long))
+fn visible(command: &Command) -> impl Iterator<Item = &Arg> {
+    command.get_arguments().filter(|arg| !arg.is_hide_set())
 }
 
-fn section(name: &str, command: &Command) -> String {
-    let args = || command.get_arguments().filter(|arg| !arg.is_hide_set());
+fn section(name: &str, command: &Command, common: &[String]) -> String {
+    let is_common = |arg: &&Arg| common.contains(&row(arg));
     let in_usage = |arg: &&Arg| arg.is_positional() || arg.is_required_set() || is_common(arg);
     let mut usage = vec![name.to_owned()];
-    usage.extend(args().filter(in_usage).map(|arg| {
-        if arg.is_required_set() {
-            syntax(arg)
-        } else {
-            format!("[{}]", syntax(arg))
+    usage.extend(visible(command).filter(in_usage).map(|arg| {
+        match (arg.is_required_set(), arg.get_long()) {
+            (true, _) => syntax(arg),
+            (false, Some(long)) => format!("[--{long}]"),
+            (false, None) => format!("[{}]", syntax(arg)),
         }
     }));
-    usage.extend((!args().all(|arg| in_usage(&arg))).then(|| "[OPTIONS]".to_owned()));
+    usage.extend((!visible(command).all(|arg| in_usage(&arg))).then(|| "[OPTIONS]".to_owned()));
+    let own = visible(command).filter(|arg| !is_common(arg));
     format!(
         "\n## {name}\n\n`{}`\n\n{}\n{}{}",
         usage.join(" "),
         sentence(command.get_about()),
-        table(args().filter(|arg| !is_common(arg))),
+        table(&Vec::from_iter(own.map(row))),
         examples(command).map_or_else(String::new, |text| format!("\n```sh\n{text}```\n"))
     )
 }
@@ -128,10 +128,11 @@ fn examples(command: &Command) -> Option<String> {
 
 fn page() -> String {
     let baton = Cli::command();
-    let status = baton.find_subcommand("status").expect("it exists");
+    let typical = baton.find_subcommand(TYPICAL_COMMAND).expect("it exists");
+    let common = Vec::from_iter(visible(typical).map(row));
     let mut page = format!(
-        "{INTRODUCTION}\n## Common options\n{}\n## Exit codes\n\n| code | meaning |\n|---|---|\n",
-        table(status.get_arguments().filter(|arg| is_common(arg)))
+        "{INTRODUCTION}\n## Common options\n\nA command has those that its synopsis names.\n{}\n## Exit codes\n\n| code | meaning |\n|---|---|\n",
+        table(&common)
     );
     page.extend(EXIT_CODES.map(|(code, meaning)| format!("| {code} | {meaning} |\n")));
     let mut commands = leaves(&baton, "baton");
@@ -139,7 +140,7 @@ fn page() -> String {
     page.extend(
         commands
             .iter()
-            .map(|(name, command)| section(name, command)),
+            .map(|(name, command)| section(name, command, &common)),
     );
     page
 }

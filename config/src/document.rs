@@ -10,6 +10,8 @@ use crate::option::raw::Raw;
 use crate::option::spec::Spec;
 use crate::show::push;
 
+const TABLE_HEAD: &str = "| Option | Value | Default | Marks | Meaning |\n|---|---|---|---|---|\n";
+
 /// Returns the sample file, in which every option is commented out and shows its default.
 #[must_use]
 pub fn sample() -> String {
@@ -59,36 +61,29 @@ pub fn reference() -> String {
          option that needs a restart, baton logs an error and applies none of the changes.\n\
          - *planned*: baton accepts the option, but it has no effect in this version. baton logs a warning if it is set.\n",
     );
-    for section in Config::default().sections() {
+    let config = Config::default();
+    let shared = rows_of_every_service(&config);
+    for section in config.sections() {
+        let (name, mut about) = (section.name(), paragraph(section.about()));
+        let mut rows = Vec::from_iter(section.specs().iter().map(row));
+        if shared.iter().all(|row| rows.contains(row)) {
+            rows.retain(|row| !shared.contains(row));
+            about += " The section also has the [options of every OpenStack service](#options-of-every-openstack-service).";
+        }
+        let rows = rows.concat();
         push(
             &mut out,
-            format_args!(
-                "\n## [{}]\n\n{}\n\n",
-                section.name(),
-                paragraph(section.about())
-            ),
+            format_args!("\n## [{name}]\n\n{about}\n\n{TABLE_HEAD}{rows}"),
         );
-        out.push_str("| Option | Value | Default | Marks | Meaning |\n|---|---|---|---|---|\n");
-        for spec in section.specs() {
-            let bounds = spec
-                .bounds()
-                .map(|bounds| format!(", {bounds}"))
-                .unwrap_or_default();
-            let default = match spec.default {
-                Raw::Unset => "unset".to_owned(),
-                _ => format!("`{}`", spec.default),
-            };
-            let (kind, doc) = (cell(&spec.kind), cell(&paragraph(spec.doc)));
-            let marks = marks(spec).join(", ");
-            push(
-                &mut out,
-                format_args!(
-                    "| `{}` | {kind}{bounds} | {default} | {marks} | {doc} |\n",
-                    spec.key
-                ),
-            );
-        }
     }
+    push(
+        &mut out,
+        format_args!(
+            "\n## Options of every OpenStack service\n\n\
+             These options say how baton logs in to Keystone, and how it finds and reaches a service.\n\n{TABLE_HEAD}{}",
+            shared.concat()
+        ),
+    );
     out.push_str(
         "\n## Options of Ironic that baton refuses\n\n\
          baton reports an error if a file sets one of these options. `[section]` means every option of that section.\n\n\
@@ -102,6 +97,32 @@ pub fn reference() -> String {
         );
     }
     out
+}
+
+/// Returns the rows that are the same in all sections that have a login to Keystone.
+fn rows_of_every_service(config: &Config) -> Vec<String> {
+    let logins = config.specs().filter(|spec| spec.key == "trust_id");
+    let rows_of = |login: &Spec| {
+        let specs = config.specs().filter(|spec| spec.section == login.section);
+        Vec::from_iter(specs.map(row))
+    };
+    let common = |mut shared: Vec<String>, rows: Vec<String>| {
+        shared.retain(|row| rows.contains(row));
+        shared
+    };
+    logins.map(rows_of).reduce(common).unwrap_or_default()
+}
+
+fn row(spec: &Spec) -> String {
+    let bounds = spec.bounds().map(|bounds| format!(", {bounds}"));
+    let default = match spec.default {
+        Raw::Unset => "unset".to_owned(),
+        _ => format!("`{}`", spec.default),
+    };
+    let (kind, doc) = (cell(&spec.kind), cell(&paragraph(spec.doc)));
+    let (bounds, marks) = (bounds.unwrap_or_default(), marks(spec).join(", "));
+    let key = spec.key;
+    format!("| `{key}` | {kind}{bounds} | {default} | {marks} | {doc} |\n")
 }
 
 fn facts(spec: &Spec) -> String {
