@@ -133,6 +133,13 @@ impl<R: Read + Seek> Qcow2<R> {
         1 << self.header.cluster_bits
     }
 
+    /// Returns the place in the file to which a table entry points.
+    fn offset_of(&self, entry: u64) -> io::Result<u64> {
+        let offset = Some(entry & OFFSET_MASK);
+        let offset = offset.filter(|offset| offset.is_multiple_of(self.cluster_bytes()));
+        offset.ok_or_else(|| damaged("a table points into the middle of a cluster"))
+    }
+
     /// Reads a table of big-endian numbers. The table must lie inside the file, so that a small
     /// file cannot cause a large allocation.
     fn table(&mut self, offset: u64, bytes: u64) -> io::Result<Vec<u64>> {
@@ -160,7 +167,7 @@ impl<R: Read + Seek> Qcow2<R> {
         let (outer, inner) = (cluster >> l2_bits, cluster & ((1 << l2_bits) - 1_u64));
         if self.l2_for != Some(outer) {
             let at = usize::try_from(outer).ok().and_then(|at| self.l1.get(at));
-            let offset = at.copied().unwrap_or_default() & OFFSET_MASK;
+            let offset = self.offset_of(at.copied().unwrap_or_default())?;
             self.l2 = if offset == 0 {
                 Vec::new()
             } else {
@@ -252,10 +259,11 @@ impl<R: Read + Seek> Read for Qcow2<R> {
         } else if is_zero || !is_there || entry & OFFSET_MASK == 0 {
             out.fill(0);
         } else {
-            let offset = (entry & OFFSET_MASK) + within;
-            if offset >= self.file_bytes {
+            let start = self.offset_of(entry)?;
+            if start >= self.file_bytes {
                 return Err(damaged("a cluster lies beyond the end of the file"));
             }
+            let offset = self.file_bytes.min(start + within);
             self.file.seek(SeekFrom::Start(offset))?;
             // The file can end in the middle of its last cluster. The missing part reads as zeros.
             let there = usize::try_from(self.file_bytes - offset).unwrap_or(usize::MAX);
@@ -352,7 +360,8 @@ impl Header {
             cluster_bits,
             is_extended,
             is_zstd,
-            size: u64_at(24).ok_or_else(short)?,
+            // QEMU leaves out an incomplete last sector.
+            size: u64_at(24).ok_or_else(short)? / 512 * 512,
             l1_entries: u32_at(36).ok_or_else(short)?,
             l1_offset: u64_at(40).ok_or_else(short)?,
         })

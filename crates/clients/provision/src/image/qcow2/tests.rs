@@ -12,11 +12,11 @@ use std::io::{Cursor, Write as _};
 use std::process::Command;
 
 const CLUSTER: usize = 512;
-const SIZE: usize = 4 * CLUSTER + 100;
+const SIZE: usize = 5 * CLUSTER;
 
 /// Returns a qcow2 file and the content of its virtual disk. The disk has five clusters: plain
-/// data, compressed data, a cluster with the `ZEROS` flag, an unallocated cluster, and a short last
-/// cluster. The first-level and second-level tables are in clusters 1 and 2 of the file.
+/// data, compressed data, a cluster with the `ZEROS` flag, an unallocated cluster, and plain data
+/// again. The first-level and second-level tables are in clusters 1 and 2 of the file.
 fn image() -> (Vec<u8>, Vec<u8>) {
     let mut file = vec![0; 7 * CLUSTER];
     let mut put = |at: usize, bytes: &[u8]| file[at..at + bytes.len()].copy_from_slice(bytes);
@@ -70,9 +70,44 @@ fn every_kind_of_cluster_is_read() {
     assert!(content(&file).unwrap() == disk);
     file.truncate(6 * CLUSTER + 10); // a file may end in its last cluster
     let cut = content(&file).unwrap();
-    assert_eq!((cut.len(), cut[SIZE - 91], cut[SIZE - 90]), (SIZE, 3, 0));
+    assert_eq!(
+        (cut.len(), &cut[4 * CLUSTER + 9..][..2]),
+        (SIZE, &[3, 0][..])
+    );
     file.truncate(6 * CLUSTER);
     assert!(content(&file).unwrap_err().contains("beyond the end"));
+}
+
+#[test]
+fn a_file_may_end_in_its_last_cluster_whatever_the_size_of_a_read() {
+    let (mut file, mut disk) = image();
+    file.truncate(6 * CLUSTER + 10);
+    disk[4 * CLUSTER + 10..].fill(0);
+    let reader = Qcow2::open(Cursor::new(file), 1 << 20).unwrap();
+    let bytes = io::BufReader::with_capacity(1, reader).bytes();
+    assert!(bytes.collect::<io::Result<Vec<_>>>().unwrap() == disk);
+}
+
+#[test]
+fn an_incomplete_last_sector_is_left_out() {
+    let (mut file, disk) = image();
+    file[31] = 100;
+    assert!(content(&file).unwrap() == disk);
+}
+
+#[test]
+fn an_entry_that_points_into_the_middle_of_a_cluster_is_damage() {
+    // With clusters of 1 KiB, the first-level table is in cluster 1, and the second-level table in
+    // cluster 2.
+    for (table, data) in [(2048_u64 + 512, 0_u64), (2048, 3072 + 512)] {
+        let (mut file, _) = image();
+        file.truncate(CLUSTER);
+        file.resize(5 << 10, 0);
+        (file[23], file[46]) = (10, 4);
+        file[1024..][..8].copy_from_slice(&table.to_be_bytes());
+        file[2048..][..8].copy_from_slice(&data.to_be_bytes());
+        assert!(content(&file).unwrap_err().contains("middle of a cluster"));
+    }
 }
 
 #[test]
