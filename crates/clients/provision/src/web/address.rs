@@ -40,13 +40,16 @@ impl WebAddress {
         if Url::split(text).host.is_empty() {
             return Err("the address names no host");
         }
-        let uri: Uri = text
-            .parse()
-            .map_err(|_| "the address cannot be read; spaces and other special characters must be written as %20 and the like")?;
+        let address = Self(text.into());
+        // A bracket in the login could hide one in the host.
+        let (Ok(uri), Ok(_)) = (text.parse::<Uri>(), address.to_string().parse::<Uri>()) else {
+            return Err(
+                "the address cannot be read; spaces and other special characters must be written as %20 and the like",
+            );
+        };
         if uri.host().is_none_or(str::is_empty) {
             return Err("the address names no host");
         }
-        let address = Self(text.into());
         // If a password contains an unescaped `/`, `?` or `#`, then `user:start-of-password` is
         // parsed as a host with an invalid port. Without this check, the default port would be
         // used, and messages would show the start of the password.
@@ -188,6 +191,7 @@ mod tests {
             "http://",
             "http:///a",
             "http://h/a b",
+            "http://[@h]h/",
             "oci://h/a",
         ] {
             assert!(WebAddress::parse(odd).is_err(), "{odd}");

@@ -379,7 +379,7 @@ impl AuthCapabilities {
     /// The response data.
     #[must_use]
     pub const fn encode(&self) -> [u8; 8] {
-        let extended = if self.rmcp_plus { 0x80 } else { 0 };
+        let extended = if self.rmcp_plus || !self.v15 { 0x80 } else { 0 };
         let versions = if self.rmcp_plus { 0x02 } else { 0 } | if self.v15 { 0x01 } else { 0 };
         [
             self.channel,

@@ -455,3 +455,10 @@ fn responses_of_another_encoder_are_decoded() {
         assert_eq!(found, expected);
     }
 }
+
+#[test]
+fn a_bmc_that_offers_no_version_of_ipmi_is_encoded_as_such() {
+    let offer = AuthCapabilities::decode(&[1, 0x80, 0]).expect("long enough");
+    assert!(!offer.v15 && !offer.rmcp_plus);
+    assert_eq!(AuthCapabilities::decode(&offer.encode()), Ok(offer));
+}
