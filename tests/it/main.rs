@@ -54,6 +54,7 @@ mod operators;
 mod oracle;
 mod packages;
 mod page;
+mod panics;
 mod partitions;
 mod passwords;
 mod previews;

@@ -9,6 +9,8 @@
 //! Decoding or compressing a drive of the maximum size takes up to half a second, so call these
 //! functions only where blocking is allowed.
 
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod network_data;
 
 use crate::iso::{Iso, IsoFile};
@@ -197,6 +199,8 @@ fn decode(text: &[u8]) -> Option<Vec<u8>> {
 
 /// Checks that `packed` is a compressed file system of an allowed size.
 fn check(packed: &[u8]) -> Result<(), ConfigDriveError> {
+    #[cfg(feature = "testkit")]
+    assert!(!packed.starts_with(b"planted panic"), "a planted bug");
     if !packed.starts_with(b"\x1f\x8b") {
         return Err(ConfigDriveError::Content("not compressed with gzip"));
     }

@@ -25,6 +25,8 @@ mod admin;
 mod audit;
 mod bmc_events;
 mod cluster;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod http;
 mod listen;
 mod listeners;

@@ -114,6 +114,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     ("baton", EVERY_LAYER),
     ("baton-chaos-tests", EVERY_LAYER),
+    ("baton-fuzz", EVERY_LAYER),
 ];
 
 const EVERY_LAYER: &[&str] = &[

@@ -144,6 +144,8 @@ fn text_of(body: &[u8]) -> Cow<'_, str> {
 /// Checks that the body is a JSON object. The check is needed because serde would also accept a
 /// JSON array for a struct.
 fn require_object(body: &[u8]) -> Result<(), String> {
+    #[cfg(feature = "testkit")]
+    assert!(!body.starts_with(b"planted panic"), "a planted bug");
     match body.iter().find(|byte| !byte.is_ascii_whitespace()) {
         Some(b'{') => Ok(()),
         Some(b'<') => Err("a page of HTML or XML instead of JSON".to_owned()),

@@ -46,6 +46,8 @@ mod fault_search;
 mod faults;
 mod findings;
 mod firmware_inventory;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod inventory;
 mod job_request;
 mod jobs;

@@ -8,6 +8,8 @@
 
 mod command;
 mod error;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod report;
 mod tls;
 

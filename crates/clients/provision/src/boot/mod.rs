@@ -6,6 +6,8 @@
 //! stored files and does not copy them.
 
 mod fat;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod ipxe;
 mod loaders;
 mod medium;

@@ -74,7 +74,7 @@ pub(super) fn of_stored(stored: &Arc<Stored>) -> Result<ImageFacts, &'static str
     .map(with_size(Some(stored.label().bytes)))
 }
 
-fn read(from: impl Read, bytes: u64) -> Option<Vec<u8>> {
+pub(super) fn read(from: impl Read, bytes: u64) -> Option<Vec<u8>> {
     let mut found = Vec::new();
     let mut from = from.take(bytes.min(READ_BYTES_MAX));
     from.read_to_end(&mut found).ok().map(|_| found)
@@ -91,7 +91,7 @@ fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
     items.next().filter(|_| items.next().is_none())
 }
 
-fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
+pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
     let Some(head) = disk(0, HEAD_BYTES as u64) else {
         return Ok(ImageFacts::default());
     };

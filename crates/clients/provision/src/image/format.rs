@@ -118,6 +118,8 @@ pub(super) fn check_type(head: &[u8], wanted: ImageType) -> Result<(), &'static 
 /// Detects the format of a file from its first bytes, `head`. The error text describes an
 /// unsupported file and is worded to complete the sentence "The image is ...".
 pub(super) fn detect(head: &[u8], wanted: ImageType) -> Result<Format, &'static str> {
+    #[cfg(feature = "testkit")]
+    assert!(!head.starts_with(b"planted panic"), "a planted bug");
     let has = |at: usize, mark: &[u8]| has(head, at, mark);
     if has(0, b"QFI\xfb") {
         return Ok(Format::Qcow2);

@@ -17,6 +17,8 @@ mod direct;
 mod error;
 mod facts;
 mod format;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod glance;
 mod gzip;
 mod intake;

@@ -19,6 +19,8 @@
 mod body;
 mod drive;
 mod firmware;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod loader;
 mod media;
 mod range;

@@ -11,6 +11,8 @@ mod blocking_reader;
 mod call;
 mod download;
 mod error;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod proxy;
 mod reach;
 

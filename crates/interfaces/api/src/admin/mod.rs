@@ -24,6 +24,8 @@ mod dry_run;
 mod enroll;
 mod error;
 mod fleet;
+#[cfg(feature = "fuzz")]
+pub(crate) mod fuzz;
 pub(crate) mod host_metrics;
 mod import;
 mod locks;

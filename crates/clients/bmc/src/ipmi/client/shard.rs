@@ -11,6 +11,7 @@ use rand::rngs::StdRng;
 use std::cell::Cell;
 use std::io;
 use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -99,9 +100,8 @@ impl Shard {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        // Lock poisoning is ignored. The panic that poisoned the lock has already been counted by
-        // the async runtime. The table remains usable, because every call in it still ends at its
-        // deadline.
+        // Lock poisoning is ignored. The table remains usable after a panic, because every call in
+        // it still ends at its deadline.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -276,10 +276,16 @@ impl Shard {
                 Err(_) => continue,
             };
             self.counters.received.fetch_add(1, Ordering::Relaxed);
-            let taken = self.table().datagram(from, &buffer[..length], now, fx);
-            match taken {
-                Ok(()) => self.carry_out(fx, now),
-                Err(reason) => self.counters.discard(reason),
+            // A panic must not end this task, which also serves the other BMCs of the shard.
+            let take = || self.table().datagram(from, &buffer[..length], now, fx);
+            match catch_unwind(AssertUnwindSafe(take)) {
+                Ok(Ok(())) => self.carry_out(fx, now),
+                Ok(Err(reason)) => self.counters.discard(reason),
+                Err(_) => {
+                    tracing::error!(%from, "an IPMI packet has caused a panic, and is discarded");
+                    self.counters.discard(Discard::Malformed);
+                    self.carry_out(fx, now);
+                }
             }
         }
         true

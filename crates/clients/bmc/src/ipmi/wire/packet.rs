@@ -171,6 +171,8 @@ pub enum Packet<'a> {
 /// Not RMCP, truncated, longer than [`DATAGRAM_MAX`], or with a length field that does not match
 /// the data.
 pub fn decode(datagram: &[u8]) -> Result<Packet<'_>, WireError> {
+    #[cfg(feature = "testkit")]
+    assert!(!datagram.starts_with(b"planted panic"), "a planted bug");
     if datagram.len() > DATAGRAM_MAX {
         return Err(WireError::Malformed("datagram length"));
     }

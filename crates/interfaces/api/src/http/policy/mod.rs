@@ -4,6 +4,8 @@
 
 mod explain;
 mod file;
+#[cfg(feature = "fuzz")]
+pub(crate) mod fuzz;
 mod language;
 #[cfg(test)]
 mod referee;

@@ -1,0 +1,225 @@
+//! Redfish bodies. The real client makes one call to a recording of a simulated BMC, in which the
+//! input replaces one resource.
+//!
+//! An input has the number of the BMC and the number of the call, in one byte each, then the path
+//! of the resource, a line feed and the body.
+
+use baton_bmc::redfish::{RedfishClient, RedfishConfig};
+use baton_bmc_sim::redfish::personality;
+use baton_bmc_sim::{Farm, FarmConfig, Initial, Layout};
+use baton_http::Transport;
+use baton_model::driver::redfish::{RedfishTarget, parse};
+use baton_model::ids::NodeId;
+use baton_model::machine::{Call, CallResponse, LogSource, SensorSource};
+use http_body_util::Full;
+use hyper::body::{Bytes, Incoming};
+use hyper::{Request, Response};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, LazyLock, Mutex};
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Runtime};
+
+/// The parsers and their tests.
+pub const SOURCES: &[&str] = &["crates/clients/bmc/src/redfish"];
+
+const BUDGET: Duration = Duration::from_secs(1);
+/// The most calls that follow from one. The engine limits them too.
+const CALLS_MAX: usize = 60;
+
+type Resources = BTreeMap<String, Bytes>;
+
+/// What the server responds with.
+#[derive(Default)]
+struct Served {
+    /// The address of the simulated BMC, while it is recorded.
+    source: Option<String>,
+    resources: Resources,
+}
+
+static SERVED: LazyLock<Mutex<Served>> = LazyLock::new(Mutex::default);
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_current_thread().enable_all().build().unwrap());
+static TARGET: LazyLock<Arc<RedfishTarget>> = LazyLock::new(|| RUNTIME.block_on(serve()));
+/// For each BMC, the resources that each call has read.
+static RECORDINGS: LazyLock<Vec<Vec<Resources>>> = LazyLock::new(record);
+
+fn calls() -> Vec<Call> {
+    vec![
+        Call::ReadPower,
+        Call::Identify,
+        Call::ReadBoot,
+        Call::ReadFirmware,
+        Call::ReadFirmwareInventory,
+        Call::ReadBiosRegistry,
+        Call::ReadInventory,
+        Call::ReadIndicators,
+        Call::ReadSubscriptions,
+        Call::ReadStorage,
+        Call::ReadMedia,
+        Call::ReadTasks,
+        Call::ReadFaults,
+        Call::ReadLeaks,
+        Call::ReadSensors(SensorSource::All),
+        Call::ReadLog(LogSource::Start.into()),
+    ]
+}
+
+/// Makes the call of the input.
+pub fn check(input: &[u8]) {
+    let Some(([bmc, call], rest)) = input.split_first_chunk() else {
+        return;
+    };
+    let recording = &RECORDINGS[usize::from(*bmc) % RECORDINGS.len()];
+    let call = usize::from(*call) % recording.len();
+    let (path, body) = rest.split_at(rest.iter().take_while(|byte| **byte != b'\n').count());
+    let mut resources = recording[call].clone();
+    if let Some(replaced) = resources.get_mut(&*crate::corpus::text(path)) {
+        *replaced = Bytes::copy_from_slice(body);
+        *SERVED.lock().unwrap() = Served {
+            source: None,
+            resources,
+        };
+        make(calls().swap_remove(call));
+    }
+}
+
+/// Makes a call and those that follow from it. An error is one short line, and a response can be
+/// sent to another conductor.
+fn make(call: Call) {
+    let (target, mut waiting) = (&*TARGET, vec![call]);
+    RUNTIME.block_on(async {
+        let client = RedfishClient::new(RedfishConfig::default());
+        for _ in 0..CALLS_MAX {
+            let Some(call) = waiting.pop() else { break };
+            match client.call(target, &call, BUDGET).await {
+                Ok(CallResponse::SensorPart(part)) => {
+                    waiting.extend(part.more.into_iter().map(Call::ReadSensors))
+                }
+                Ok(CallResponse::LogPart(part)) => {
+                    let next = part
+                        .next
+                        .into_iter()
+                        .chain(part.changed.map(|(_, head)| head));
+                    waiting.extend(next.take(1).map(|source| Call::ReadLog(source.into())));
+                }
+                Ok(response) => {
+                    use baton_cluster::codec::peer::{decode_message, encode_message};
+                    let sent = encode_message(&response).unwrap();
+                    decode_message::<CallResponse>(&sent).unwrap();
+                }
+                Err(error) => {
+                    let text = error.to_string();
+                    assert!(
+                        text.chars().count() < 2000 && !text.contains(char::is_control),
+                        "{text:?}"
+                    );
+                }
+            }
+        }
+    });
+}
+
+async fn serve() -> Arc<RedfishTarget> {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let info = json!({
+        "redfish_address": format!("http://{}", listener.local_addr().unwrap()),
+        "redfish_username": "admin", "redfish_password": "password", "redfish_auth_type": "basic",
+    });
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let (stream, service) = (
+                hyper_util::rt::TokioIo::new(stream),
+                hyper::service::service_fn(respond),
+            );
+            tokio::spawn(
+                hyper::server::conn::http1::Builder::new().serve_connection(stream, service),
+            );
+        }
+    });
+    parse(NodeId::default(), info.as_object().unwrap())
+        .unwrap()
+        .into()
+}
+
+async fn respond(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+    let path = request.uri().to_string();
+    let source = SERVED.lock().unwrap().source.clone();
+    if let Some(source) = source {
+        let (mut head, _) = request.into_parts();
+        head.uri = format!("{source}{path}").parse().unwrap();
+        head.headers.remove(hyper::header::ACCEPT_ENCODING);
+        let (transport, request) = (
+            Transport::plain(BUDGET, 1 << 20),
+            Request::from_parts(head, Full::default()),
+        );
+        let response = transport.exchange(request).await.unwrap();
+        SERVED
+            .lock()
+            .unwrap()
+            .resources
+            .insert(path.clone(), response.body);
+    }
+    let body = SERVED.lock().unwrap().resources.get(&path).cloned();
+    let is_error = |body: &Bytes| body.trim_ascii_start().starts_with(br#"{"error""#);
+    let status = if body.as_ref().is_none_or(is_error) {
+        404
+    } else {
+        200
+    };
+    Ok(Response::builder()
+        .status(status)
+        .body(body.unwrap_or_default().into())
+        .unwrap())
+}
+
+fn record() -> Vec<Vec<Resources>> {
+    let config = FarmConfig {
+        redfish: personality::ALL.len().try_into().unwrap(),
+        redfish_layout: Layout::Ports {
+            address: [127, 0, 0, 1].into(),
+            first: 0,
+        },
+        tls: false,
+        personalities: personality::ALL.into(),
+        vendor_hardware: true,
+        initial: Initial::On,
+        ..FarmConfig::default()
+    };
+    let farm = RUNTIME.block_on(Farm::start(config)).unwrap();
+    let faults = [
+        json!({"kind": "broken", "part": "fan"}),
+        json!({"kind": "old-tasks", "count": 2}),
+        json!({"kind": "other-update", "for_ms": 600_000}),
+    ];
+    let recordings = Vec::from_iter(farm.machines().map(|machine| {
+        for fault in faults.clone() {
+            farm.inject(machine.number, serde_json::from_value(fault).unwrap())
+                .unwrap();
+        }
+        Vec::from_iter(calls().into_iter().map(|call| {
+            SERVED.lock().unwrap().source.clone_from(&machine.redfish);
+            make(call);
+            std::mem::take(&mut *SERVED.lock().unwrap()).resources
+        }))
+    }));
+    RUNTIME.block_on(farm.stop());
+    recordings
+}
+
+/// Returns each recorded resource.
+#[must_use]
+pub fn seeds() -> Vec<Vec<u8>> {
+    let mut seeds = Vec::new();
+    for (bmc, recording) in (0..).zip(&*RECORDINGS) {
+        for (call, resources) in (0..).zip(recording) {
+            let seed = |(path, body): (&String, &Bytes)| {
+                [&[bmc, call], path.as_bytes(), b"\n", body].concat()
+            };
+            seeds.extend(resources.iter().map(seed));
+        }
+    }
+    seeds
+}

@@ -1,0 +1,6 @@
+//! The fuzz target `user_data`.
+
+#![no_main]
+#![expect(clippy::disallowed_methods, reason = "libFuzzer writes files")]
+
+baton_fuzz::target!(user_data);

@@ -1,0 +1,20 @@
+//! Checks of two parsers that no response body reaches, for the fuzzer in `chaos-tests/fuzz`. A
+//! check panics if it fails.
+
+use super::{certificate, sse};
+
+/// The number of events does not depend on how the stream is cut, and no bytes hide a later event.
+pub fn event_stream(bytes: &[u8]) {
+    let mut parser = sse::Parser::default();
+    let events: usize = bytes.chunks(3).map(|chunk| parser.feed(chunk)).sum();
+    assert_eq!(events, sse::Parser::default().feed(bytes));
+    parser.feed(b"\r\n\r\n");
+    assert_eq!(parser.feed(b"data: {}\n\n"), 1);
+}
+
+/// The subject of a certificate is one short line, and its key is no larger than the certificate.
+pub fn certificate(der: &[u8]) {
+    let subject = certificate::subject(der);
+    assert!(subject.chars().count() < 256 && !subject.contains(char::is_control));
+    assert!(certificate::rsa_bits(der).is_none_or(|bits| bits < der.len() * 8));
+}
