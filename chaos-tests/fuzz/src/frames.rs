@@ -148,7 +148,7 @@ fn restore(backup: Vec<u8>) {
     drop(RUNTIME.block_on(Cluster::restore(options, env, rules, false, backup)));
 }
 
-/// Returns the golden files, and the records in the backups of all releases.
+/// Returns the golden files, the records in the backups of all releases, and empty messages.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = files("cluster/tests/it/format", "bin");
@@ -159,5 +159,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
         }
     }
     seeds.push(backup_of(Vec::new()));
+    // Each variant of a message, with zeros in its fields.
+    let message = |(variant, zeros)| {
+        let payload = [vec![variant], vec![0; zeros]].concat();
+        let head = &peer::encode_message(&()).unwrap()[..4];
+        [head, &[255; HEADER_LEN - 4], &payload].concat()
+    };
+    let sizes = |variant| (3..100).map(move |zeros| (variant, zeros));
+    seeds.extend((0..32).flat_map(sizes).map(message));
     seeds
 }

@@ -209,7 +209,7 @@ fn record() -> Vec<Vec<Resources>> {
     recordings
 }
 
-/// Returns each recorded resource.
+/// Returns each recorded resource, and power states of each type of JSON.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
@@ -219,6 +219,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
                 [&[bmc, call], path.as_bytes(), b"\n", body].concat()
             };
             seeds.extend(resources.iter().map(seed));
+        }
+    }
+    for path in RECORDINGS[0][0].keys() {
+        for state in ["true", "-1", "1", "1.5", "[1]", r#"{"a": 1}"#, "null"] {
+            seeds.push(format!("\0\0{path}\n{{\"PowerState\": {state}, \"Status\": 1}}").into());
         }
     }
     seeds

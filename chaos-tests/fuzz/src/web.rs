@@ -27,12 +27,15 @@ pub fn check(input: &[u8]) {
     }
 }
 
-/// Returns checksum files, which the tests put together at run time.
+/// Returns checksum files and command results, which the tests put together at run time.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let [a, b] = ["a", "b"].map(|digit| digit.repeat(64));
     vec![
         format!("{a}  x86/a.raw\n{b} *arm/a.raw\nb.raw {b}\nSHA256 (c.raw) = {a}").into(),
         format!(r#"{{"disk": {{"location": "a.raw", "sha256": "{a}"}}}}"#).into(),
+        r#"{"command_status": "FAILED", "command_error": {"type": "a", "message": "GET /a?b", "details": "c"}}"#.into(),
+        r#"{"command_status": "FAILED", "command_error": "a"}"#.into(),
+        r#"{"clean_steps": {"a": [{"step": "b"}]}, "deploy_step": {}, "system_logs": "AA=="}"#.into(),
     ]
 }
