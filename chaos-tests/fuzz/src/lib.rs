@@ -35,21 +35,29 @@ static MEMORY: PeakAlloc = PeakAlloc;
 const FIXED_BYTES: usize = 32 << 20;
 /// gzip can expand a byte 1,032 times, and a buffer grows by doubling.
 const BYTES_PER_BYTE: usize = 2 * 1032;
-/// Far above what any parser needs, so that a busy host causes no finding.
+/// Far above what any parser needs.
 const FIXED_TIME: Duration = Duration::from_secs(3);
 const TIME_PER_BYTE: Duration = Duration::from_micros(20);
 
 /// Runs `check`, and panics unless its time and memory are in proportion to the input.
 pub fn run_within_limits(check: fn(&[u8]), input: &[u8]) {
-    MEMORY.reset_peak_usage();
-    let (started, before) = (Instant::now(), MEMORY.current_usage());
-    check(input);
-    let (time, bytes) = (
-        started.elapsed(),
-        MEMORY.peak_usage().saturating_sub(before),
-    );
+    let measure = || {
+        MEMORY.reset_peak_usage();
+        let (started, before) = (Instant::now(), MEMORY.current_usage());
+        check(input);
+        (
+            started.elapsed(),
+            MEMORY.peak_usage().saturating_sub(before),
+        )
+    };
+    let (time, bytes) = measure();
     let time_max = FIXED_TIME + TIME_PER_BYTE * input.len().try_into().unwrap();
-    assert!(time <= time_max, "{time:?} for {} bytes", input.len());
+    // A busy host can delay one run, but a slow input is slow again.
+    assert!(
+        time <= time_max || measure().0 <= time_max,
+        "{time:?} for {} bytes",
+        input.len()
+    );
     let bytes_max = FIXED_BYTES + BYTES_PER_BYTE * input.len();
     assert!(bytes <= bytes_max, "{bytes} bytes for {}", input.len());
 }

@@ -1,6 +1,9 @@
 //! The fuzz target `ipmi`.
 
 #![no_main]
-#![expect(clippy::disallowed_methods, reason = "libFuzzer writes files")]
+#![cfg_attr(
+    not(test),
+    expect(clippy::disallowed_methods, reason = "libFuzzer writes files")
+)]
 
 baton_fuzz::target!(ipmi);
