@@ -40,6 +40,10 @@ pub(crate) struct Site {
 impl Site {
     /// Starts `count` conductors, the first with these `options`, and enrolls the machines.
     pub(crate) fn start(count: u8, options: &str) -> Self {
+        Self::with_steps_of(50, count, options)
+    }
+
+    fn with_steps_of(step_ms: u32, count: u8, options: &str) -> Self {
         let lab = Lab::empty(tempfile::tempdir().unwrap());
         let port = lab.port;
         let mut site = Self {
@@ -54,7 +58,7 @@ impl Site {
         // The machines boot from the last conductor, which no test ends.
         let [files, control, redfish] = [3, 4, 5].map(|offset| port + offset);
         site._simulator = Some(site.spawn(&format!(
-            "bmc-sim --rehearse machines.csv --ipmi 0 --redfish {MACHINES} --step-ms 50 --control-port {control} \
+            "bmc-sim --rehearse machines.csv --ipmi 0 --redfish {MACHINES} --step-ms {step_ms} --control-port {control} \
              --personality generic,idrac,supermicro --redfish-port {redfish} --boot-script http://127.0.0.{count}:{files}/boot.ipxe"
         )));
         site.run(&format!(
@@ -163,7 +167,8 @@ impl Site {
 #[test]
 #[ignore = "needs programs"]
 fn machines_get_the_verified_image_after_its_source_and_its_conductor_are_gone() {
-    let mut site = Site::start(3, "");
+    // A stage of less than a second can be missed.
+    let mut site = Site::with_steps_of(1000, 3, "");
     // This node has a key of its own in the image stores.
     let owner = r#"-X PATCH --json [{"op":"add","path":"/owner","value":"p"}]"#;
     site.api("nodes/sim-00001", owner).unwrap();
