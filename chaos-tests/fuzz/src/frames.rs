@@ -1,5 +1,6 @@
 //! Frames between conductors, the records in them, and backups.
 
+use crate::RUNTIME;
 use crate::corpus::files;
 use baton_cluster::backup::BackupRec;
 use baton_cluster::codec::{CodecError, HEADER_LEN, Schema, decode, encode, peer, raft, state};
@@ -9,15 +10,14 @@ use baton_cluster::{Cluster, Options, Storage};
 use baton_config::Config;
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::WallMs;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::io::Cursor;
 use std::sync::{Arc, LazyLock};
-use tokio::runtime::{Builder, Runtime};
 
 /// The formats have no text.
 pub const SOURCES: &[&str] = &[];
 
-static RUNTIME: LazyLock<Runtime> =
-    LazyLock::new(|| Builder::new_current_thread().enable_all().build().unwrap());
 static CONFIG: LazyLock<Config> = LazyLock::new(Config::default);
 static BACKUPS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| files("tests/released", "baton"));
 
@@ -42,26 +42,10 @@ pub fn check(input: &[u8]) {
         });
         round_trip(frame, raft::decode_entry, raft::encode_entry);
         round_trip(frame, raft::decode_vote, |vote| raft::encode_vote(*vote));
-        round_trip(
-            frame,
-            peer::decode_message::<peer::Hello>,
-            peer::encode_message,
-        );
-        round_trip(
-            frame,
-            peer::decode_message::<peer::HelloResponse>,
-            peer::encode_message,
-        );
-        round_trip(
-            frame,
-            peer::decode_message::<peer::Request>,
-            peer::encode_message,
-        );
-        round_trip(
-            frame,
-            peer::decode_message::<peer::Response>,
-            peer::encode_message,
-        );
+        message_round_trip::<peer::Hello>(frame);
+        message_round_trip::<peer::HelloResponse>(frame);
+        message_round_trip::<peer::Request>(frame);
+        message_round_trip::<peer::Response>(frame);
         drop((state::decode_replies(frame), state::decode_local(frame)));
     }
     if frames
@@ -103,6 +87,10 @@ fn round_trip<T>(
         let written = encode(&value).unwrap();
         assert_eq!(encode(&decode(&written).unwrap()).unwrap(), written);
     }
+}
+
+fn message_round_trip<T: Serialize + DeserializeOwned>(frame: &[u8]) {
+    round_trip::<T>(frame, peer::decode_message, peer::encode_message);
 }
 
 fn backup_of(records: Vec<Vec<u8>>) -> Vec<u8> {

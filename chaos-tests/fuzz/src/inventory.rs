@@ -27,13 +27,14 @@ fn hosts_of_ranges(text: &str) -> u64 {
 
 /// Reads a file. The input is also written as a password, and read back unchanged.
 pub fn check(input: &[u8]) {
-    if hosts_of_ranges(&text(input)) > HOSTS_MAX {
+    let text = text(input);
+    if hosts_of_ranges(&text) > HOSTS_MAX {
         return;
     }
     if let Ok(inventory) = read(input) {
         assert!(!inventory.rows.is_empty());
     }
-    let password = text(input).into_owned();
+    let password = text.into_owned();
     if (1..100).contains(&password.len()) {
         let file = write_csv(&["name", "password"], &[vec!["a".into(), password.clone()]]);
         let row = read(file.as_bytes())

@@ -26,10 +26,15 @@ pub mod web;
 pub use libfuzzer_sys::fuzz_target;
 
 use peak_alloc::PeakAlloc;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
+use tokio::runtime::{Builder, Runtime};
 
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
+
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_current_thread().enable_all().build().unwrap());
 
 /// Twice the largest frame between conductors, for which a reader may reserve room.
 const FIXED_BYTES: usize = 32 << 20;

@@ -4,6 +4,7 @@
 //! An input has the number of the BMC and the number of the call, in one byte each, then the path
 //! of the resource, a line feed and the body.
 
+use crate::RUNTIME;
 use baton_bmc::redfish::{RedfishClient, RedfishConfig};
 use baton_bmc_sim::redfish::personality;
 use baton_bmc_sim::{Farm, FarmConfig, Initial, Layout};
@@ -20,7 +21,6 @@ use std::convert::Infallible;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
 
 /// The parsers and their tests.
 pub const SOURCES: &[&str] = &["crates/clients/bmc/src/redfish"];
@@ -40,8 +40,6 @@ struct Served {
 }
 
 static SERVED: LazyLock<Mutex<Served>> = LazyLock::new(Mutex::default);
-static RUNTIME: LazyLock<Runtime> =
-    LazyLock::new(|| Builder::new_current_thread().enable_all().build().unwrap());
 static TARGET: LazyLock<Arc<RedfishTarget>> = LazyLock::new(|| RUNTIME.block_on(serve()));
 /// For each BMC, the resources that each call has read.
 static RECORDINGS: LazyLock<Vec<Vec<Resources>>> = LazyLock::new(record);
