@@ -3,7 +3,9 @@
 use crate::RUNTIME;
 use crate::corpus::files;
 use baton_cluster::backup::BackupRec;
-use baton_cluster::codec::{CodecError, HEADER_LEN, Schema, decode, encode, peer, raft, state};
+use baton_cluster::codec::{
+    self, CodecError, HEADER_LEN, Schema, decode, encode, peer, raft, state,
+};
 use baton_cluster::kv::mem::MemDisk;
 use baton_cluster::peer::frame;
 use baton_cluster::{Cluster, Options, Storage};
@@ -31,6 +33,16 @@ pub fn check(input: &[u8]) {
         }
     });
     let frames = repaired(input);
+    for several in [input, &frames.concat()] {
+        drop((
+            state::decode_stored(several),
+            state::decode_replies(several),
+        ));
+        drop((
+            state::decode_proposals(several),
+            codec::payload_len(several),
+        ));
+    }
     for frame in &frames {
         round_trip(frame, state::decode_stored, state::encode_stored);
         round_trip(frame, state::decode_meta, state::encode_meta);

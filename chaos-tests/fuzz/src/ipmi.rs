@@ -10,13 +10,16 @@ use baton_bmc::ipmi::wire::packet::{Packet, PayloadType, decode};
 use baton_bmc::ipmi::wire::rakp::{
     OpenRequest, OpenResponse, ROLE_NAME_ONLY, Rakp1, Rakp2, Rakp3, Rakp4,
 };
+use baton_bmc::ipmi::wire::raw::RawCommand;
 use baton_bmc::ipmi::wire::sensor::SensorRecord;
+use baton_bmc::ipmi::wire::window::SequenceWindow;
 use baton_bmc::ipmi::wire::{DATAGRAM_MAX, Encode, boot, bridge, event, user};
 use baton_model::driver::ipmi::{Bridge, Hop};
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-/// The parsers have no text.
-pub const SOURCES: &[&str] = &[];
+/// Only this parser has text.
+pub const SOURCES: &[&str] = &["crates/clients/bmc/src/ipmi/wire/raw.rs"];
 
 const BMC: u8 = 0x20;
 
@@ -70,6 +73,17 @@ pub fn check(input: &[u8]) {
     payload(input);
     payload(&with_checksums(input));
     data(input);
+    let (mut window, mut accepted) = (SequenceWindow::new(), BTreeSet::new());
+    for number in input.as_chunks().0.iter().copied().map(u32::from_le_bytes) {
+        assert!(
+            !window.accept(number) || accepted.insert(number),
+            "a replay"
+        );
+    }
+    let text = crate::corpus::text(input);
+    if let Ok(raw) = RawCommand::parse(&text) {
+        assert_eq!(raw.data().len() + 2, text.split_whitespace().count());
+    }
 }
 
 /// Repairs the two checksums of a message.
@@ -81,6 +95,9 @@ fn with_checksums(message: &[u8]) -> Vec<u8> {
 
 fn payload(bytes: &[u8]) {
     round_trip!(bytes; OpenRequest, OpenResponse, Rakp1, Rakp2, Rakp3, Rakp4, Request, Response);
+    if let Ok(response) = OpenResponse::decode(bytes) {
+        assert!(!format!("{response:?}").contains(char::is_control));
+    }
     if let Ok(packet) = ConsolePacket::decode(bytes) {
         assert!(bytes.ends_with(packet.text));
     }
@@ -99,14 +116,20 @@ fn payload(bytes: &[u8]) {
         transit: None,
         target,
     };
-    if let Ok(response) = bridge::innermost(route, bytes) {
-        assert!(response.data.len() < bytes.len());
+    // The confirmation of a bridge, with the bytes as the response of the target.
+    let confirmation = with_checksums(&[&[BMC, 0x1c, BMC, 0, 0x34, 0], bytes].concat());
+    for message in [bytes, &confirmation] {
+        if let Ok(response) = bridge::innermost(route, message) {
+            assert!(response.data.len() < message.len());
+            assert!(!response.code.to_string().is_empty());
+        }
     }
 }
 
 fn data(bytes: &[u8]) {
     if let Ok(status) = ChassisStatus::decode(bytes) {
         assert_eq!(ChassisStatus::decode(&status.encode()), Ok(status));
+        assert_eq!(status.health().is_some(), status.faults().count() > 0);
     }
     if let Ok(device) = DeviceId::decode(bytes) {
         assert_eq!(DeviceId::decode(&device.encode()), Ok(device));
@@ -145,5 +168,5 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let datagrams = words.filter_map(|digits| data_encoding::HEXLOWER.decode(digits).ok());
     let mut sensor = vec![1; 60];
     [sensor[1], sensor[9], sensor[10], sensor[24], sensor[27]] = [0x40, BMC, 0, 0, 0];
-    datagrams.chain([sensor]).collect()
+    datagrams.chain([sensor, b"0x06 1 0xff".into()]).collect()
 }

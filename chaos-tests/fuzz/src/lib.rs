@@ -14,13 +14,16 @@ pub mod corpus;
 pub mod disk;
 pub mod frames;
 pub mod ini;
+pub mod inspection;
 pub mod inventory;
 pub mod ipmi;
 pub mod qcow2;
 pub mod redfish;
+pub mod registry;
 pub mod requests;
 pub mod streams;
 pub mod user_data;
+pub mod vnc;
 pub mod web;
 
 pub use libfuzzer_sys::fuzz_target;

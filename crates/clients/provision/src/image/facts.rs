@@ -11,12 +11,12 @@ use super::qcow2::Qcow2;
 use crate::store::{Coding, Stored};
 use baton_model::image_facts::ImageFacts;
 use flate2::read::GzDecoder;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek};
 use std::sync::Arc;
 use uuid::{Uuid, uuid};
 
 /// How far a compressed disk is read. This takes seconds, and an ESP is usually at the beginning.
-const OFFSET_MAX: u64 = 4 << 30;
+pub(super) const OFFSET_MAX: u64 = 4 << 30;
 /// Maximum size of one read: eight times the usual table of partitions, or two large clusters.
 const READ_BYTES_MAX: u64 = 128 << 10;
 
@@ -49,17 +49,26 @@ type ReadAt<'a> = &'a mut dyn FnMut(u64, u64) -> Option<Vec<u8>>;
 /// Examines a stored image of a whole disk. It blocks. The error completes "The image is ...".
 pub(super) fn of_stored(stored: &Arc<Stored>) -> Result<ImageFacts, &'static str> {
     let file = || Arc::clone(stored).reader(0);
-    let with_size = |bytes| move |facts| ImageFacts { bytes, ..facts };
     if stored.label().coding == Coding::Plain {
-        let mut disk = Qcow2::open(file(), u64::MAX).ok();
-        let size = disk.as_ref().map(Qcow2::size);
-        let facts = examine(&mut |offset, bytes| {
-            let disk = disk.as_mut()?;
-            disk.set_position(offset);
-            read(disk, bytes)
-        });
-        return facts.map(with_size(size));
+        return of_qcow2(file());
     }
+    let bytes = Some(stored.label().bytes);
+    of_gzip(file).map(|facts| ImageFacts { bytes, ..facts })
+}
+
+pub(super) fn of_qcow2(file: impl Read + Seek) -> Result<ImageFacts, &'static str> {
+    let mut disk = Qcow2::open(file, u64::MAX).ok();
+    let bytes = disk.as_ref().map(Qcow2::size);
+    let facts = examine(&mut |offset, bytes| {
+        let disk = disk.as_mut()?;
+        disk.set_position(offset);
+        read(disk, bytes)
+    });
+    facts.map(|facts| ImageFacts { bytes, ..facts })
+}
+
+/// `file` opens the compressed disk, which happens again for each step back.
+pub(super) fn of_gzip<R: Read>(file: impl Fn() -> R) -> Result<ImageFacts, &'static str> {
     let (mut disk, mut position) = (GzDecoder::new(file()), 0);
     examine(&mut |offset, bytes| {
         if offset < position {
@@ -71,7 +80,6 @@ pub(super) fn of_stored(stored: &Arc<Stored>) -> Result<ImageFacts, &'static str
         position += found.len() as u64;
         Some(found)
     })
-    .map(with_size(Some(stored.label().bytes)))
 }
 
 pub(super) fn read(from: impl Read, bytes: u64) -> Option<Vec<u8>> {

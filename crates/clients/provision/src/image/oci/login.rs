@@ -50,7 +50,7 @@ impl Login {
 
     /// Parses `secret`, which is `user:password`, the same pair in base64, or a password without a
     /// user name.
-    fn read(secret: &str) -> Self {
+    pub(super) fn read(secret: &str) -> Self {
         let decoded = STANDARD
             .decode(secret)
             .ok()
@@ -67,7 +67,7 @@ impl Login {
 /// Returns the `auth` value for `image` from a credentials file (containers-auth.json(5)). The keys
 /// of the file's `auths` object name a registry, a namespace or a repository, and the most specific
 /// key that matches `image` wins.
-fn entry<'a>(file: &'a Value, image: &Reference) -> Option<&'a str> {
+pub(super) fn entry<'a>(file: &'a Value, image: &Reference) -> Option<&'a str> {
     let wanted = format!("{}/", image.repository);
     let covering = file["auths"]
         .as_object()?

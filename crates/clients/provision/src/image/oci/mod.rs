@@ -5,6 +5,8 @@
 //! has cached the file, because a tag can point to another image by then and credentials can
 //! expire.
 
+#[cfg(feature = "fuzz")]
+pub(super) mod fuzz;
 mod login;
 mod manifest;
 mod reference;
