@@ -21,6 +21,11 @@ const NEVER: &[&str] = &["/dev", "/sys", "/proc", "/boot", "/etc", "/run"];
 /// Opens an image. The error is the same whether a forbidden file exists or not.
 pub(crate) fn open(path: &Path, allowed: &[PathBuf]) -> Result<File, String> {
     let forbidden = || {
+        if let Some(never) = NEVER.iter().find(|never| path.starts_with(never)) {
+            return format!(
+                "baton reads no file below {never}, even if `file_url_allowed_paths` lists it"
+            );
+        }
         let allowed: Vec<_> = allowed
             .iter()
             .map(|path| path.display().to_string())
@@ -108,6 +113,9 @@ mod tests {
         let device = tempfile::tempdir_in("/dev/shm").unwrap();
         fs::write(device.path().join("a"), "a").unwrap();
         let allowed = [device.path().to_owned()];
-        assert!(open(&device.path().join("a"), &allowed).is_err());
+        for name in ["a", "missing"] {
+            let refusal = open(&device.path().join(name), &allowed).unwrap_err();
+            assert!(refusal.contains("no file below /dev,"), "{refusal}");
+        }
     }
 }
