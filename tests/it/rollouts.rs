@@ -31,6 +31,10 @@ pub(crate) fn define_baseline(dev: &Dev) {
         reaches(dev, 3, name, "available");
         let path = format!("/v1/nodes/{name}/traits");
         send(dev, "PUT", &path, &json!({"traits": ["CUSTOM_WEB"]}));
+        // Power sync finds each vendor at another time. Until then, that machine would count as
+        // another model.
+        let patch = json!([{"op": "add", "path": "/properties/vendor", "value": "Baton"}]);
+        send(dev, "PATCH", &format!("/v1/nodes/{name}"), &patch);
     }
 }
 
