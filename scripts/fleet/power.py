@@ -25,6 +25,8 @@ SAMPLES = 6
 IDLE_S = 10
 # Reads of a machine in an interval. The schedule and this script's clock differ by about 1 %.
 STEADY_READS_MAX = 1.02
+# A conductor looks for the vendor and the leak detectors only once it has had a node for this time.
+FIRST_SEARCH_S = 30
 GROSS, NET = "CPU for 1,000 reads, gross", "CPU for 1,000 reads, net"
 # ipmipower has two sockets for each BMC, and a process may often open only 1,024 files.
 IPMIPOWER_HOSTS = 250
@@ -48,14 +50,19 @@ def idle(program: str, conductors: int = 3) -> tuple[float, float]:
         return (cluster.cpu() - before) / IDLE_S, cluster.memory()
 
 
-def is_steady(cluster: Cluster, interval: int) -> bool:
-    """Whether only power sync reads in the next interval. At first, baton also reads what each machine offers."""
+def wait_until_steady(cluster: Cluster, interval: int) -> None:
+    """Waits until only power sync has read for an interval. At first, baton also reads what each machine offers."""
     expected = {"power_reads": cluster.nodes, "requests": cluster.redfish}
-    begin, before = time.monotonic(), {name: cluster.counted("counters", name) for name in expected}
-    time.sleep(interval)
-    found = {name: cluster.counted("counters", name) - before[name] for name in expected}
-    most = STEADY_READS_MAX * (time.monotonic() - begin) / interval
-    return all(found[name] <= count * most for name, count in expected.items())
+
+    def is_steady() -> bool:
+        begin, before = time.monotonic(), {name: cluster.counted("counters", name) for name in expected}
+        time.sleep(interval)
+        found = {name: cluster.counted("counters", name) - before[name] for name in expected}
+        most = STEADY_READS_MAX * (time.monotonic() - begin) / interval
+        return all(found[name] <= count * most for name, count in expected.items())
+
+    time.sleep(FIRST_SEARCH_S)
+    until("the end of the first reads", is_steady, limit=20 * interval)
 
 
 def bmc_load(cluster: Cluster, name: str, divisor: float) -> list[Figure]:
@@ -120,7 +127,7 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
     empty = idle(program)
     with fleet(program, options, options.nodes) as cluster:
         yield cluster.enrollment()
-        until("the end of the first reads", lambda: is_steady(cluster, interval), limit=20 * interval)
+        wait_until_steady(cluster, interval)
         yield from costs(cluster, empty, 2 * interval)
         yield from ages(cluster, "all respond", interval, set())
         if not cluster.redfish and not OTHERS:

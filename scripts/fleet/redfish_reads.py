@@ -14,11 +14,11 @@ from collections.abc import Iterator
 from api import load_tool
 from farm import REDFISH_PORT, running
 from figures import Figure
-from power import bmc_load, is_steady
+from power import bmc_load, wait_until_steady
 from realistic import Realistic
 from suite import arguments, compare
 
-from cluster import Cluster, cpu_of, until
+from cluster import Cluster, cpu_of
 
 # A thread and milliseconds of CPU for each, so that more would not finish within the interval.
 SUSHY_READS_PER_S = 25
@@ -53,7 +53,7 @@ def measure_with(bmcs: str, program: str, options: argparse.Namespace) -> Iterat
     cluster.has_usual_bmcs = bmcs == "closing"
     conductor, seconds = cluster.conductors[0], options.rounds * options.interval
     with cluster:
-        until("the end of the first reads", lambda: is_steady(cluster, options.interval), 20 * options.interval)
+        wait_until_steady(cluster, options.interval)
         yield from costs(cluster, bmcs, conductor.pid, seconds)
         memory = cluster.memory() - cluster.empty_memory
         yield Figure(f"{bmcs}: memory for each node", memory * 1024 / options.nodes, "KiB")

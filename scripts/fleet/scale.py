@@ -26,7 +26,7 @@ from api import Target, first_pages, latency, load
 from endpoint import Endpoint
 from figures import Figure, table
 from loader import NODES_OF_PROJECT
-from power import BMC_COUNTERS, bmc_load, costs, idle
+from power import BMC_COUNTERS, bmc_load, costs, idle, wait_until_steady
 from realistic import Realistic, add_fleet_options, fleet
 from suite import Wrong, arguments, collect, labelled
 from takeover import settled
@@ -118,7 +118,7 @@ class Scale:
 
     def sync(self) -> Iterator[Figure]:
         cluster = self.cluster
-        time.sleep(STREAM_S)
+        wait_until_steady(cluster, self.interval)
         cluster.reset_counters()
         seconds = min(self.interval, 60)
         yield from costs(cluster, self.empty, seconds)
