@@ -24,6 +24,8 @@ from cluster import Cluster, until
 
 BIN = pathlib.Path(__file__).resolve().parents[2] / ".venv/bin"
 PERSONALITIES = ("idrac", "ilo", "supermicro", "openbmc")
+# Ironic cannot reboot an OpenBMC machine: it sends the power-on while the BMC still holds the button and drops commands.
+IRONIC_PERSONALITIES = PERSONALITIES[:-1]
 # The name and the target of each request, and its power changes.
 ACTIONS = (("on", "power on", 1), ("reboot", "rebooting", 2), ("off", "power off", 1))
 # Longer than the suite, so that power sync sends no request.
@@ -101,10 +103,10 @@ def switch(api: Endpoint, farm: Farm, number: int, node: str) -> Iterator[Figure
             raise Wrong(error)
 
 
-def costs(simulator: str, api: Endpoint, tasks: int) -> list[Figure]:
-    options = (f"--personality={','.join(PERSONALITIES)}", "--power=off")
+def costs(simulator: str, api: Endpoint, tasks: int, personalities: tuple[str, ...]) -> list[Figure]:
+    options = (f"--personality={','.join(personalities)}", "--power=off")
     with tempfile.TemporaryDirectory() as directory, concurrent.futures.ThreadPoolExecutor() as threads:
-        farm, numbers = Farm(simulator, 0, 0, len(PERSONALITIES), directory, options=options), range(len(PERSONALITIES))
+        farm, numbers = Farm(simulator, 0, 0, len(personalities), directory, options=options), range(len(personalities))
         try:
             farm.inject({"kind": "old-tasks", "count": tasks})
             nodes = [enroll(api, farm, number) for number in numbers]
@@ -122,10 +124,10 @@ def costs(simulator: str, api: Endpoint, tasks: int) -> list[Figure]:
 
 def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
     with Cluster(program, 0, 0, INTERVAL_S, conductors=1) as cluster:
-        yield from costs(cluster.simulator, cluster.conductors[0].api, options.tasks)
+        yield from costs(cluster.simulator, cluster.conductors[0].api, options.tasks, PERSONALITIES)
     if not OTHERS:
         with tempfile.TemporaryDirectory() as directory, ironic(directory) as api:
-            OTHERS["Ironic"] = costs(cluster.simulator, api, options.tasks)
+            OTHERS["Ironic"] = costs(cluster.simulator, api, options.tasks, IRONIC_PERSONALITIES)
 
 
 if __name__ == "__main__":

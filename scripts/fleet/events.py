@@ -77,7 +77,8 @@ def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
     for is_forced in (False, True):
         os.environ["BATON__CONDUCTOR__FORCE_POWER_STATE_DURING_SYNC"] = str(is_forced).lower()
         cluster = Cluster(program, options.nodes, options.nodes, interval=120)
-        cluster.command.append("--personality=openbmc,xcc")
+        # OpenBMC cuts the power four seconds after the command, which would hide baton's delay.
+        cluster.command.append("--personality=xcc" if is_forced else "--personality=openbmc,xcc")
         with cluster:
             wait_for_streams(cluster)
             if is_forced:
