@@ -916,6 +916,7 @@ pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
     (node.power_state, node.target_power_state) = (None, None);
     node.power_source = None;
     node.driver_internal_info = cleanup::marked(&node.driver_internal_info, false);
+    ramdisk::mark_restored(node);
     node.unfinished = Unfinished {
         job: node.unfinished.job,
         ..Unfinished::default()

@@ -72,6 +72,18 @@ fn an_interrupted_erasure_lets_no_older_deployment_finish() {
     ]));
 }
 
+#[test]
+fn work_after_a_restore_takes_no_result_of_the_agent_for_its_own() {
+    let path = [
+        (Event::Selected(Action::Erase), Some(20)),
+        (Event::Backup, None),
+        (Event::Named(Action::Unfence), None),
+        (Event::Restore, None),
+        (Event::Selected(Action::Release), None),
+    ];
+    assert!(Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]).is_safe(&path));
+}
+
 mod nightly {
     use super::*;
 

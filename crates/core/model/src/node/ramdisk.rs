@@ -205,6 +205,9 @@ struct Boot {
     /// The flow for which the agent has listed its steps, and the versions of the agent's hardware
     /// managers at that time.
     listed: Option<(Flow, Json)>,
+    /// This state was restored from a backup, so the agent may have run more than `steps_run`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_restored: bool,
 }
 
 /// The ramdisk of a node. This state exists from just before the machine boots the ramdisk until
@@ -243,6 +246,17 @@ pub fn forget(info: &mut Map<String, Value>) {
 pub fn leave(node: &mut NodeRecord) {
     let mut info = node.driver_internal_info.to_map();
     forget(&mut info);
+    node.driver_internal_info = Json::from_map(&info);
+}
+
+/// Records that the state of the node's ramdisk, if there is one, comes from a backup.
+pub(crate) fn mark_restored(node: &mut NodeRecord) {
+    let Some(Ramdisk { mut boot, .. }) = Ramdisk::of(node) else {
+        return;
+    };
+    let mut info = node.driver_internal_info.to_map();
+    boot.is_restored = true;
+    boot.write(&mut info);
     node.driver_internal_info = Json::from_map(&info);
 }
 
@@ -326,6 +340,13 @@ impl Ramdisk {
     /// Steps that the agent has carried out.
     pub const fn steps_run(&self) -> u32 {
         self.boot.steps_run
+    }
+
+    /// Whether this state comes from a backup. New work must not use that agent: it would take the
+    /// results of steps that ran after the backup for its own.
+    #[must_use]
+    pub const fn is_restored(&self) -> bool {
+        self.boot.is_restored
     }
 
     /// Returns the versions of the agent's hardware managers, if the agent has listed its steps for
