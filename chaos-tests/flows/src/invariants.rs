@@ -270,8 +270,10 @@ impl Checker {
         ensure(!self.has_medium(machine), "the ramdisk is still inserted")?;
         // Service steps are allowed to leave the machine off, but not running the ramdisk.
         let was_serviced = !matches!(from, State::Deploying | State::Unrescuing);
+        // A late request can take the volume away from a machine that is about to boot from it.
+        let lacks_volume = self.awaits_repair && boots_from_volume(node);
         ensure(
-            system == instance || was_serviced && system != System::Ramdisk,
+            system == instance || (was_serviced || lacks_volume) && system != System::Ramdisk,
             &format!("the machine runs {system:?}"),
         )?;
         ensure(

@@ -13,6 +13,7 @@ use baton_model::command::{Command, DiscoveredNode};
 use baton_model::ids::WallMs;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
+use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -159,7 +160,9 @@ impl<'a> Site<'a> {
             let Snapshot { world, judge, .. } = &mut self.now;
             if let Some(effect) = world.effects.pop_front() {
                 if matches!(&effect, Effect::Call { call, .. } if call.reads_faults()) {
-                    judge.has_judged_reboot = world.machine.is_on() && !world.machine.leaks;
+                    let is_recorded_on = world.node().power_state == Some(PowerState::On);
+                    let is_reboot = world.machine.is_on() || is_recorded_on;
+                    judge.has_judged_reboot = is_reboot && !world.machine.leaks;
                 }
                 world.pass(Point::Effect(effect));
                 continue;
