@@ -382,8 +382,10 @@ impl Judge {
         let is_stopped = promises.stop.holds() && node.wants_power_sync() && node.held.is_none();
         let must_be_off = promises.fence.holds() || promises.lockout.holds() || is_stopped;
         ensure(!must_be_off || !machine.is_on(), Guarantee::StopIsEnforced)?;
-        let obedience = std::mem::take(&mut self.asked).obedience;
-        let has_obeyed = obedience.is_none_or(|is_on| is_on == machine.is_on());
+        let asked = std::mem::take(&mut self.asked);
+        // A release that a maintenance has paused continues afterwards.
+        self.asked.has_begun_release = asked.has_begun_release && node.is_locked();
+        let has_obeyed = asked.obedience.is_none_or(|is_on| is_on == machine.is_on());
         ensure(has_obeyed, Guarantee::HealthyObeys)
     }
 }

@@ -84,6 +84,16 @@ fn work_after_a_restore_takes_no_result_of_the_agent_for_its_own() {
     assert!(Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]).is_safe(&path));
 }
 
+#[test]
+fn an_emergency_stop_does_not_wait_for_a_power_off_that_had_no_lasting_effect() {
+    let path = [
+        (Event::Power(PowerRequest::Off), Some(2)),
+        (Event::PowerButton, Some(1)),
+        (Event::Selected(Action::EmergencyOff), None),
+    ];
+    assert!(Search::new(Defaults::Plain, &[DEPLOY]).is_safe(&path));
+}
+
 mod nightly {
     use super::*;
 

@@ -44,6 +44,22 @@ fn an_emergency_ends_the_wait_of_an_ordinary_power_off() {
 }
 
 #[test]
+fn an_emergency_repeats_a_power_off_that_the_bmc_has_dropped() {
+    let mut world = running_with_redfish();
+    world.obeys = false;
+    world.power(1, PowerRequest::Off);
+    world.advance(SECOND * 5);
+    world.obeys = true;
+    world.request(2, EMERGENCY);
+    assert_eq!(world.commands, [OFF, OFF]);
+    world.advance(SECOND * 5);
+    assert_eq!(
+        (world.record().power_state, world.error()),
+        (Some(PowerState::Off), None)
+    );
+}
+
+#[test]
 fn only_an_emergency_uses_the_login_in_reserve() {
     for is_emergency in [false, true] {
         let mut world = running_with_redfish();

@@ -26,7 +26,7 @@ use crate::timeline::NodeTimeline;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::{IntentId, RequestId, Ticket};
-use baton_model::machine::{Call, CallResponse, Flow, PowerReading};
+use baton_model::machine::{BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::logins::Stage;
 use baton_model::node::power::PowerState;
@@ -204,6 +204,8 @@ pub(crate) struct Work {
     awaits_lease: bool,
     /// When an accepted power-on is sent once more, unless the machine has reacted by then.
     repeat_start_at: Option<Mono>,
+    /// Whether the last command was sent while the work was not urgent.
+    was_sent_before_emergency: bool,
     /// Set while the current action is retried after a transient error.
     retry: Option<RetryWindow>,
     /// The last response to a call, or to a command that starts a job on the BMC.
@@ -282,6 +284,7 @@ impl Work {
             is_rebooting: false,
             awaits_lease: false,
             repeat_start_at: None,
+            was_sent_before_emergency: false,
             retry: None,
             last_response: None,
             warnings: Vec::new(),
@@ -583,6 +586,17 @@ impl Work {
             // It has sent no command yet, and the emergency power-off does not wait for children.
             WorkState::AwaitingRelatives(_) if ctx.is_urgent && !ctx.node.has_emergency_lock() => {
                 self.fail("an emergency power-off has replaced it", false, ctx)
+            }
+            // The BMC may have dropped the power-off, and the emergency would wait for its timeout.
+            WorkState::AwaitingPower { state, poll, .. }
+                if ctx.is_urgent && self.was_sent_before_emergency =>
+            {
+                let (state, limit) = (*state, poll.limit());
+                self.was_sent_before_emergency = false;
+                self.actions.push_front(Action::AwaitPower { state, limit });
+                let stop = BmcCommand::Power(PowerAction::Off);
+                self.actions.push_front(Action::TrySend(stop));
+                self.advance(ctx)
             }
             WorkState::Fencing(fencing) => self.advance_fencing(*fencing, ctx),
             WorkState::AwaitingPower { state, poll, last } if poll.is_expired(now) => {
