@@ -24,7 +24,7 @@ from cluster import Cluster, until
 
 BIN = pathlib.Path(__file__).resolve().parents[2] / ".venv/bin"
 PERSONALITIES = ("idrac", "ilo", "supermicro", "openbmc")
-# Ironic cannot reboot an OpenBMC machine: it sends the power-on while the BMC still holds the button and drops commands.
+# Ironic's reboot fails at OpenBMC, which drops the power-on while it still holds the power button.
 IRONIC_PERSONALITIES = PERSONALITIES[:-1]
 # The name and the target of each request, and its power changes.
 ACTIONS = (("on", "power on", 1), ("reboot", "rebooting", 2), ("off", "power off", 1))

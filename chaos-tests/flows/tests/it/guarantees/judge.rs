@@ -134,7 +134,8 @@ pub(super) struct Judge {
     /// start can be between its check and its command.
     wet: Promise,
     /// Whether the lock's holder has found a machine dry that runs or is recorded as running, and
-    /// has not started it since. A reboot is judged before its power-off, so it misses a later leak.
+    /// has not started it since. A reboot is judged before its power-off, so it misses a later
+    /// leak.
     pub(super) has_judged_reboot: bool,
     /// Whether the address leads elsewhere, or a fenced machine has a new mainboard.
     pub(super) is_out_of_reach: bool,
