@@ -5,11 +5,15 @@ use super::*;
 use baton_model::machine::TaskState;
 use baton_model::node::power::Caller;
 
-const EMERGENCY: NodeRequest = NodeRequest::Power {
-    request: PowerRequest::Off,
-    timeout_s: None,
-    caller: Caller::Emergency,
-};
+const EMERGENCY: NodeRequest = power_off(Caller::Emergency);
+
+const fn power_off(caller: Caller) -> NodeRequest {
+    NodeRequest::Power {
+        request: PowerRequest::Off,
+        timeout_s: None,
+        caller,
+    }
+}
 
 #[test]
 fn a_hard_power_off_replaces_a_soft_request_that_only_waits() {
@@ -45,18 +49,27 @@ fn an_emergency_ends_the_wait_of_an_ordinary_power_off() {
 
 #[test]
 fn an_emergency_repeats_a_power_off_that_the_bmc_has_dropped() {
-    let mut world = running_with_redfish();
-    world.obeys = false;
-    world.power(1, PowerRequest::Off);
-    world.advance(SECOND * 5);
-    world.obeys = true;
-    world.request(2, EMERGENCY);
-    assert_eq!(world.commands, [OFF, OFF]);
-    world.advance(SECOND * 5);
-    assert_eq!(
-        (world.record().power_state, world.error()),
-        (Some(PowerState::Off), None)
-    );
+    for caller in [Caller::Emergency, Caller::Fence] {
+        for is_taken_over in [false, true] {
+            let mut world = running_with_redfish();
+            world.obeys = false;
+            world.power(1, PowerRequest::Off);
+            world.advance(SECOND * 5);
+            if is_taken_over {
+                world.rebuild();
+                world.advance(SECOND * 5);
+            }
+            world.obeys = true;
+            world.commands.clear();
+            world.request(2, power_off(caller));
+            assert_eq!(world.commands, [OFF], "{caller:?} {is_taken_over}");
+            world.advance(SECOND * 5);
+            assert_eq!(
+                (world.record().power_state, world.error()),
+                (Some(PowerState::Off), None)
+            );
+        }
+    }
 }
 
 #[test]
