@@ -271,9 +271,9 @@ impl Checker {
         // Service steps are allowed to leave the machine off, but not running the ramdisk.
         let was_serviced = !matches!(from, State::Deploying | State::Unrescuing);
         // A late request can take the volume away from a machine that is about to boot from it.
-        let lacks_volume = self.awaits_repair && boots_from_volume(node);
+        let awaits_volume = self.awaits_repair && system == System::Rebooting;
         ensure(
-            system == instance || (was_serviced || lacks_volume) && system != System::Ramdisk,
+            system == instance || awaits_volume || was_serviced && system != System::Ramdisk,
             &format!("the machine runs {system:?}"),
         )?;
         ensure(

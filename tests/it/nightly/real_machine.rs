@@ -327,6 +327,13 @@ fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
         &format!("portal={portal}"),
     ]);
     let _target = Target(tgtd.spawn().expect("run `scripts/setup nightly`"));
+    let tgtadm = |line: String| {
+        let line = format!(
+            "TGT_IPC_SOCKET={} tgtadm --lld iscsi --mode {line}",
+            socket.display()
+        );
+        eventually(&line, || shell(&line).then_some(()));
+    };
     for line in [
         format!("target --op new --tid 1 --targetname {VOLUME}"),
         format!(
@@ -335,13 +342,8 @@ fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
         ),
         format!("account --op new --user vm --password '{PASSWORD}'"),
         "account --op bind --tid 1 --user vm".to_owned(),
-        format!("target --op bind --tid 1 --initiator-name {INITIATOR}"),
     ] {
-        let line = format!(
-            "TGT_IPC_SOCKET={} tgtadm --lld iscsi --mode {line}",
-            socket.display()
-        );
-        eventually(&line, || shell(&line).then_some(()));
+        tgtadm(line);
     }
 
     let send = |method: &str, path: &str, body: Value| {
@@ -371,6 +373,15 @@ fn a_uefi_machine_boots_from_a_volume_of_a_real_target() {
     );
     lab.provision(&json!({"target": "provide"}), "available");
     lab.provision(&json!({"target": "active"}), "active");
+    // The target admits the machine only after its first attempt, as after a late detachment.
+    until("iPXE to give up its first attempt", || {
+        let console = std::fs::read(lab.dir.path().join("console")).ok()?;
+        let console = String::from_utf8_lossy(&console);
+        console.contains("from the volume; rebooting").then_some(())
+    });
+    tgtadm(format!(
+        "target --op bind --tid 1 --initiator-name {INITIATOR}"
+    ));
     let page = until("the instance to answer", || lab.page("/"));
     assert_eq!(page, "the instance is up\n");
     lab.provision(&json!({"target": "deleted"}), "available");

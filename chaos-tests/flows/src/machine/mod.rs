@@ -19,6 +19,7 @@ use agent::Agent;
 use baton_model::env::Mono;
 use baton_model::machine::{BootDevice, BootOrder, SystemUuid};
 use baton_model::node::live::Source;
+use baton_model::node::provision::ProvisionState::{Deploying, Servicing, Unrescuing};
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk, boots_from_volume, is_medium_url};
 use baton_model::node::record::NodeRecord;
 use foreign_update::ForeignUpdate;
@@ -95,6 +96,8 @@ pub enum System {
     Live,
     /// The ramdisk with the deploy agent.
     Ramdisk,
+    /// iPXE, which reboots the machine until its volume is attached.
+    Rebooting,
 }
 
 /// The state of one fake machine, with a journal of its events.
@@ -219,8 +222,11 @@ impl Machine {
     /// record `node` determines which boot files the conductors serve to the machine.
     #[must_use]
     pub fn system(&self, node: &NodeRecord) -> System {
-        self.self_test
-            .map_or(self.system, |(_, device)| self.load(device, node))
+        match (self.self_test, self.system) {
+            (Some((_, device)), _) => self.load(device, node),
+            (None, System::Rebooting) if self.connections.has_volumes() => System::Live,
+            (None, system) => system,
+        }
     }
 
     /// Switches the machine off, as a person at the rack would.
@@ -312,6 +318,9 @@ impl Machine {
         // Conductors serve a ramdisk over the network only until the agent in that ramdisk has
         // called back.
         let is_served = || Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.url.is_none());
+        let state = node.provision_state;
+        let has_volume_script = boots_from_volume(node)
+            && (state.is_deployed() || matches!(state, Deploying | Servicing | Unrescuing));
         match self.image(device) {
             Some(url) if is_medium_url(url) => System::Ramdisk,
             Some(_) => System::Live,
@@ -319,6 +328,7 @@ impl Machine {
             None if is_network && boots_from_volume(node) && self.connections.has_volumes() => {
                 System::Live
             }
+            None if is_network && has_volume_script => System::Rebooting,
             None if is_network && Source::of(node).is_some() => System::Live,
             None => System::Disk,
         }
