@@ -80,6 +80,16 @@ impl Promise {
         };
     }
 
+    /// Notes a request to end the protection. If that may be refused, the result is unknown.
+    fn end(&mut self, may_be_refused: bool) {
+        let is_unknown = may_be_refused && self.holds();
+        *self = if is_unknown {
+            Self::Requested
+        } else {
+            Self::None
+        };
+    }
+
     fn holds(self) -> bool {
         self == Self::Acknowledged
     }
@@ -192,12 +202,16 @@ impl Judge {
             Event::Takeover | Event::BreakLock => asked.stop_has_waited = None,
             Event::Selected(Action::SetMaintenance) => asked.work = false,
             Event::Named(Action::Unfence) => promises.fence = Promise::None,
+            Event::Selected(Action::EndMaintenance) => promises.maintenance = Promise::None,
             // Metal3 ends an operator's maintenance, as it does with Ironic.
-            Event::Selected(Action::EndMaintenance) | Event::Metal3 => {
-                promises.maintenance = Promise::None;
+            Event::Metal3 => {
+                let may_be_refused = [promises.lockout, promises.fence] != [Promise::None; 2];
+                promises.maintenance.end(may_be_refused);
             }
             Event::Named(Action::EndMaintenance) => {
-                (promises.maintenance, promises.fence) = (Promise::None, Promise::None);
+                let may_be_refused = promises.lockout != Promise::None;
+                promises.maintenance.end(may_be_refused);
+                promises.fence.end(may_be_refused);
             }
             Event::Accept | Event::Lift(Kind::EmergencyStop) => promises.stop = Promise::None,
             Event::Dry | Event::Lift(Kind::Leak) => promises.leak = Promise::None,

@@ -6,6 +6,7 @@ use super::events::Event;
 use super::search::{Defaults, Search};
 use baton_fleet::kinds::Action;
 use baton_model::node::power::PowerRequest;
+use baton_model::node::protection::ProtectionKind;
 use proptest::prelude::*;
 use proptest::test_runner::{TestError, TestRunner};
 
@@ -92,6 +93,24 @@ fn an_emergency_stop_does_not_wait_for_a_power_off_that_had_no_lasting_effect() 
         (Event::Selected(Action::EmergencyOff), None),
     ];
     assert!(Search::new(Defaults::Plain, &[DEPLOY]).is_safe(&path));
+}
+
+#[test]
+fn a_refused_end_of_the_maintenance_promises_no_start() {
+    for (protect, end) in [
+        (Action::Fence, Event::Named(Action::EndMaintenance)),
+        (Action::SetMaintenance, Event::Metal3),
+    ] {
+        let path = [
+            Event::Named(protect),
+            Event::Selected(Action::Lockout),
+            end,
+            Event::Lift(ProtectionKind::Lockout),
+            Event::Selected(Action::Power(PowerRequest::On)),
+        ];
+        let path = path.map(|event| (event, None));
+        assert!(Search::new(Defaults::Plain, &[DEPLOY]).is_safe(&path));
+    }
 }
 
 mod nightly {
