@@ -6,7 +6,7 @@ use crate::scenarios::{self, Scenario};
 use crate::steps;
 use crate::world::{NODE, World};
 use baton_flows::machine::{Edge, Event, System};
-use baton_flows::requests::{power, verb};
+use baton_flows::requests::{power, rescue, verb};
 use baton_model::command::{Command, DeleteNode, Refusal, Reply};
 use baton_model::compat::texts::FENCED;
 use baton_model::ids::{RequestId, WallMs};
@@ -156,6 +156,44 @@ fn a_machine_that_is_switched_off_while_it_boots_stays_off_until_its_node_times_
     assert_eq!(world.node().provision_state, State::WaitCallBack);
     world.ends_in(State::DeployFailed);
     assert_eq!(world.edges(), [Edge::On, Edge::Off]);
+}
+
+/// Reboots a machine that boots its ramdisk, and runs until the work has the lock again.
+fn suspend_for_a_reboot(world: &mut World) {
+    let reboot = power(PowerRequest::Reboot, Caller::Operator);
+    assert_eq!(world.try_request(reboot), Ok(()));
+    world.run_until(|world| world.node().provision_state.is_working());
+}
+
+#[test]
+fn suspended_work_starts_no_machine_in_a_newer_maintenance() {
+    for (state, request, goal) in [
+        (State::Manageable, verb(Verb::Inspect), State::Manageable),
+        (State::Available, verb(Verb::Deploy), State::Active),
+        (State::Active, rescue(), State::Rescue),
+    ] {
+        let mut world = World::until(&scenarios::flow("work", state, request, goal), boots);
+        world.set_maintenance(true);
+        suspend_for_a_reboot(&mut world);
+        let (edges, end) = (world.edges(), world.now + Duration::from_secs(60));
+        world.run_until(|world| world.now >= end);
+        assert_eq!(world.edges(), edges, "{goal}");
+        world.set_maintenance(false);
+        world.ends_in(goal);
+    }
+}
+
+#[test]
+fn a_suspended_inspection_continues_in_an_older_maintenance() {
+    let state = State::Manageable;
+    let scenario = scenarios::flow("inspect", state, verb(Verb::Inspect), state);
+    let mut world = World::new(&scenario);
+    // The time 0 would mean that the maintenance has no time yet.
+    world.outage(Duration::from_secs(1));
+    world.set_maintenance(true);
+    world.run_until(boots);
+    suspend_for_a_reboot(&mut world);
+    world.ends_in(state);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use super::Initiator::{
     CleanUp, Compute, Emergency, Fleet, Operator, PowerSync, Program, Relative, Work,
 };
 use super::{Action, Facts, Initiator, Verdict};
+use crate::ids::IntentId;
 use crate::machine::PowerAction;
 use crate::node::edit::{Refused, check_unprotected};
 use crate::node::flash_guard::may_write_firmware;
@@ -20,7 +21,7 @@ const UNFINISHED_JOB: &str = "its BMC may still be writing firmware or changing 
 
 pub(super) fn protections(node: &NodeRecord, initiator: Initiator, action: Action) -> Verdict {
     let all = node.protections();
-    let Some(found) = all.iter().find(|one| forbids(one, initiator, action)) else {
+    let Some(found) = all.iter().find(|one| forbids(one, node, initiator, action)) else {
         // Until the first read after a restore, a node has only the hold.
         let is_unread = node.is_held_for(HoldReason::Restore) && needs_free_machine(action);
         let refuse = || Verdict::Refuse(refusal(node, action, Kind::Restore, None));
@@ -35,12 +36,17 @@ pub(super) fn protections(node: &NodeRecord, initiator: Initiator, action: Actio
     }
 }
 
-fn forbids(protection: &Protection, initiator: Initiator, action: Action) -> bool {
+fn forbids(
+    protection: &Protection,
+    node: &NodeRecord,
+    initiator: Initiator,
+    action: Action,
+) -> bool {
     use Verb::{Abort, Adopt, Clean, Delete, Deploy, Manage, Provide, Rebuild};
     let kind = protection.kind;
     match action {
         Action::Power(_) | Action::Command(_) => {
-            action.starts() && forbids_start(protection, initiator)
+            action.starts() && forbids_start(protection, node, initiator)
         }
         Action::Provision(verb) => match kind {
             // An undeployment switches the machine off, and its cleaning then waits or fails.
@@ -65,19 +71,35 @@ fn forbids(protection: &Protection, initiator: Initiator, action: Action) -> boo
     }
 }
 
-fn forbids_start(protection: &Protection, initiator: Initiator) -> bool {
+fn forbids_start(protection: &Protection, node: &NodeRecord, initiator: Initiator) -> bool {
     match protection.kind {
         Kind::Lockout | Kind::Fence => true,
         Kind::Leak => initiator != Operator,
         // Ironic accepts some provision requests during maintenance, such as an inspection.
         Kind::Maintenance => match initiator {
             Fleet | PowerSync | CleanUp => true,
-            Work(lock) => lock < protection.first_work,
+            Work(lock) => lock < protection.first_work || has_older_work(node, protection),
             Operator | Emergency | Compute | Program | Relative => false,
         },
         Kind::EmergencyStop | Kind::Identity => matches!(initiator, PowerSync | CleanUp),
         Kind::Restore | Kind::Fault(_) => initiator == PowerSync,
         Kind::Erasure | Kind::Qualification => false,
+    }
+}
+
+/// Whether an inspection or a rescue began before this maintenance. Their lock does not tell,
+/// because suspended work takes a new one. Work with steps pauses in every maintenance.
+fn has_older_work(node: &NodeRecord, maintenance: &Protection) -> bool {
+    use ProvisionState::{InspectWait, Inspecting, RescueWait, Rescuing};
+    match node.provision_state {
+        // It was set below feature level 5, so its time is not known.
+        _ if maintenance.first_work == IntentId(0) => false,
+        Inspecting | InspectWait => node
+            .inspection_started_at
+            .is_some_and(|at| at < maintenance.since),
+        // A request for a rescue is refused during maintenance.
+        Rescuing | RescueWait => true,
+        _ => false,
     }
 }
 
