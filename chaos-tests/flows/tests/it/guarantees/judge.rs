@@ -221,9 +221,13 @@ impl Judge {
         }
         // The operator says that the machine is free.
         if matches!(event, Event::Accept | Event::Named(Action::EndMaintenance))
-            && self.restored_as_off.take().is_some()
+            && self.restored_as_off.is_some()
         {
             self.is_in_use = false;
+            // The maintenance of a restore begins only with the first read.
+            let can_end = node.power_state.is_some() && promises.lockout == Promise::None;
+            self.restored_as_off
+                .take_if(|_| event == Event::Accept || can_end);
         }
     }
 

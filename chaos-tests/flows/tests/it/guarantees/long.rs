@@ -113,6 +113,18 @@ fn a_refused_end_of_the_maintenance_promises_no_start() {
     }
 }
 
+#[test]
+fn an_end_of_the_maintenance_before_the_first_read_of_a_restore_promises_no_start() {
+    let path = [
+        (Event::Power(PowerRequest::Off), None),
+        (Event::Restore, Some(1)),
+        (Event::Named(Action::EndMaintenance), None),
+        (Event::Selected(Action::Adopt), None),
+        (Event::Selected(Action::Power(PowerRequest::On)), None),
+    ];
+    assert!(Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]).is_safe(&path));
+}
+
 mod nightly {
     use super::*;
 
