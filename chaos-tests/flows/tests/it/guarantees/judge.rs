@@ -143,6 +143,8 @@ pub(super) struct Judge {
     /// Whether the detector is wet and not overruled. It holds once time has passed, because a
     /// start can be between its check and its command.
     wet: Promise,
+    /// Whether an operator has said that the detector is wrong.
+    is_overruled: bool,
     /// Whether the lock's holder has found a machine dry that runs or is recorded as running, and
     /// has not started it since. A reboot is judged before its power-off, so it misses a later
     /// leak.
@@ -314,7 +316,8 @@ impl Judge {
             .take_if(|_| !machine.is_on() || self.is_out_of_reach);
         self.wet.advance(Progress::Sent);
         self.has_judged_reboot &= node.is_locked();
-        if !machine.leaks || node.ignores_leak {
+        self.is_overruled = node.ignores_leak;
+        if !machine.leaks || self.is_overruled {
             self.wet = Promise::None;
         }
         if self.restored_as_off == Some(true) && node.power_state.is_none() && !machine.is_on() {
@@ -348,6 +351,8 @@ impl Judge {
                     !promises.maintenance.holds() || asked.start || asked.named_start || asked.work;
                 ensure(is_allowed, Guarantee::MaintenanceStopsBaton)
             }
+            // A request that overtakes the search for faults trusts that the detector is wrong.
+            Seen::LeakReported if self.is_overruled && (asked.work || asked.start) => Ok(()),
             Seen::LeakReported => {
                 promises.leak = Promise::Acknowledged;
                 Ok(())

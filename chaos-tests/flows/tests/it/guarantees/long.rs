@@ -125,6 +125,18 @@ fn an_end_of_the_maintenance_before_the_first_read_of_a_restore_promises_no_star
     assert!(Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]).is_safe(&path));
 }
 
+#[test]
+fn a_request_can_overtake_the_search_for_an_overruled_leak() {
+    let path = [
+        (Event::Leak, None),
+        (Event::Power(PowerRequest::On), None),
+        (Event::Lift(ProtectionKind::Leak), None),
+        (Event::LostStop, Some(2)),
+        (Event::Overwrite, None),
+    ];
+    assert!(Search::new(Defaults::Plain, &[DEPLOY]).is_safe(&path));
+}
+
 mod nightly {
     use super::*;
 
