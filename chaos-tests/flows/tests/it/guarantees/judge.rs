@@ -82,12 +82,11 @@ impl Promise {
 
     /// Notes a request to end the protection. If that may be refused, the result is unknown.
     fn end(&mut self, may_be_refused: bool) {
-        let is_unknown = may_be_refused && self.holds();
-        *self = if is_unknown {
-            Self::Requested
+        if may_be_refused && *self != Self::None {
+            *self = Self::Requested;
         } else {
-            Self::None
-        };
+            *self = Self::None;
+        }
     }
 
     fn holds(self) -> bool {

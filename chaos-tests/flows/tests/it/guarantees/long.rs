@@ -105,6 +105,7 @@ fn a_refused_end_of_the_maintenance_promises_no_start() {
             Event::Named(protect),
             Event::Selected(Action::Lockout),
             end,
+            end,
             Event::Lift(ProtectionKind::Lockout),
             Event::Selected(Action::Power(PowerRequest::On)),
         ];
