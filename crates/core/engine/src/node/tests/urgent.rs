@@ -49,11 +49,17 @@ fn an_emergency_ends_the_wait_of_an_ordinary_power_off() {
 
 #[test]
 fn an_emergency_repeats_a_power_off_that_the_bmc_has_dropped() {
-    for caller in [Caller::Emergency, Caller::Fence] {
+    use Caller::{Emergency, Fence, Operator};
+    for (first, second) in [
+        (Operator, Emergency),
+        (Operator, Fence),
+        (Emergency, Emergency),
+        (Fence, Emergency),
+    ] {
         for is_taken_over in [false, true] {
             let mut world = running_with_redfish();
             world.obeys = false;
-            world.power(1, PowerRequest::Off);
+            world.request(1, power_off(first));
             world.advance(SECOND * 5);
             if is_taken_over {
                 world.rebuild();
@@ -61,8 +67,8 @@ fn an_emergency_repeats_a_power_off_that_the_bmc_has_dropped() {
             }
             world.obeys = true;
             world.commands.clear();
-            world.request(2, power_off(caller));
-            assert_eq!(world.commands, [OFF], "{caller:?} {is_taken_over}");
+            world.request(2, power_off(second));
+            assert_eq!(world.commands, [OFF], "{first:?} {is_taken_over}");
             world.advance(SECOND * 5);
             assert_eq!(
                 (world.record().power_state, world.error()),

@@ -204,7 +204,7 @@ pub(crate) struct Work {
     awaits_lease: bool,
     /// When an accepted power-on is sent once more, unless the machine has reacted by then.
     repeat_start_at: Option<Mono>,
-    /// Whether the last command was sent while the work was not urgent.
+    /// Whether the last command was sent while no emergency power-off waited for the lock.
     was_sent_before_emergency: bool,
     /// Set while the current action is retried after a transient error.
     retry: Option<RetryWindow>,
@@ -231,6 +231,8 @@ pub(crate) struct WorkContext<'a> {
     pub(crate) password_stage: Option<Stage>,
     /// Whether the work is an emergency power-off, or a hard power-off for which one waits.
     pub(crate) is_urgent: bool,
+    /// Whether an emergency power-off waits for the lock.
+    pub(crate) is_emergency_waiting: bool,
 }
 
 impl WorkContext<'_> {
@@ -589,7 +591,7 @@ impl Work {
             }
             // The BMC may have dropped the power-off, and the emergency would wait for its timeout.
             WorkState::AwaitingPower { state, poll, .. }
-                if ctx.is_urgent && self.was_sent_before_emergency =>
+                if ctx.is_urgent && ctx.is_emergency_waiting && self.was_sent_before_emergency =>
             {
                 let (state, limit) = (*state, poll.limit());
                 self.was_sent_before_emergency = false;

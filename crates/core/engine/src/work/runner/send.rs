@@ -152,7 +152,7 @@ impl Work {
         }
         ctx.contact.invalidate();
         self.is_rebooting |= begins_reboot;
-        self.was_sent_before_emergency = !ctx.is_urgent;
+        self.was_sent_before_emergency = !ctx.is_emergency_waiting;
         // If the command fails, an update may be the reason, so a retry needs a new check.
         pending.checks.valid_until[Check::Updates as usize] = Mono(0);
         let ticket = ctx.call(Call::Send { command, session });
