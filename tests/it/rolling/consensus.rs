@@ -33,13 +33,17 @@ fn mixed_cluster(majority: &str, minority: &str) {
     }
     rack.settle();
 
-    rack.at_mut(3).kill();
-    for _ in 0..150 {
-        rack.write(1);
-    }
-    rack.at_mut(3).start_program(minority);
-    rack.at(3).logged("installed a snapshot");
-    rack.settle();
+    // If c3 returns before the leader has purged its log, c3 needs no snapshot.
+    let has_installed = (0..5).any(|_| {
+        rack.at_mut(3).kill();
+        for _ in 0..150 {
+            rack.write(1);
+        }
+        rack.at_mut(3).start_program(minority);
+        rack.settle();
+        rack.at(3).log().contains("installed a snapshot")
+    });
+    assert!(has_installed, "c3 has never installed a snapshot");
 
     // Without c1, each vote and each commit needs both versions.
     rack.at(2).cluster_ok(&["transfer-leader", "c1"]);
