@@ -61,6 +61,7 @@ fn an_emergency_repeats_a_power_off_that_the_bmc_has_dropped() {
             world.obeys = false;
             world.request(1, power_off(first));
             world.advance(SECOND * 5);
+            assert_eq!(world.commands, [OFF], "{first:?}");
             if is_taken_over {
                 world.rebuild();
                 world.advance(SECOND * 5);
