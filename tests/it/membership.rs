@@ -2,7 +2,9 @@
 
 use crate::rack::{Conductor, Endpoint, Rack};
 use crate::reload::rewrite;
-use crate::rolling::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
+use crate::rolling::{
+    FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, released,
+};
 use crate::support::eventually;
 use rustix::process::Signal;
 use serde_json::json;
@@ -170,5 +172,12 @@ mod nightly {
     #[ignore = "needs history"]
     fn the_majority_is_also_checked_if_the_leader_runs_the_fifth_release() {
         leave_with_a_leader_of(FIFTH_RELEASE);
+    }
+
+    /// Quicker: `the_majority_is_also_checked_if_the_leader_runs_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn the_majority_is_also_checked_if_the_leader_runs_the_sixth_release() {
+        leave_with_a_leader_of(SIXTH_RELEASE);
     }
 }

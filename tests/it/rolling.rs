@@ -19,7 +19,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The version that `scripts/released` builds by default.
-pub(crate) const LAST_RELEASE: &str = "7ddc0e4";
+pub(crate) const LAST_RELEASE: &str = "bfc30a2";
+/// 0.6.0, for nightly tests.
+pub(crate) const SIXTH_RELEASE: &str = "7ddc0e4";
 /// 0.5.0, for nightly tests.
 pub(crate) const FIFTH_RELEASE: &str = "619059d";
 /// 0.4.0, for nightly tests.
@@ -255,5 +257,12 @@ mod nightly {
     #[ignore = "needs history"]
     fn a_direct_upgrade_from_the_fifth_release_is_uneventful() {
         upgrade_under_load(FIFTH_RELEASE);
+    }
+
+    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_direct_upgrade_from_the_sixth_release_is_uneventful() {
+        upgrade_under_load(SIXTH_RELEASE);
     }
 }

@@ -1,6 +1,6 @@
 //! Raft works between this version and the last release, which can have another openraft.
 
-use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, released};
+use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, released};
 use crate::rack::{Endpoint, Rack};
 use crate::reload::rewrite;
 use crate::support::BATON;
@@ -80,6 +80,15 @@ mod nightly {
     #[ignore = "needs history"]
     fn raft_works_with_the_fifth_release() {
         let old = released(FIFTH_RELEASE).display().to_string();
+        mixed_cluster(&old, BATON);
+        mixed_cluster(BATON, &old);
+    }
+
+    /// Quicker: `a_member_of_the_last_release_works`.
+    #[test]
+    #[ignore = "needs history"]
+    fn raft_works_with_the_sixth_release() {
+        let old = released(SIXTH_RELEASE).display().to_string();
         mixed_cluster(&old, BATON);
         mixed_cluster(BATON, &old);
     }

@@ -1,7 +1,7 @@
 //! A rolling upgrade keeps config drives and old history. From 0.3.0, it moves them to the value
 //! file.
 
-use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
+use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, released};
 use crate::rack::{Conductor, Endpoint, Rack};
 use crate::reload::rewrite;
 use crate::support::{BATON, eventually};
@@ -121,5 +121,12 @@ mod nightly {
     #[ignore = "needs history"]
     fn large_records_of_the_fifth_release_stay_whole() {
         upgrade_large_records(FIFTH_RELEASE);
+    }
+
+    /// Quicker: `large_records_stay_whole`.
+    #[test]
+    #[ignore = "needs history"]
+    fn large_records_of_the_sixth_release_stay_whole() {
+        upgrade_large_records(SIXTH_RELEASE);
     }
 }

@@ -1,7 +1,7 @@
 //! Rolling upgrades and rollbacks in which a deployment and a firmware update are running each time
 //! a conductor is restarted with another version.
 
-use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
+use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, released};
 use crate::deploy::reaches;
 use crate::firmware::update;
 use crate::reload::rewrite;
@@ -212,5 +212,12 @@ mod nightly {
     #[ignore = "needs history"]
     fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_fifth_release() {
         upgrade_during_work(FIFTH_RELEASE);
+    }
+
+    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
+    #[test]
+    #[ignore = "needs history"]
+    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_sixth_release() {
+        upgrade_during_work(SIXTH_RELEASE);
     }
 }

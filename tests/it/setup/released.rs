@@ -2,7 +2,9 @@
 //! configuration, invitations, backups, tokens and logins.
 
 use super::{Lab, RAMDISK, fails, succeeds};
-use crate::rolling::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, THIRD_RELEASE, released};
+use crate::rolling::{
+    FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, released,
+};
 use crate::support::{BATON, eventually};
 use std::fs;
 use std::process::Command;
@@ -194,6 +196,13 @@ mod nightly {
         keep_logins(FIFTH_RELEASE);
     }
 
+    /// Quicker: `tokens_and_login_files_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn tokens_and_login_files_of_the_sixth_release_keep_their_rights() {
+        keep_logins(SIXTH_RELEASE);
+    }
+
     /// Quicker: `a_site_backup_of_the_last_release`.
     #[test]
     #[ignore = "needs history"]
@@ -206,6 +215,13 @@ mod nightly {
     #[ignore = "needs history"]
     fn a_site_backup_of_the_fifth_release_restores_the_site() {
         restore_site(FIFTH_RELEASE);
+    }
+
+    /// Quicker: `a_site_backup_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_site_backup_of_the_sixth_release_restores_the_site() {
+        restore_site(SIXTH_RELEASE);
     }
 
     /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
@@ -227,5 +243,12 @@ mod nightly {
     #[ignore = "needs history"]
     fn a_site_and_the_invitations_of_the_fifth_release_keep_working() {
         upgrade_site(FIFTH_RELEASE);
+    }
+
+    /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
+    #[test]
+    #[ignore = "needs history"]
+    fn a_site_and_the_invitations_of_the_sixth_release_keep_working() {
+        upgrade_site(SIXTH_RELEASE);
     }
 }

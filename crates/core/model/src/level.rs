@@ -39,7 +39,7 @@ pub const FIRST: u32 = 1;
 /// The highest feature level in this source code, not counting the cargo feature `next-version`.
 /// Increase it after each release. New [`Since`] fields and variants belong to this level, and so
 /// does any change of how `apply` executes Raft log entries.
-const OWN: u32 = 7;
+const OWN: u32 = 8;
 
 /// The level that the feature `next-version` stands for.
 pub const NEXT: u32 = OWN + 1;

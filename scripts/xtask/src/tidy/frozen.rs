@@ -13,6 +13,7 @@ const RELEASED: &[(u32, [usize; 2])] = &[
     (4, [49, 20]),
     (5, [27, 6]),
     (6, [14, 5]),
+    (7, [17, 10]),
 ];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {

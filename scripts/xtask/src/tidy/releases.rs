@@ -16,6 +16,7 @@ const BY_COMMIT: &[(&str, &str)] = &[
     ("ba382df", "0.4.0"),
     ("619059d", "0.5.0"),
     ("7ddc0e4", "0.6.0"),
+    ("bfc30a2", "0.7.0"),
 ];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
