@@ -39,19 +39,11 @@ const states = (summary) => {
   return section('Provision states', null, el('div', { class: 'bars' }, bars));
 };
 
-/** The error gets a line of its own. */
-const titleAndError = ({ headline, cause, what, select }) => {
-  if (headline) return [cause ? headline.replace(`: ${cause}`, '') : headline, cause];
-  return select ? what.split(/: (.*)/) : [what];
-};
-
 const problem = (one) => {
   const remedies = one.select ? [DEPLOY, ...ACTIONS].filter(({ name }) => one.actions.includes(name)) : [];
   const others = one.count - Math.min(one.names.length, NAMES);
-  const [title, error] = titleAndError(one);
   return el('li', {},
-    el('h3', {}, !one.headline && el('b', { class: 'number' }, count(one.count)), prose(title), one.since && el('small', {}, ` for ${since(one.since)}`)),
-    error && el('p', { class: 'error' }, prose(error)),
+    el('h3', {}, prose(one.headline), one.since && el('small', {}, ` for ${since(one.since)}`)),
     el('p', {}, prose(one.help)),
     el('p', { class: 'names' },
       one.names.slice(0, NAMES).map((name) => [one.select ? node(name) : el('span', { class: 'mono' }, name), ' ']),
