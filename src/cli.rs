@@ -288,8 +288,9 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
             running: true,
         }) => {
             let config = Config::load(Some(&file), &Environment::of_process())?;
-            block_on(async { Ok(baton_cli::await_reload(&config).await?) })?;
-            output::print(&format!("{}: in effect", file.display()));
+            if block_on(async { Ok(baton_cli::await_reload(&config).await?) })? {
+                output::print(&format!("{}: in effect", file.display()));
+            }
         }
         Command::Config(ConfigCommand::Check { file, .. }) => {
             let config = Config::load(Some(&file), &Environment::of_process())?;

@@ -11,6 +11,7 @@ mod cluster;
 mod compat;
 #[cfg(test)]
 mod contract;
+mod data_owner;
 mod directory_watch;
 #[cfg(test)]
 mod examples;

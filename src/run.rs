@@ -1,5 +1,6 @@
 //! `baton run`: runs one conductor until it gets a stop signal.
 
+use crate::data_owner;
 use crate::logging::{self, Log};
 use crate::prepare::Misconfigured;
 use crate::runtimes::Runtimes;
@@ -11,10 +12,7 @@ use baton_config::tls::scheme;
 use baton_config::{Config, Environment, diff_live};
 use baton_terminal::output;
 use sd_notify::NotifyState;
-use std::collections::BTreeSet;
 use std::mem::ManuallyDrop;
-use std::os::unix::fs::MetadataExt as _;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
@@ -39,7 +37,7 @@ pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
     let system = ManuallyDrop::new(actix_rt::System::new());
     let signals = system.block_on(async { ControlSignals::listen() })?;
     let config = Config::load(file, &Environment::of_process())?;
-    become_owner(&config.cluster.data_dir)?;
+    data_owner::adopt(&config.cluster.data_dir).context("could not keep the rights of root")?;
     let log = logging::start(&config).context(Misconfigured)?;
     warn(&config);
     if let Err(error) = allocator {
@@ -50,37 +48,6 @@ pub(crate) fn run(file: Option<&Path>) -> anyhow::Result<()> {
     // All remaining tasks were asked to stop, and none needs to finish.
     runtimes.shut_down();
     outcome
-}
-
-/// If root runs the conductor of another user, starts again as that user. Otherwise that user's
-/// service could no longer read the data. A directory in which root has files is root's to use.
-#[cfg_attr(
-    check_file_calls,
-    expect(clippy::disallowed_methods, reason = "runs during the start")
-)]
-fn become_owner(data: &Path) -> anyhow::Result<()> {
-    let (Ok(owner), Ok(entries)) = (data.metadata(), data.read_dir()) else {
-        return Ok(());
-    };
-    let entries = entries
-        .flatten()
-        .filter(|entry| entry.file_name() != "lost+found");
-    let users = BTreeSet::from_iter(entries.filter_map(|entry| Some(entry.metadata().ok()?.uid())));
-    let user = owner.uid();
-    if !rustix::process::geteuid().is_root() || user == 0 || users != BTreeSet::from([user]) {
-        return Ok(());
-    }
-    output::warn(&format!(
-        "running as the user with id {user}, who owns {}",
-        data.display()
-    ));
-    let mut again = std::process::Command::new(std::env::current_exe()?);
-    let error = again
-        .args(std::env::args_os().skip(1))
-        .uid(user)
-        .gid(owner.gid())
-        .exec();
-    Err(error).context("could not run as that user")
 }
 
 async fn serve(

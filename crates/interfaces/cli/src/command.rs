@@ -499,14 +499,14 @@ impl FleetCommand {
                     record,
                 } => {
                     let config = load(admin.config.as_deref())?;
-                    let has_file = baton_config::Config::file(admin.config.as_deref()).is_some();
+                    let file = baton_config::Config::file(admin.config.as_deref());
                     if nodes.is_empty() {
-                        if !has_file {
+                        if file.is_none() {
                             warn(
                                 "cannot read /etc/baton/baton.toml, so this checks the default configuration; use sudo or --config",
                             );
                         }
-                        return doctor::run(&config, check_start, form.output(print)).await;
+                        return doctor::run(&config, file, check_start, form.output(print)).await;
                     }
                     let operator = admin.operator()?;
                     if let Some(folder) = record {

@@ -71,7 +71,8 @@ pub(super) async fn write(
     if operator.login.is_none() {
         let config = load(admin.config.as_deref())?;
         all["configuration"] = config.show().lines().collect();
-        all["doctor"] = json!(doctor::lines(&config, check_start).await);
+        let file = baton_config::Config::file(admin.config.as_deref());
+        all["doctor"] = json!(doctor::lines(&config, file, check_start).await);
     }
     let problems: Vec<wire::Problem> = parse(&all["/admin/v1/attention"]).unwrap_or_default();
     let affected: BTreeSet<String> = problems

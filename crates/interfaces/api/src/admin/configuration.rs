@@ -7,6 +7,7 @@ use super::{Admin, AdminState};
 use axum::extract::State;
 use baton_admin_types as wire;
 use baton_config::{Config, Environment, Unapplied};
+use std::io::ErrorKind::NotFound;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -23,12 +24,20 @@ pub struct RunningConfig {
 impl RunningConfig {
     /// Compares the file with the options in effect. This reads the disk.
     #[must_use]
+    #[cfg_attr(
+        check_file_calls,
+        expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+    )]
     pub fn unapplied(&self) -> Unapplied {
         let (current, env) = (
             Arc::clone(&self.current.borrow()),
             Environment::of_process(),
         );
-        let file = self.file.as_deref();
+        // A start script can render the file with its secrets, and then remove it or use a pipe.
+        let file = self.file.as_deref().filter(|file| {
+            file.metadata()
+                .map_or_else(|error| error.kind() != NotFound, |found| found.is_file())
+        });
         file.map(|file| current.unapplied(file, &env))
             .unwrap_or_default()
     }

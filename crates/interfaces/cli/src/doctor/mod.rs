@@ -3,6 +3,7 @@
 //!
 //! The command changes nothing, except for temporary files.
 
+mod access;
 mod anonymous;
 mod boot_servers;
 mod harmless;
@@ -16,9 +17,9 @@ pub use running::await_reload;
 
 use super::{AdminClient, ClientError};
 use crate::args::Output;
+use baton_config::Config;
 use baton_config::sections::AuthStrategy;
 use baton_config::tls::{CertificateError, authorities, certificates, private_key};
-use baton_config::{Config, Raw};
 use baton_model::causes::with_causes;
 use hyper::Uri;
 use rustls::client::WebPkiServerVerifier;
@@ -26,12 +27,9 @@ use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError as Fault, Error, RootCertStore, ServerConfig};
 use serde::Serialize;
-use std::collections::BTreeSet;
-use std::fs::Metadata;
 use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpListener};
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -91,10 +89,11 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 /// A check failed.
 pub(super) async fn run(
     config: &Config,
+    file: Option<&Path>,
     check_start: CheckStart,
     out: Output<'_>,
 ) -> Result<(), ClientError> {
-    report(&findings(config, check_start).await, out)
+    report(&findings(config, file, check_start).await, out)
 }
 
 /// Checks these nodes and prints the results. `config` is the configuration of a conductor, if
@@ -138,7 +137,7 @@ fn report(all: &[Finding], out: Output<'_>) -> Result<(), ClientError> {
 }
 
 /// Returns the warnings about the configuration and the results of all checks of this host.
-async fn findings(config: &Config, check_start: CheckStart) -> Vec<Finding> {
+async fn findings(config: &Config, file: Option<&Path>, check_start: CheckStart) -> Vec<Finding> {
     let notes = config
         .warnings()
         .into_iter()
@@ -147,13 +146,19 @@ async fn findings(config: &Config, check_start: CheckStart) -> Vec<Finding> {
     let results = examine(config, check_start).await;
     let external_url = boot_servers::external_url(config).await;
     let all = notes.chain(results.into_iter().map(Finding::of));
-    all.chain(boot_servers::dhcp(config, Path::new("/etc")))
+    all.chain(access::check(config, file))
+        .chain(running::check(config).await)
+        .chain(boot_servers::dhcp(config, Path::new("/etc")))
         .chain(external_url)
         .collect()
 }
 
-pub(super) async fn lines(config: &Config, check_start: CheckStart) -> Vec<String> {
-    findings(config, check_start)
+pub(super) async fn lines(
+    config: &Config,
+    file: Option<&Path>,
+    check_start: CheckStart,
+) -> Vec<String> {
+    findings(config, file, check_start)
         .await
         .iter()
         .map(Finding::line)
@@ -164,7 +169,6 @@ pub(super) async fn lines(config: &Config, check_start: CheckStart) -> Vec<Strin
 async fn examine(config: &Config, check_start: CheckStart) -> Vec<CheckResult> {
     let mut found = certificates_of(config);
     found.extend(files(config, check_start));
-    found.extend(unreadable_secrets(config));
     if config.deploy.listen.is_some() {
         for url in config.conductor.agent_urls() {
             found.push(agent_file(config, url).await);
@@ -175,9 +179,6 @@ async fn examine(config: &Config, check_start: CheckStart) -> Vec<CheckResult> {
         Ok(operator) => operator.get("/admin/v1/cluster").await.is_ok(),
         Err(_) => false,
     };
-    if is_running {
-        found.extend(running::check(config).await);
-    }
     found.extend(listeners(config, is_running));
     for (who, address) in conductors(config) {
         found.push(reach(&who, &address, is_running).await);
@@ -327,62 +328,6 @@ async fn agent_file(config: &Config, url: &str) -> CheckResult {
         return Err(format!("{found}; it is empty, or no file"));
     }
     Ok(found)
-}
-
-/// When run as root, reports the files that baton's system user cannot read. That user is taken to
-/// be the owner of the data directory.
-fn unreadable_secrets(config: &Config) -> Vec<CheckResult> {
-    let has_users = config.default.auth_strategy == AuthStrategy::HttpBasic;
-    let paths = config.specs().filter(|spec| spec.kind == "path");
-    let paths = paths.filter(|spec| has_users || spec.key != "http_basic_auth_user_file");
-    let files = paths.filter_map(|spec| match config.get(spec.section, spec.key) {
-        Raw::Text(path) => Some(PathBuf::from(path)),
-        _ => None,
-    });
-    let is_root = std::fs::metadata("/proc/self").is_ok_and(|me| me.uid() == 0);
-    let Some(owner) = std::fs::metadata(&config.cluster.data_dir)
-        .ok()
-        .filter(|_| is_root)
-    else {
-        return Vec::new();
-    };
-    let agent = config.conductor.agent_urls();
-    let agent = agent.filter_map(|url| url.strip_prefix("file://").map(PathBuf::from));
-    let files: BTreeSet<_> = files.chain(agent).collect();
-    let hidden = files.into_iter().filter(|file| {
-        std::fs::metadata(file)
-            .is_ok_and(|file| file.is_file() && !may_read(&file, owner.uid(), owner.gid()))
-    });
-    let failures = hidden.map(|file| {
-        let (file, id) = (file.display(), owner.uid());
-        Err(format!(
-            "{file}: the user of baton (id {id}) cannot read it; run `chown {id} {file}`"
-        ))
-    });
-    let data = &config.cluster.data_dir;
-    let entries = data.read_dir().into_iter().flatten().flatten();
-    let entries = entries.filter(|entry| entry.file_name() != "lost+found");
-    let mut written = entries.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?)));
-    let foreign = written
-        .find(|(_, file)| !may_read(file, owner.uid(), owner.gid()))
-        .map(|(path, _)| {
-            let (path, data, id) = (path.display(), data.display(), owner.uid());
-            Err(format!(
-                "{path}: the user of baton (id {id}) cannot read it; run `chown -R {id} {data}`"
-            ))
-        });
-    failures.chain(foreign).collect()
-}
-
-fn may_read(file: &Metadata, user: u32, group: u32) -> bool {
-    let bit = if file.uid() == user {
-        0o400
-    } else if file.gid() == group {
-        0o040
-    } else {
-        0o004
-    };
-    user == 0 || file.mode() & bit != 0
 }
 
 /// Checks that the data directory is writable, has enough free space, and completes synchronous
@@ -548,21 +493,6 @@ mod tests {
         assert!(why.contains("cannot be used with the key"), "{why}");
         let why = certificate(&good, &key, Some(&old), "c1").unwrap_err();
         assert!(why.contains("do not accept it for `c1`"), "{why}");
-    }
-
-    #[test]
-    fn a_key_that_only_root_can_read_is_not_for_the_user_of_baton() {
-        use std::os::unix::fs::PermissionsExt as _;
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let readable = |mode: u32, is_owner: bool| {
-            let permissions = std::fs::Permissions::from_mode(mode);
-            std::fs::set_permissions(file.path(), permissions).unwrap();
-            let known = std::fs::metadata(file.path()).unwrap();
-            let other = if is_owner { 0 } else { 1000 };
-            may_read(&known, known.uid() + other, known.gid() + other)
-        };
-        assert!(readable(0o600, true) && readable(0o644, false));
-        assert!(!readable(0o600, false) && !readable(0o640, false));
     }
 
     #[tokio::test]

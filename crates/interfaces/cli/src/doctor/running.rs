@@ -1,11 +1,12 @@
 //! Asks the running conductor whether it uses the options of its file.
 
-use super::CheckResult;
+use super::{CONNECT_LIMIT, CheckResult, Finding};
 use crate::{AdminClient, ClientError, POLL_INTERVAL};
 use baton_admin_types::ConfigStatus;
 use baton_config::Config;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
 
 const PATH: &str = "/admin/v1/config";
 
@@ -26,30 +27,45 @@ fn judge(status: &ConfigStatus) -> CheckResult {
     })
 }
 
-/// Returns `None` if the conductor cannot say, for example because it is older than 0.7.0.
-pub(super) async fn check(config: &Config) -> Option<CheckResult> {
+/// Returns `None` if the conductor cannot say, for example because it is older than 0.7.0. People
+/// check a changed file before they restart, so a difference is no failure.
+pub(super) async fn check(config: &Config) -> Option<Finding> {
     let operator = AdminClient::new(config, None).ok()?;
-    Some(judge(&operator.fetch(PATH).await.ok()?))
+    let result = judge(&operator.fetch(PATH).await.ok()?);
+    Some(result.map_or_else(Finding::Note, Finding::Passed))
 }
 
-/// Waits until the conductor of this configuration uses the options of its file.
+/// Whether nothing listens on the admin port. The system chooses the port 0 anew at each start.
+async fn is_stopped(config: &Config) -> bool {
+    let address = config.admin.listen;
+    let connected = timeout(CONNECT_LIMIT, TcpStream::connect(address)).await;
+    address.port() != 0 && !matches!(connected, Ok(Ok(_)))
+}
+
+/// Waits until the conductor of this configuration uses the options of its file. Returns `false` if
+/// the conductor cannot be asked, which says nothing about its reload.
 ///
 /// # Errors
-/// It does not, or it does not respond.
-pub async fn await_reload(config: &Config) -> Result<(), ClientError> {
-    let (operator, deadline) = (AdminClient::new(config, None)?, Instant::now() + RELOAD_MAX);
+/// It does not use them, or it does not run.
+pub async fn await_reload(config: &Config) -> Result<bool, ClientError> {
+    let deadline = Instant::now() + RELOAD_MAX;
+    let ask = async || AdminClient::new(config, None)?.fetch(PATH).await;
     loop {
-        let (code, body) = operator.send(hyper::Method::GET, PATH, None).await?;
         // After an upgrade of the package, an older conductor can still be running.
-        if crate::compat::is_unknown_path(code, &body) {
-            baton_terminal::output::warn("the running conductor is too old to say; see its log");
-            return Ok(());
-        }
-        let status: ConfigStatus = crate::parse(&operator.checked(code, body)?)?;
+        let status: ConfigStatus = match ask().await {
+            Ok(status) => status,
+            Err(error) if is_stopped(config).await => return Err(error),
+            Err(error) => {
+                let cause = baton_model::causes::with_causes(&error);
+                let text = format!("could not ask the running conductor, so see its log: {cause}");
+                baton_terminal::output::warn(&text);
+                return Ok(false);
+            }
+        };
         let is_final = status.is_invalid || !status.need_restart.is_empty();
         match judge(&status) {
             Err(_) if !is_final && Instant::now() < deadline => sleep(POLL_INTERVAL).await,
-            result => return result.map(drop).map_err(ClientError::new),
+            result => return result.map(|_| true).map_err(ClientError::new),
         }
     }
 }
