@@ -239,6 +239,13 @@ impl Rewiring<'_> {
             && !self.is_on_other_node(port)
     }
 
+    /// Whether a user's port is bound to the node, and is none of its VIFs.
+    fn is_former_vif(&self, port: &Value) -> bool {
+        port["binding:host_id"] == self.request.node.to_string()
+            && ![OWNER, SUBPORT].contains(&text(&port["device_owner"]))
+            && !self.request.vifs.iter().any(|vif| port["id"] == *vif.id)
+    }
+
     /// Returns the ports whose attribute `key` is the UUID of the node. Neutron can ignore a query
     /// filter, so the result is filtered again. Otherwise the caller could change or delete the
     /// ports of other machines.
@@ -302,7 +309,10 @@ impl Rewiring<'_> {
         let host = self.request.node.to_string();
         let mut wanted = json!({"binding:vnic_type": "baremetal", "binding:host_id": host});
         // With fast track, the running agent's port can have the address in the same network.
-        let holders = self.client.holders(card).await?;
+        let mut holders = self.client.holders(card).await?;
+        for former in Vec::from_iter(holders.extract_if(.., |other| self.is_former_vif(other))) {
+            self.client.free(&former, true).await?;
+        }
         let is_free = |other: &Value| other["network_id"] != port["network_id"];
         if let Some(address) = card
             .address
@@ -347,13 +357,16 @@ impl Rewiring<'_> {
     }
 
     /// Deletes leftover ramdisk ports that have the MAC address of a NIC. Such ports come from
-    /// Ironic or from a deleted node (Ironic `common/neutron.py`, `rollback_ports`).
+    /// Ironic or from a deleted node (Ironic `common/neutron.py`, `rollback_ports`). Also frees a
+    /// VIF that was detached while Neutron was down.
     async fn delete_leftovers(&self, card: &Card) -> Result<(), ProvisionError> {
         for port in self.client.holders(card).await? {
             if self.is_leftover(&port) {
                 self.client.delete(&port).await?;
                 let port = text(&port["id"]);
                 tracing::info!(node = %self.request.node, port, "deleted a former ramdisk port in Neutron");
+            } else if self.is_former_vif(&port) {
+                self.client.free(&port, true).await?;
             }
         }
         Ok(())

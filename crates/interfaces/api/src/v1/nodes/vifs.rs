@@ -185,9 +185,22 @@ async fn rewire(
     if !(may_be_bound && cluster.options().provided.has_networks(node)) {
         return Ok(());
     }
-    cluster
+    let result = cluster
         .work(call, node, NodeRequest::Connect(rewiring))
-        .await
+        .await;
+    let current = cluster
+        .state()
+        .node(node.id)
+        .map(|node| node.provision_state);
+    match result {
+        // No switch port depends on a reservation. The next deployment binds the VIFs of the
+        // record, and frees a former VIF that still has the MAC address.
+        Err(error) if is_reserved && current == Some(state) => {
+            tracing::warn!(node = %node.id, ?error, "could not update the port of a VIF in Neutron");
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 /// `POST …/vifs`.
