@@ -68,6 +68,7 @@ impl<'a> DirectCalls<'a> {
             ticket: Ticket(0),
             epoch: self.epoch,
             limit: None,
+            needs_uuid: false,
             permit: self.permit,
         };
         let (target, (reply_to, reply)) = (self.target.clone(), oneshot::channel());

@@ -62,6 +62,10 @@ fn beside(file: &Path, suffix: &str) -> PathBuf {
 }
 
 impl Machines for HeldWrites {
+    fn addresses<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, Vec<std::net::IpAddr>> {
+        self.inner.addresses(target)
+    }
+
     fn call<'a>(
         &'a self,
         target: &'a BmcTarget,

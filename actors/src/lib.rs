@@ -25,6 +25,7 @@ mod start;
 pub mod sync_pool;
 #[cfg(any(test, feature = "testkit"))]
 pub mod testkit;
+mod twins;
 mod vital;
 
 pub use emergency::{Emergency, EmergencySetup, Reboot};

@@ -167,8 +167,9 @@ impl LeaseCheck for Lease {
     }
 }
 
-/// What the node actors of a conductor share for Redfish events.
-pub(crate) struct EventPorts {
+/// What the node actors of a conductor use beside the sync pool: for Redfish events, and to resolve
+/// the names of BMCs.
+pub(crate) struct BmcPorts {
     pub(crate) machines: Arc<dyn Machines>,
     /// The runtime for connections to BMCs.
     pub(crate) runtime: Handle,
@@ -209,7 +210,7 @@ pub struct Shared {
     gateway: OnceLock<Arc<dyn NodeGateway>>,
     provisioner: OnceLock<Arc<dyn Provisioner>>,
     pub(crate) consoles: OnceLock<Arc<Consoles>>,
-    pub(crate) events: OnceLock<EventPorts>,
+    pub(crate) bmc_ports: OnceLock<BmcPorts>,
     pub(crate) peers: OnceLock<Arc<dyn Peers>>,
     ended: OnceLock<Sender<EndedWork>>,
 }
@@ -256,7 +257,7 @@ impl Shared {
             gateway: OnceLock::new(),
             provisioner: OnceLock::new(),
             consoles: OnceLock::new(),
-            events: OnceLock::new(),
+            bmc_ports: OnceLock::new(),
             peers: OnceLock::new(),
             ended: OnceLock::new(),
         }

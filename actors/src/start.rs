@@ -14,7 +14,7 @@ use crate::notifier::{ConfigureOutbox, IsIdle, NotifierActor, NotifierView};
 use crate::power_reports::PowerReporter;
 use crate::probe;
 use crate::router::Router;
-use crate::shared::{EventPorts, Lease, Shared};
+use crate::shared::{BmcPorts, Lease, Shared};
 use crate::sync_pool::{Configure, SyncPoolActor};
 use actix::Addr;
 use baton_config::Config;
@@ -229,7 +229,7 @@ impl Conductor {
         let router = Arc::new(router);
         shared.set_gateway(router.clone());
         shared.peers.get_or_init(|| peers.clone());
-        shared.events.get_or_init(|| EventPorts {
+        shared.bmc_ports.get_or_init(|| BmcPorts {
             machines: bmc.clone(),
             runtime: bmc_runtime.clone(),
             limit: Default::default(),

@@ -2,11 +2,12 @@
 
 use crate::direct_calls::DirectCalls;
 use crate::shared::Shared;
+use crate::twins::{Comparison, twin_in};
 use baton_engine::pool::{Failure, Priority};
 use baton_model::hardware::PowerDriver;
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcSession, Call, CallResponse, ErrorClass, PowerAction, PowerReading,
-    SystemUuid,
+    BmcCommand, BmcError, BmcSession, Call, CallResponse, ErrorClass, PowerAction, PowerRead,
+    PowerReading,
 };
 use baton_model::node::identity::Identity;
 use baton_model::node::power::{FAILED, PowerRequest};
@@ -32,12 +33,11 @@ pub(super) async fn switch_off(
                 DirectCalls::new(shared, records, node, Priority::Emergency).map_err(failed)?;
             let (limit, has_login_to_spare) =
                 (shared.settings().change_timeout, node.logins.is_none());
-            let check = |uuid| match records.identify(node, uuid) {
-                Some(Identity::Other(found)) => Err(node.other_machine_error(found).to_string()),
-                Some(Identity::Twin(other, found)) => {
-                    Err(node.twin_error(other, found).to_string())
-                }
-                _ => Ok(()),
+            let check = IdentityCheck {
+                shared,
+                records,
+                node,
+                differs_from_twin: false,
             };
             let result = until_off(&bmc, check, limit, has_login_to_spare).await;
             bmc.close();
@@ -46,10 +46,33 @@ pub(super) async fn switch_off(
     }
 }
 
+/// Judges whose machine a read shows, as the node's actor would.
+struct IdentityCheck<'a> {
+    shared: &'a Shared,
+    records: &'a ClusterState,
+    node: &'a NodeRecord,
+    differs_from_twin: bool,
+}
+
+impl IdentityCheck<'_> {
+    async fn check(&mut self, mut read: PowerRead) -> Result<(), BmcError> {
+        let (records, node) = (self.records, self.node);
+        if let Some(twin) = twin_in(records, node, &read).filter(|_| !self.differs_from_twin) {
+            self.differs_from_twin = Comparison::of(self.shared, node, &twin).await.differ;
+        }
+        read.differs_from_twin = self.differs_from_twin;
+        match records.identify(node, &read) {
+            Some(Identity::Other(found)) => Err(node.other_machine_error(found)),
+            Some(Identity::Twin(other, found)) => Err(node.twin_error(other, found)),
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Repeats the command until the BMC accepts it, and the read until the machine is off.
 async fn until_off(
     bmc: &DirectCalls<'_>,
-    check_identity: impl Fn(Option<SystemUuid>) -> Result<(), String>,
+    mut identity: IdentityCheck<'_>,
     limit: Duration,
     mut has_login_to_spare: bool,
 ) -> Result<(), String> {
@@ -57,7 +80,8 @@ async fn until_off(
     loop {
         let response = bmc.call(Call::ReadPower).await;
         if let Ok(CallResponse::Power(read)) = &response {
-            check_identity(read.uuid)?;
+            let checked = identity.check(read.clone()).await;
+            checked.map_err(|error| error.to_string())?;
         }
         let failure: Option<Failure> = match response {
             Ok(CallResponse::Power(read)) if read.power == PowerReading::Off => return Ok(()),

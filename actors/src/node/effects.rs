@@ -264,6 +264,7 @@ impl NodeActor {
             priority,
             deadline: self.shared.env.clock.now() + call_timeout(&call, priority),
             limit,
+            needs_uuid: self.core.needs_uuid(),
             call,
             ticket,
             epoch: record.epoch,

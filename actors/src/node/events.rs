@@ -65,7 +65,7 @@ impl NodeActor {
         }
         self.stream = None;
         if let Some((ticket, path)) = wanted
-            && let Some(ports) = self.shared.events.get()
+            && let Some(ports) = self.shared.bmc_ports.get()
             && let Some(Ok(bmc)) = &self.resolved_bmc
         {
             let (machines, target) = (ports.machines.clone(), bmc.target.clone());
@@ -90,7 +90,7 @@ impl NodeActor {
     fn handle_event(&mut self, ctx: &mut Context<Self>) {
         self.core.count_event();
         let shared = &self.shared;
-        let ports = shared.events.get().filter(|_| self.core.wants_event());
+        let ports = shared.bmc_ports.get().filter(|_| self.core.wants_event());
         let not_before = ports.and_then(|ports| {
             let mut limit = ports.limit.lock().unwrap_or_else(PoisonError::into_inner);
             limit.reserve(shared.env.clock.now())

@@ -17,18 +17,23 @@ pub use messages::{HandleRequest, Poke, Retire};
 use crate::console::Console;
 use crate::shared::Shared;
 use crate::sync_pool::BmcReport;
-use actix::{Actor, ActorContext, Context, Handler, ResponseFuture, SpawnHandle};
+use crate::twins::{Comparison, twin_in};
+use actix::{
+    Actor, ActorContext, ActorFutureExt as _, AsyncContext as _, Context, Handler, ResponseFuture,
+    SpawnHandle, WrapFuture as _,
+};
 use baton_engine::freshness::Watch;
 use baton_engine::interface;
 use baton_engine::interface::{CallError, CallerId, Input};
 use baton_engine::node::{FirstRead, NodeCore};
-use baton_engine::pool::Failure;
+use baton_engine::pool::{Failure, Report};
 use baton_engine::relatives::{Parent, dependents};
 use baton_model::driver::{BmcTarget, DriverInfoError};
 use baton_model::endpoint::{BmcKey, Endpoint, MachineKey};
 use baton_model::env::Mono;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
+use baton_model::machine::CallResponse;
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -60,6 +65,8 @@ pub struct NodeActor {
     console: Option<Box<Console>>,
     stream: Option<Box<StreamTask>>,
     preload: Option<Box<preload::Preload>>,
+    /// The last comparison with a node whose machine has the same UUID.
+    comparison: Option<Box<Comparison>>,
     /// The freshness of the node's power state (how it is monitored, and when it was last
     /// confirmed), as last published to `Shared`.
     published_freshness: Option<(Watch, Option<Mono>)>,
@@ -98,6 +105,7 @@ impl NodeActor {
             console: None,
             stream: None,
             preload: None,
+            comparison: None,
             id,
             core,
             timer: None,
@@ -323,6 +331,33 @@ impl Handler<BmcReport> for NodeActor {
     type Result = ();
 
     fn handle(&mut self, BmcReport(report): BmcReport, ctx: &mut Self::Context) {
+        let node = self.core.record();
+        let twin = match &report.outcome {
+            Ok(CallResponse::Power(read)) => twin_in(&self.shared.state.read(), node, read),
+            _ => None,
+        };
+        let Some(twin) = twin else {
+            return self.pass_on(report, false, ctx);
+        };
+        let now = self.shared.env.clock.now();
+        if let Some(last) = (self.comparison.as_ref()).filter(|last| last.holds(node, &twin, now)) {
+            return self.pass_on(report, last.differ, ctx);
+        }
+        let (shared, node) = (Arc::clone(&self.shared), Arc::clone(node));
+        let compared = async move { Comparison::of(&shared, &node, &twin).await };
+        ctx.spawn(compared.into_actor(self).map(|comparison, actor, ctx| {
+            let differ = comparison.differ;
+            actor.comparison = Some(Box::new(comparison));
+            actor.pass_on(report, differ, ctx);
+        }));
+    }
+}
+
+impl NodeActor {
+    fn pass_on(&mut self, mut report: Report, differs_from_twin: bool, ctx: &mut Context<Self>) {
+        if let Ok(CallResponse::Power(read)) = &mut report.outcome {
+            read.differs_from_twin = differs_from_twin;
+        }
         let input = Input::Response {
             ticket: report.ticket,
             result: report.outcome.map_err(call_error),

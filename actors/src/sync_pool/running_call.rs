@@ -126,6 +126,19 @@ impl RunningCall {
             return self.machines.call(&self.target, call, left()).await;
         }
         let mut result = self.machines.call(&self.target, call, self.budget).await;
+        if let Ok(CallResponse::Power(read)) = &mut result
+            && read.uuid_error.is_some()
+            && self.job.needs_uuid
+        {
+            let again = self
+                .machines
+                .call(&self.target, &Call::ReadSystemUuid, left());
+            match again.await {
+                Ok(CallResponse::SystemUuid(uuid)) => (read.uuid, read.uuid_error) = (uuid, None),
+                Ok(_) => {}
+                Err(error) => read.uuid_error = Some(Box::new(error)),
+            }
+        }
         // Users and work act on "off". Power sync only records it, and must stay at one request.
         if let Ok(CallResponse::Power(read)) = &mut result
             && read.power == PowerReading::Off

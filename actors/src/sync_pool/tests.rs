@@ -120,6 +120,7 @@ impl Bench {
             ticket: Ticket(u64::try_from(n).unwrap()),
             epoch: Epoch(3),
             limit: None,
+            needs_uuid: false,
             permit: baton_engine::login::Permit::default(),
         };
         (job, target)

@@ -15,6 +15,7 @@ use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, Delivery, D
 use baton_model::port::BoxFuture;
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::{EventStream, Machines, Recording, Service};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -170,6 +171,10 @@ impl Machines for BmcClient {
             // IPMI reports the power of the chassis.
             BmcTarget::Ipmi(_) | BmcTarget::Fake => Box::pin(async { false }),
         }
+    }
+
+    fn addresses<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, Vec<IpAddr>> {
+        Box::pin(baton_http::addresses_of(target.host().unwrap_or_default()))
     }
 
     fn discarded(&self) -> DiscardCounts {

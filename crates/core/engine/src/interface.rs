@@ -157,7 +157,7 @@ impl Input {
             Self::Response {
                 result: Ok(CallResponse::Power(read)),
                 ..
-            } => state.identify(node, read.uuid),
+            } => state.identify(node, read),
             _ => None,
         }
     }

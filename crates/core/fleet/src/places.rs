@@ -1,27 +1,38 @@
 //! How many machines a deployment works on. It begins with `at_once` machines, and widens for each
 //! model of which a machine has succeeded. So an image that is wrong for a model costs no more
-//! machines than without widening.
+//! machines than without widening. The deployments of other clients count toward the wider limit.
 
+use baton_model::command::LimitedWork;
 use baton_model::ids::NodeId;
 use baton_model::rollout::{DeployStage, Selected, Stage};
+use baton_model::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
+
+/// Returns the number of deployments that count toward `max_concurrent_deploy`.
+pub(crate) fn deployments_of_site(state: &ClusterState) -> usize {
+    let states = LimitedWork::Provisioning.states().iter();
+    let count: u64 = states.map(|one| state.count_in(*one)).sum();
+    usize::try_from(count).unwrap_or(usize::MAX)
+}
 
 /// The room for further machines.
 pub(crate) struct Places {
     proven: BTreeSet<u32>,
     /// Free places for machines of a model that is not proven.
     narrow: usize,
-    /// Free places for the others. A machine whose system is starting holds none.
+    /// Free places for all machines. A machine whose system is starting holds none.
     wide: usize,
 }
 
 impl Places {
-    /// `machines` have their models. If `widened` is 0, no model counts as proven.
+    /// `machines` have their models. If `widened` is 0, no model counts as proven. `of_site` is the
+    /// number of all deployments in progress.
     pub(crate) fn new(
         at_once: usize,
         widened: usize,
+        of_site: usize,
         machines: impl Iterator<Item = (u32, Stage)>,
     ) -> Self {
         let (mut proven, mut running) = (BTreeSet::new(), Vec::new());
@@ -33,11 +44,16 @@ impl Places {
             }
         }
         let unproven = running.iter().filter(|(model, _)| !proven.contains(model));
-        let booting = Stage::Deploy(DeployStage::Booting);
-        let working = running.iter().filter(|(_, stage)| *stage != booting);
+        let count = |wanted| {
+            let all = running.iter();
+            all.filter(|(_, stage)| *stage == Stage::Deploy(wanted))
+                .count()
+        };
+        let of_others = of_site.saturating_sub(count(DeployStage::Deploying));
+        let limit = widened.saturating_sub(of_others).max(at_once);
         Self {
             narrow: at_once.saturating_sub(unproven.count()),
-            wide: widened.saturating_sub(working.count()),
+            wide: limit.saturating_sub(running.len() - count(DeployStage::Booting)),
             proven,
         }
     }
@@ -45,8 +61,8 @@ impl Places {
     /// Takes a place for a machine of this model, if one is free.
     pub(crate) fn take(&mut self, model: u32) -> bool {
         let is_proven = self.proven.contains(&model);
-        let has_room = if is_proven { self.wide } else { self.narrow } > 0;
-        self.wide = self.wide.saturating_sub(usize::from(has_room));
+        let has_room = self.wide > 0 && (is_proven || self.narrow > 0);
+        self.wide -= usize::from(has_room);
         self.narrow -= usize::from(has_room && !is_proven);
         has_room
     }
@@ -82,7 +98,7 @@ impl Widening {
     }
 
     /// Gives the machine a place, if one is free.
-    pub(crate) fn start(&self, node: NodeId) -> bool {
+    pub(crate) fn start(&self, node: NodeId, of_site: usize) -> bool {
         let mut started = self.lock();
         let running = started.running.iter();
         let running = running.map(|(node, stage)| (self.models[node], *stage));
@@ -90,7 +106,7 @@ impl Widening {
             .proven
             .iter()
             .map(|model| (*model, Stage::Succeeded));
-        let mut places = Places::new(self.at_once, self.widened, running.chain(proven));
+        let mut places = Places::new(self.at_once, self.widened, of_site, running.chain(proven));
         let has_place = places.take(self.models[&node]);
         started
             .running
@@ -121,6 +137,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_wave_leaves_room_for_other_deployments_but_is_never_narrower_than_its_beginning() {
+        let own = [Stage::Succeeded, Stage::Deploy(DeployStage::Deploying)].map(|stage| (0, stage));
+        for (of_others, free) in [(0, 7), (3, 4), (6, 1), (100, 1)] {
+            let mut places = Places::new(2, 8, of_others + 1, own.into_iter());
+            // A model that is not proven gets no places beyond the limit.
+            let models = [0; 9].into_iter().chain([1; 9]);
+            assert_eq!(models.filter(|model| places.take(*model)).count(), free);
+        }
+    }
+
+    #[test]
     fn only_a_model_that_has_succeeded_gets_more_places() {
         let [deploying, booting] =
             [DeployStage::Deploying, DeployStage::Booting].map(Stage::Deploy);
@@ -139,7 +166,7 @@ mod tests {
             (0, vec![Stage::Succeeded, booting], 1, 1),
         ] {
             let free = |model| {
-                let mut places = Places::new(2, widened, stages.iter().map(|stage| (0, *stage)));
+                let mut places = Places::new(2, widened, 0, stages.iter().map(|stage| (0, *stage)));
                 (0..9).filter(|_| places.take(model)).count()
             };
             assert_eq!((free(0), free(1)), (of_same, of_other), "{stages:?}");

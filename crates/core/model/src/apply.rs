@@ -573,6 +573,9 @@ impl Entry<'_> {
                     .after(verb)
                     .ok_or_else(|| Refusal::Rule(illegal(record, verb)))?;
                 move_to(record, to, target, self.at);
+                if self.state.has(Feature::StopsOfInstance) {
+                    record.sync_starts = None;
+                }
             }
             NodeChange::LastError(text) => record.set_last_error(text.as_deref(), None),
             NodeChange::Error((info, text)) => record.set_last_error(Some(&text), Some(info)),
@@ -586,6 +589,7 @@ impl Entry<'_> {
             }
             NodeChange::Layout(layout) => record.layout = Some(layout),
             NodeChange::LeakDetectors(found) => record.leak_detectors = Some(found),
+            NodeChange::FailedPart(has) => record.has_failed_part = has,
             NodeChange::RanAfterReboot(reboot) => {
                 record.cleared_reboot = reboot.max(record.cleared_reboot);
             }

@@ -532,6 +532,9 @@ pub enum NodeChange {
     /// Set the paths of the machine's leak detectors.
     #[serde(serialize_with = "Since::<7>::variant")]
     LeakDetectors(Box<crate::machine::LeakDetectors>),
+    /// Set `has_failed_part`.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    FailedPart(bool),
 }
 
 impl NodeChange {

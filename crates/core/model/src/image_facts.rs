@@ -19,4 +19,7 @@ pub struct ImageFacts {
     /// The size of the disk that the image fills.
     #[serde(default, with = "crate::level::Since::<7>")]
     pub bytes: Option<u64>,
+    /// Whether it has the file system of a CD. Live systems boot from a disk all the same.
+    #[serde(default, with = "crate::level::Since::<8>")]
+    pub is_iso: bool,
 }

@@ -265,6 +265,15 @@ features! {
         /// Conductors report the options of their files that are not in effect.
         UnappliedOptions,
     }
+    // Since baton 0.8.0.
+    8 => {
+        /// A rollout stores whether its image is an ISO file.
+        IsoImages,
+        /// A node stores whether its critical health comes from a part that it can run without.
+        FailedParts,
+        /// A change of the provision state ends the count of a machine's stops.
+        StopsOfInstance,
+    }
 }
 
 impl Feature {

@@ -74,20 +74,31 @@ impl AdminClient {
                 dry_run: true,
                 ..body
             };
-            let mut effects = BTreeMap::<String, Vec<_>>::new();
-            let note = |node: &str, text: &str| {
-                effects
-                    .entry(text.to_owned())
-                    .or_default()
-                    .push(node.into());
-            };
-            *refusals = self.read_bulk(path, &body, note, &|_| {}).await?.causes;
+            let (effects, summary) = self.reports_of(path, &body, &|_| {}).await?;
+            *refusals = summary.causes;
             if body.edit.is_some() {
-                let effect = |(cause, nodes)| wire::FailureCause { cause, nodes };
-                preview.effects = effects.into_iter().map(effect).collect();
+                preview.effects = effects;
             }
         }
         Ok(())
+    }
+
+    /// Starts a dry run, and prints each failure. Returns its reports, each with the machines that
+    /// have it, and its last line.
+    pub(super) async fn reports_of(
+        &self,
+        path: &str,
+        body: &wire::BulkRequest,
+        print: &dyn Fn(&str),
+    ) -> Result<(Vec<wire::FailureCause>, wire::BulkSummary), ClientError> {
+        let mut reports = BTreeMap::<String, Vec<_>>::new();
+        let note = |node: &str, text: &str| {
+            let nodes = reports.entry(text.to_owned()).or_default();
+            nodes.push(node.into());
+        };
+        let summary = self.read_bulk(path, body, note, print).await?;
+        let report = |(cause, nodes)| wire::FailureCause { cause, nodes };
+        Ok((reports.into_iter().map(report).collect(), summary))
     }
 
     /// Starts a bulk action, prints its progress and each failure, and returns its last line.

@@ -158,6 +158,8 @@ fn image_warning(image: &str) -> Option<&'static str> {
     } else if ["coreos", "rhcos"].iter().any(|name| file.contains(name)) && file.contains("-metal")
     {
         Some("the `metal` image of CoreOS reads no config drive; take `openstack`")
+    } else if Path::new(file).extension().is_some_and(|one| one == "iso") {
+        Some("an ISO file is written to the disk as it is, and no installer in it is run")
     } else {
         None
     }
@@ -269,35 +271,52 @@ impl AdminClient {
             }
         }
         image_warning(&image).inspect(|text| warn(text));
-        if !args.yes && !args.dry_run && !self.confirm(&question(&preview, args.overwrite)) {
-            return Err(ClientError::new("nothing was changed"));
-        }
-        let mut body = wire::BulkRequest {
-            digest: Some(preview.digest),
-            as_of: preview.as_of,
-            failures: args.failures,
-            deploy: Some(wire::DeployRequest {
-                image,
-                checksum: args.checksum,
-                ssh_keys: keys,
-                first_boot: args.first_boot.map(|name| match name.as_str() {
-                    "ignition" => wire::FirstBoot::Ignition,
-                    _ => wire::FirstBoot::CloudInit,
-                }),
-                overwrite: args.overwrite,
-                dry_run: args.dry_run,
-                detach: args.detach,
-                canary: args.canary,
-                user_data,
-                raid: args.raid,
-                wait_minutes: waits.then(|| args.wait.flatten().unwrap_or(WAIT_MINUTES)),
+        let question = question(&preview, args.overwrite);
+        let request = wire::DeployRequest {
+            image,
+            checksum: args.checksum,
+            ssh_keys: keys,
+            first_boot: args.first_boot.map(|name| match name.as_str() {
+                "ignition" => wire::FirstBoot::Ignition,
+                _ => wire::FirstBoot::CloudInit,
             }),
-            ..wire::BulkRequest::new(select)
+            overwrite: args.overwrite,
+            dry_run: args.dry_run,
+            detach: args.detach,
+            canary: args.canary,
+            user_data,
+            raid: args.raid,
+            wait_minutes: waits.then(|| args.wait.flatten().unwrap_or(WAIT_MINUTES)),
         };
-        body.at_once = args.at_once.unwrap_or(body.at_once);
+        let body = |dry_run| {
+            let usual = wire::BulkRequest::new(select.clone());
+            wire::BulkRequest {
+                digest: Some(preview.digest.clone()),
+                as_of: preview.as_of,
+                failures: args.failures,
+                at_once: args.at_once.unwrap_or(usual.at_once),
+                deploy: Some(wire::DeployRequest {
+                    dry_run,
+                    ..request.clone()
+                }),
+                ..usual
+            }
+        };
         let path = format!("{PATH}?progress=true&widen={}", args.at_once.is_none());
+        if !args.yes && !args.dry_run {
+            // Some warnings need the image, and would come too late for an instance.
+            if args.overwrite && preview.active > 0 && io::stdin().is_terminal() {
+                print("comparing the image with the machines");
+                for report in self.reports_of(&path, &body(true), print).await?.0 {
+                    print(&describe(&report));
+                }
+            }
+            if !self.confirm(&question) {
+                return Err(ClientError::new("nothing was changed"));
+            }
+        }
         print("downloading and verifying the image");
-        let result = self.run_bulk(&path, &body, out).await;
+        let result = self.run_bulk(&path, &body(args.dry_run), out).await;
         if args.dry_run {
             print("nothing was changed");
         } else if result.is_err() && !args.overwrite {
@@ -334,6 +353,7 @@ mod tests {
             ("debian-13-genericcloud-amd64.raw", true),
             ("debian-13-nocloud-amd64.qcow2?sig=a/b", true),
             ("fedora-coreos-43-metal.x86_64.raw.xz", true),
+            ("debian-13.1.0-amd64-netinst.ISO", true),
             ("debian-13-generic-amd64.raw", false),
             ("Rocky-9-GenericCloud.latest.x86_64.qcow2", false),
         ] {

@@ -5,7 +5,7 @@ use futures_util::future::{BoxFuture, select_ok};
 use hyper::Uri;
 use hyper_util::rt::TokioIo;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
@@ -14,6 +14,8 @@ use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
 const ADDRESSES_MAX: usize = 8;
 /// The head start of each address before the next one is tried too (RFC 8305 §5).
 const ADDRESS_DELAY: Duration = Duration::from_millis(250);
+/// The C library's default for one name server, and a second for the next.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Calls `open` for one address after the other, and returns the first connection, or else the last
 /// error. Returns `None` if there is no address. The caller must set a timeout.
@@ -49,6 +51,13 @@ pub async fn connect(host: impl ToSocketAddrs) -> io::Result<TcpStream> {
     // Nagle's algorithm could delay a request until the end of a TLS handshake is acknowledged.
     drop(tcp.set_nodelay(true));
     Ok(tcp)
+}
+
+/// Returns the addresses of a host name or an IP address; none if the lookup fails or times out.
+pub async fn addresses_of(host: &str) -> Vec<IpAddr> {
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, lookup_host((host, 0))).await;
+    let found = found.into_iter().flatten().flatten();
+    found.map(|address| address.ip().to_canonical()).collect()
 }
 
 /// [`connect`] for hyper's pool.

@@ -8,7 +8,7 @@
 mod connect;
 mod json;
 
-pub use connect::{connect, first_connection};
+pub use connect::{addresses_of, connect, first_connection};
 pub use json::{error_text, json_request};
 
 use bytes::Bytes;

@@ -69,6 +69,7 @@ impl Conversation<'_> {
                 Err(failed) => error = error.or(Some(failed)),
             }
         }
+        self.link.has_shown_detector |= !faults.sensors.is_empty();
         match error {
             _ if is_wet(&faults) || faults.sensors.len() == known.paths().len() => Ok(faults),
             Some(error) => Err(error),
@@ -77,11 +78,13 @@ impl Conversation<'_> {
     }
 
     /// New firmware can have other paths, and a BMC that restarts lacks its detectors for a while.
+    /// Detectors that only the node's record has can be those of a former mainboard.
     async fn find_moved_detectors(&mut self) -> Result<Faults, BmcError> {
         let mut found = self.find_detectors(self.time_left()).await?;
         found.may_lack_detectors |= found.detectors.is_empty();
-        let is_in_doubt = found.has_gaps
-            || found.detectors.is_empty() && self.read_power().await?.health > Some(Health::Ok);
+        let is_in_doubt = self.link.has_shown_detector
+            && found.detectors.is_empty()
+            && (found.has_gaps || self.read_power().await?.health > Some(Health::Ok));
         if is_in_doubt && !is_wet(&found) {
             return Err(BmcError::Busy {
                 bmc: self.name(),
@@ -97,6 +100,7 @@ impl Conversation<'_> {
     pub(super) async fn find_detectors(&mut self, limit: Duration) -> Result<Faults, BmcError> {
         let found = self.search(Scope::Leaks, limit).await?;
         let detectors = LeakDetectors::from_iter(found.detectors);
+        self.link.has_shown_detector |= !detectors.is_empty();
         let known = &mut self.link.leak_detectors;
         if !found.has_gaps && (known.is_none() || !detectors.is_empty()) {
             *known = Some(detectors.clone());

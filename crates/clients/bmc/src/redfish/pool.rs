@@ -121,6 +121,8 @@ pub(super) struct Link {
     pub(super) last_read_took: Duration,
     /// The leak detectors that the last complete search has found, or the last call has named.
     pub(super) leak_detectors: Option<LeakDetectors>,
+    /// Whether the BMC has shown this client a leak detector.
+    pub(super) has_shown_detector: bool,
     /// The search for faults that is running, or that a call could not finish.
     pub(super) search: Option<Box<Search>>,
     /// Known after the first read of the tasks.
@@ -168,6 +170,7 @@ impl Link {
             reuse: Reuse::default(),
             last_read_took: Duration::ZERO,
             leak_detectors: None,
+            has_shown_detector: false,
             search: None,
             tasks: None,
             insertion: None,

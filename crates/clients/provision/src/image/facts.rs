@@ -103,11 +103,11 @@ pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
     let Some(head) = disk(0, HEAD_BYTES as u64) else {
         return Ok(ImageFacts::default());
     };
-    if format::detect(&head, ImageType::WholeDisk)? == Format::Iso {
-        return Err("an ISO file, such as an installer; take an image of an installed system");
-    }
+    let mut facts = ImageFacts {
+        is_iso: format::detect(&head, ImageType::WholeDisk)? == Format::Iso,
+        ..ImageFacts::default()
+    };
     let has_code = head.iter().take(440).any(|byte| *byte != 0);
-    let mut facts = ImageFacts::default();
     let has_header = |at: &u16| {
         head.get((*at).into()..)
             .is_some_and(|rest| rest.starts_with(b"EFI PART"))
@@ -142,7 +142,8 @@ pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
         esps = found.map(|(_, start)| start * 512).collect();
     }
     match esps[..] {
-        [] if !has_fat => facts.boots_with_uefi = Some(false),
+        // The firmware also finds a loader in the boot catalog of a CD.
+        [] if !has_fat && !facts.is_iso => facts.boots_with_uefi = Some(false),
         [esp] => drop(examine_esp(disk, esp, &mut facts)),
         _ => {}
     }
@@ -262,6 +263,7 @@ mod tests {
             architecture: Some("aarch64".into()),
             sector_size: Some(512),
             bytes: None,
+            is_iso: false,
             has_signed_loader: Some(true),
         };
         assert_eq!(facts(&disk()), Ok(expected));

@@ -229,6 +229,19 @@ impl NodeCore {
         })
     }
 
+    /// Returns the change that records whether a part that the machine can do without explains its
+    /// critical health. Only power sync calls this.
+    pub(super) fn failed_part_change(&self, context: Context<'_>) -> Option<NodeChange> {
+        let node = &self.record;
+        let has_failed_part = match (self.periodic_sensors(), node.power_state) {
+            _ if !context.has(Feature::FailedParts) || !context.settings.health => false,
+            (None, _) => false,
+            (Some(_), Some(PowerState::On)) => safety::has_only_harmless_faults(self.sensors()),
+            (Some(_), _) => node.has_failed_part && node.health() == Some(Health::Critical),
+        };
+        (has_failed_part != node.has_failed_part).then_some(NodeChange::FailedPart(has_failed_part))
+    }
+
     /// Returns the change that raises or ends the alarm for a critical entry in the event log. Only
     /// power sync calls this.
     pub(super) fn log_alarm_change(&self, context: Context<'_>) -> Option<NodeChange> {

@@ -12,6 +12,7 @@ use baton_model::node::identity::Identity;
 use baton_model::node::power::Caller;
 use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::node::verdict::Initiator;
+use baton_model::port::node::NodeRequest;
 
 impl NodeCore {
     /// Replaces the power state of another machine with an error. `is_current` says whether the
@@ -78,10 +79,21 @@ impl NodeCore {
     /// Whether a read counts only if it shows the node's own machine. That holds during a fence,
     /// except for an operator's emergency power-off.
     fn needs_proof(&self, context: Context<'_>) -> bool {
-        let is_emergency = self.record.lock_caller() == Some(Caller::Emergency)
-            && self.is_requested()
-            && context.has(Feature::FenceCaller);
+        let is_emergency = self.has_emergency_request() && context.has(Feature::FenceCaller);
         self.record.is_protected_by(Kind::Fence) && !is_emergency
+    }
+
+    fn has_emergency_request(&self) -> bool {
+        self.record.lock_caller() == Some(Caller::Emergency) && self.is_requested()
+    }
+
+    /// Whether the next read waits for the UUID as long as for the power state. No fence may delay
+    /// an operator's emergency power-off, whose first read comes before its lock.
+    #[must_use]
+    pub fn needs_uuid(&self) -> bool {
+        let is_first_read = matches!(&self.phase, Phase::InitialRead { waiting, .. }
+            if matches!(waiting.request, NodeRequest::Power { caller: Caller::Emergency, .. }));
+        self.record.is_protected_by(Kind::Fence) && !is_first_read && !self.has_emergency_request()
     }
 
     /// Whether an unknown UUID is learned: after a repair, or for a request.

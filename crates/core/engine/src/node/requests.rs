@@ -156,6 +156,10 @@ impl NodeCore {
                 out.push(Effect::refuse(waiting.caller, refused));
                 continue;
             }
+            if waiting.is_emergency() {
+                // A read notices a lost BMC session within 2 s, and a command only at its timeout.
+                self.contact.forget();
+            }
             if self.needs_initial_read(context, &waiting) {
                 let priority = if waiting.is_emergency() {
                     Priority::Emergency

@@ -262,6 +262,7 @@ impl NodeCore {
         }
         self.was_unreachable = false;
         let mut changes = Vec::from_iter(self.health_change(context));
+        changes.extend(self.failed_part_change(context));
         self.read_faults(context, out);
         changes.extend(self.update_fault(context));
         changes.extend(self.log_alarm_change(context));

@@ -65,6 +65,9 @@ pub struct Job {
     /// Replaces the timeout that the pool would choose. It is for checks, whose failure and
     /// duration say nothing about the BMC as a whole.
     pub limit: Option<Duration>,
+    /// Whether a read of the power state counts only with the UUID of the machine, as during a
+    /// fence. Otherwise that request is optional, and gets little time.
+    pub needs_uuid: bool,
     /// The caller's id for this job; returned in the [`Report`].
     pub ticket: Ticket,
     /// The node's epoch when the job was submitted. The epoch is a counter that increases when

@@ -44,6 +44,7 @@ fn job(now: Mono, bmc: u64, priority: Priority) -> Job {
         ticket: Ticket(bmc),
         epoch: Epoch(1),
         limit: None,
+        needs_uuid: false,
         permit: permit(1),
     }
 }

@@ -116,6 +116,11 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
         view.default_retry_timeout()
     }
 
+    /// Returns the age of the lock at which all retries end, even in the middle of an attempt.
+    fn retry_limit(&self) -> Option<Duration> {
+        None
+    }
+
     /// Returns how long a power command waits for an update before the work fails. With `None`, it
     /// outlasts a task that never ends, but not an endless series of tasks.
     fn update_wait_max(&self, _: NodeView<'_>) -> Option<Duration> {

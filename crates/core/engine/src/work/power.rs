@@ -30,9 +30,9 @@ use std::time::Duration;
 /// phase of a power cycle.
 const LATE_EFFECT: Duration = Duration::from_secs(15);
 
-/// How long a fence retries a BMC that does not respond. Pacemaker ends its agent after 60 s, and
-/// only then tries its next device. The first and the last attempt can each take 15 s more.
-const FENCE_RETRY_MAX: Duration = Duration::from_secs(20);
+/// A fence whose BMC fails ends this long after it has taken the lock. Pacemaker ends its agent after
+/// 60 s, and only then tries its next device. The rest is for the way to the lock, and back.
+const FENCE_LIMIT: Duration = Duration::from_secs(50);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Power {
@@ -301,11 +301,11 @@ impl WorkKind for Power {
 
     /// Retries for as long as the timeout of the request.
     fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
-        let timeout = self.timeout.unwrap_or(view.context.settings.change_timeout);
-        match self.caller {
-            Some(Caller::Fence) => timeout.min(FENCE_RETRY_MAX),
-            _ => timeout,
-        }
+        self.timeout.unwrap_or(view.context.settings.change_timeout)
+    }
+
+    fn retry_limit(&self) -> Option<Duration> {
+        (self.caller == Some(Caller::Fence)).then_some(FENCE_LIMIT)
     }
 
     /// Power sync does not wait: the update may return the machine to its recorded state.

@@ -101,6 +101,13 @@ pub(crate) fn hazard(node: &NodeRecord, sensors: &[Sensor]) -> Option<StartFault
     })
 }
 
+/// Whether a part of a running machine is critical, and none that could stop the machine.
+pub(crate) fn has_only_harmless_faults(sensors: &[Sensor]) -> bool {
+    use SensorKind::{Fan, Leak, Temperature};
+    critical(sensors).any(|one| !one.is_overall())
+        && !critical(sensors).any(|one| matches!(one.kind, Fan | Leak | Temperature))
+}
+
 /// Returns the recorded health if the machine has run with it. Then its cause is not what has
 /// switched the machine off.
 pub(crate) fn health_while_running(node: &NodeRecord) -> Option<Health> {
@@ -130,7 +137,8 @@ pub(crate) fn protect_leaking(context: Context<'_>, leak: Box<str>) -> Option<No
 /// that has overheated looks healthy once it is off.
 pub(crate) fn start_fault(node: &NodeRecord, faults: &[Sensor]) -> Option<StartFault> {
     let is_critical = node.health() == Some(Health::Critical) || critical(faults).next().is_some();
-    let is_unexplained = is_critical && critical(faults).all(Sensor::is_overall);
+    let is_unexplained =
+        is_critical && !node.has_failed_part && critical(faults).all(Sensor::is_overall);
     hazard(node, faults).or_else(|| {
         is_unexplained.then(|| StartFault {
             text: "the BMC reports critical health".into(),

@@ -8,7 +8,7 @@ pub use summary::pattern;
 
 use crate::backend::Backend;
 use crate::kind::Failure;
-use crate::places::Widening;
+use crate::places::{Widening, deployments_of_site};
 use crate::runner::{BACKLOG_MAX, Origin, Runner, send_progress, send_unless_behind};
 use baton_admin_types::{BulkLine, ImageProgress, MachineResult, StageTime};
 use baton_model::ids::NodeId;
@@ -206,8 +206,11 @@ impl<T> Operation<T> {
             FuturesUnordered::new(),
         );
         let widening = self.widening.take();
-        let has_place = |item: &Item<T>, running| match &widening {
-            Some((widening, node_of)) => widening.start(node_of(&item.value)),
+        let take_place = |item: &Item<T>, running| match &widening {
+            Some((widening, node_of)) => {
+                let of_site = deployments_of_site(&self.backend.state().read());
+                widening.start(node_of(&item.value), of_site)
+            }
             None => running < limits.at_once.max(1),
         };
         let has_new_place = || async {
@@ -221,7 +224,7 @@ impl<T> Operation<T> {
                 && summary.counted <= limits.failures
                 && (limits.is_emergency || !self.is_cancelled())
                 && let Some(Item { name, place, value }) =
-                    rest.next_if(|item| has_place(item, running.len()))
+                    rest.next_if(|item| take_place(item, running.len()))
             {
                 let runner = Runner {
                     backend: Arc::clone(&self.backend),

@@ -18,7 +18,7 @@ mod site;
 #[cfg(test)]
 mod tests;
 
-pub use preview::{conflicts, preview};
+pub use preview::{preview, twins};
 pub use site::ConductorHosts;
 
 use crate::backend::Request;
@@ -201,24 +201,24 @@ impl Kind for Deploy {
             return Err(cause.into());
         }
         let plan = Plan::new(view.state, node, &self.wanted);
-        if let Some(refusal) = plan.findings.iter().find_map(|one| one.refusal(node)) {
-            return Err(refusal.into());
+        if let Some(refusal) = plan.refusal() {
+            return Err(refusal.to_string().into());
+        }
+        let warning = || plan.warning_after_preview(view.state, node);
+        if self.is_dry_run {
+            let lines = ["would be erased and deployed".to_owned()].into_iter();
+            let text = Vec::from_iter(lines.chain(warning())).join("; ");
+            return Ok(Step::Report(text, Stage::Unchanged));
         }
         // After `Busy`, a node that has failed or is not verified would get no further attempt.
+        let may_warn = next != Verifying && !node.provision_state.is_failed();
         if last.is_none()
-            && next != Verifying
-            && !node.provision_state.is_failed()
-            && let Some(warning) = plan.warning_after_preview(view.state, node)
+            && may_warn
+            && let Some(warning) = warning()
         {
             return Ok(Step::Report(warning, Stage::Deploy(Busy)));
         }
         let request = match verb {
-            _ if self.is_dry_run => {
-                return Ok(Step::Report(
-                    "would be erased and deployed".to_owned(),
-                    Stage::Unchanged,
-                ));
-            }
             None => Request::SetInstance(self.patch(node)),
             Some(Verb::Deploy) => Request::Provision(Verb::Deploy, plan.arguments),
             Some(verb) => Request::verb(verb),

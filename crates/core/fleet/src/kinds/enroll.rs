@@ -147,6 +147,11 @@ impl Planner {
             && let CallResponse::SystemUuid(Some(found)) = *response
         {
             let record = runner.record(node)?;
+            if self.state.read().twin_of(&record, found).is_some() {
+                // The conductor refuses this read unless the two nodes are two machines.
+                let read = Request::Ask(Call::ReadPower);
+                runner.request(node, read, Retries::RESTART).await?;
+            }
             let request = identity::request(&self.state.copy(), &record, found, has_new_hardware)?;
             send_all(runner, node, Vec::from_iter(request)).await?;
         }

@@ -98,7 +98,8 @@ impl Driver {
         let state = self.state.read();
         driver(&state).filter(|driver| *driver == self.me)?;
         let rollouts = state.rollouts();
-        let start = |rollout: &Rollout| Some((rollout.id, pace::start(rollouts, rollout)?));
+        let of_site = crate::places::deployments_of_site(&state);
+        let start = |one: &Rollout| Some((one.id, pace::start(rollouts, one, of_site)?));
         let busy = rollouts.iter();
         let busy = busy.filter(|rollout| rollouts.counts(rollout.id).running > 0);
         let machines = busy.flat_map(|rollout| rollouts.machines(rollout.id));

@@ -9,7 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 ///
 /// A model is *proven* when one of its machines has succeeded. While machines of an
 /// unproven model are left, only one machine of each such model is in progress, and no other.
-pub(super) fn start(rollouts: &Rollouts, rollout: &Rollout) -> Option<RolloutCommand> {
+/// `of_site` is the number of all deployments in progress.
+pub(super) fn start(
+    rollouts: &Rollouts,
+    rollout: &Rollout,
+    of_site: usize,
+) -> Option<RolloutCommand> {
     let (counts, settings) = (rollouts.counts(rollout.id), &rollout.settings);
     let limit = if settings.widened > 0 {
         AT_ONCE_MAX
@@ -40,7 +45,7 @@ pub(super) fn start(rollouts: &Rollouts, rollout: &Rollout) -> Option<RolloutCom
     let stages = rollouts
         .machines(rollout.id)
         .map(|one| (one.selected.model, one.stage));
-    let mut places = Places::new(settings.at_once, settings.widened, stages);
+    let mut places = Places::new(settings.at_once, settings.widened, of_site, stages);
     let may_start = |machine: &&Machine| {
         let in_rack = racks.entry(machine.selected.rack).or_default();
         let model = machine.selected.model;

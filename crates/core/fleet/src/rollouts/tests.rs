@@ -199,7 +199,7 @@ impl World {
             .machines(1)
             .filter(|one| one.stage.is_in_progress());
         let effects = running.filter_map(|machine| self.effect(machine, None));
-        let start = pace::start(rollouts, rollouts.get(1).unwrap());
+        let start = pace::start(rollouts, rollouts.get(1).unwrap(), 0);
         effects.chain(start.map(Effect::Propose)).collect()
     }
 

@@ -31,6 +31,20 @@ impl BmcTarget {
         self.host()?.parse().ok()
     }
 
+    /// Whether both use one protocol on different ports, as BMCs behind port forwarding do.
+    #[must_use]
+    pub fn has_other_port(&self, other: &Self) -> bool {
+        let port = |origin| {
+            let port = Url::split(origin).host_and_port().1;
+            port.filter(|port| !["80", "443"].contains(port))
+        };
+        match (self, other) {
+            (Self::Ipmi(one), Self::Ipmi(two)) => one.port != two.port,
+            (Self::Redfish(one), Self::Redfish(two)) => port(&one.origin) != port(&two.origin),
+            _ => false,
+        }
+    }
+
     /// The key in `driver_info` for the UUID of the machine. BMCs order its bytes differently in
     /// the two protocols.
     #[must_use]

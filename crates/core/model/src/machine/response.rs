@@ -163,6 +163,9 @@ pub struct PowerRead {
     /// Why `uuid` is missing although the machine is known to have one.
     #[serde(skip)]
     pub uuid_error: Option<Box<super::BmcError>>,
+    /// Whether the conductor has found that another node with this UUID is another machine.
+    #[serde(skip)]
+    pub differs_from_twin: bool,
 }
 
 impl PowerRead {
@@ -176,6 +179,7 @@ impl PowerRead {
             layout: LayoutHint(None),
             uuid: None,
             uuid_error: None,
+            differs_from_twin: false,
         }
     }
 }

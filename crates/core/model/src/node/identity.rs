@@ -5,9 +5,10 @@ use super::record::NodeRecord;
 use crate::driver::BmcTarget;
 use crate::hardware::bmc_target;
 use crate::ids::NodeId;
-use crate::machine::{BmcError, SystemUuid};
+use crate::machine::{BmcError, Inventory, PowerRead, SystemUuid};
+use crate::port::machine::Machines;
 use crate::state::ClusterState;
-use crate::url::Url;
+use std::net::IpAddr;
 
 /// Whose machine a BMC belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,27 +75,18 @@ impl NodeRecord {
         }
     }
 
-    /// Whether the two nodes can name one machine, by the addresses of their BMCs. Two different IP
-    /// addresses of one version count as two BMCs, because boards can share a UUID.
+    /// Whether the two nodes can name one machine, as far as their records show. Boards can share a
+    /// UUID, so it takes a second fact to tell.
     #[must_use]
     pub fn may_be_machine_of(&self, other: &Self) -> bool {
         let (Ok(own), Ok(theirs)) = (bmc_target(self), bmc_target(other)) else {
             return false;
         };
         let is_one_system = match (&own, &theirs) {
-            (BmcTarget::Ipmi(one), BmcTarget::Ipmi(two)) => {
-                (one.port, one.bridge) == (two.port, two.bridge)
-            }
+            (BmcTarget::Ipmi(one), BmcTarget::Ipmi(two)) => one.bridge == two.bridge,
             (BmcTarget::Redfish(one), BmcTarget::Redfish(two)) => {
-                let port = |origin| {
-                    Url::split(origin)
-                        .host_and_port()
-                        .1
-                        .filter(|port| !["80", "443"].contains(port))
-                };
                 let systems = one.system_id.as_deref().zip(two.system_id.as_deref());
-                port(&one.origin) == port(&two.origin)
-                    && one.root == two.root
+                one.root == two.root
                     && systems.is_none_or(|(a, b)| {
                         a.trim_end_matches('/')
                             .eq_ignore_ascii_case(b.trim_end_matches('/'))
@@ -102,23 +94,63 @@ impl NodeRecord {
             }
             _ => true,
         };
-        let addresses = own.ip().zip(theirs.ip());
         is_one_system
-            && addresses.is_none_or(|(a, b)| a == b || a.is_ipv4() != b.is_ipv4())
+            && !own.has_other_port(&theirs)
+            && !are_two_bmcs(own.ip().as_slice(), theirs.ip().as_slice())
             && self.parent_node != Some(other.id)
             && other.parent_node != Some(self.id)
+    }
+}
+
+/// Whether the addresses of two BMCs differ. One BMC can have an address of each IP version.
+fn are_two_bmcs(own: &[IpAddr], theirs: &[IpAddr]) -> bool {
+    let pairs = || own.iter().flat_map(|a| theirs.iter().map(move |b| (a, b)));
+    pairs().any(|(a, b)| a.is_ipv4() == b.is_ipv4()) && pairs().all(|(a, b)| a != b)
+}
+
+/// Whether the names of the BMCs of two nodes have different addresses now.
+pub async fn names_lead_to_two_bmcs(
+    machines: &dyn Machines,
+    one: &NodeRecord,
+    other: &NodeRecord,
+) -> bool {
+    let (Ok(own), Ok(theirs)) = (bmc_target(one), bmc_target(other)) else {
+        return false;
+    };
+    let own = machines.addresses(&own).await;
+    are_two_bmcs(&own, &machines.addresses(&theirs).await)
+}
+
+impl Inventory {
+    /// Whether two BMCs report different serial numbers or network cards. One BMC can list fewer
+    /// cards while its machine is off, so each must have a card that the other lacks.
+    #[must_use]
+    pub fn is_of_other_machine(&self, other: &Self) -> bool {
+        let serial = |one: &Self| {
+            let vendor = one.document.to_map().remove("system_vendor")?;
+            Some(vendor["serial_number"].as_str()?.to_owned())
+        };
+        let has_own_card = |one: &Self, two: &Self| {
+            let mut ports = one.ports.iter();
+            ports.any(|own| two.ports.iter().all(|theirs| own.mac != theirs.mac))
+        };
+        let serials = serial(self).zip(serial(other));
+        serials.is_some_and(|(own, theirs)| own != theirs)
+            || has_own_card(self, other) && has_own_card(other, self)
     }
 }
 
 impl ClusterState {
     /// Judges what the node's BMC has reported; `None` if that says nothing.
     #[must_use]
-    pub fn identify(&self, node: &NodeRecord, found: Option<SystemUuid>) -> Option<Identity> {
-        let Some(found) = found else {
+    pub fn identify(&self, node: &NodeRecord, read: &PowerRead) -> Option<Identity> {
+        let Some(found) = read.uuid else {
             return node.has_other_machine().then_some(Identity::Other(None));
         };
         let or_twin = |identity| {
-            let twin = self.twin_of(node, found);
+            let twin = self
+                .twin_of(node, found)
+                .filter(|_| !read.differs_from_twin);
             twin.map_or(identity, |other| Identity::Twin(other, found))
         };
         Some(if self.has_system_uuid(node.id, found) {
@@ -134,8 +166,9 @@ impl ClusterState {
         })
     }
 
-    /// Returns the node that has a better claim than `node` to the machine with this UUID. A node
-    /// keeps a machine that has its instance, or whose UUID is in its `driver_info`.
+    /// Returns the *twin* of `node`: a node with a better claim to the machine with this UUID, unless
+    /// the conductor finds that they are two machines. A node keeps a machine that has its instance,
+    /// or whose UUID is in its `driver_info`.
     #[must_use]
     pub fn twin_of(&self, node: &NodeRecord, found: SystemUuid) -> Option<NodeId> {
         let other = self.other_with_system_uuid(node.id, found)?;

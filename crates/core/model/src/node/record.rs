@@ -245,6 +245,10 @@ pub struct NodeRecord {
     /// When power sync has last started the machine.
     #[serde(default, with = "Since::<7>")]
     pub sync_starts: Option<Box<crate::corrections::SyncStarts>>,
+    /// Whether the machine has run with critical health because of a part that it can do without,
+    /// such as a data disk. Many BMCs do not show that part while the machine is off.
+    #[serde(default, with = "Since::<8>")]
+    pub has_failed_part: bool,
 
     /// `name`
     pub name: Option<Box<str>>,

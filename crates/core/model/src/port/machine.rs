@@ -8,7 +8,7 @@ use super::console::Terminal;
 use crate::driver::BmcTarget;
 use crate::driver::console::ConsoleTarget;
 use crate::machine::{BmcError, Call, CallResponse, DiscardCounts};
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::time::Duration;
 
 /// How long a client waits for the response to a login, whatever is left of the call. A refusal
@@ -78,6 +78,11 @@ pub trait Machines: Send + Sync {
         _budget: Duration,
     ) -> BoxFuture<'a, bool> {
         Box::pin(async { false })
+    }
+
+    /// Returns the addresses of the BMC; none if its name cannot be resolved within a few seconds.
+    fn addresses<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, Vec<IpAddr>> {
+        Box::pin(async { Vec::from_iter(target.ip()) })
     }
 
     /// Returns how many datagrams were discarded since the start.

@@ -5,15 +5,12 @@ use futures_util::{StreamExt as _, stream};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
-use tokio::net::lookup_host;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// How long a result is kept, also an empty one. The machines of a rack report within about this
 /// time.
 const CACHE_FOR: Duration = Duration::from_secs(60);
-/// Timeout of one lookup: the C library's default for one name server, and a second for the next.
-const TIMEOUT: Duration = Duration::from_secs(6);
 /// Maximum number of concurrent lookups. Each blocks a thread.
 const IN_FLIGHT_MAX: usize = 32;
 
@@ -22,9 +19,7 @@ const IN_FLIGHT_MAX: usize = 32;
 pub(crate) struct Resolver(Mutex<BTreeMap<String, (Instant, Vec<IpAddr>)>>);
 
 async fn resolve(name: String) -> (String, (Instant, Vec<IpAddr>)) {
-    let found = timeout(TIMEOUT, lookup_host((name.clone(), 0))).await;
-    let found = found.into_iter().flatten().flatten();
-    let addresses = found.map(|address| address.ip().to_canonical()).collect();
+    let addresses = baton_http::addresses_of(&name).await;
     (name, (Instant::now(), addresses))
 }
 

@@ -532,7 +532,7 @@ impl Work {
             | WorkState::SavingAcceptance
             | WorkState::AwaitingRelatives(_) => self.deadline,
         };
-        at.min(self.deadline).max(now)
+        at.min(self.fails_at()).max(now)
     }
 
     fn wake(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
@@ -555,7 +555,7 @@ impl Work {
                 Transition::Wait
             };
         }
-        if now >= self.deadline {
+        if now >= self.fails_at() {
             let error = match &self.retry {
                 _ if self.awaits_lease => format!(
                     "the operation exceeded its deadline, waiting for {}",

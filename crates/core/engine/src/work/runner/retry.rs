@@ -15,6 +15,8 @@ pub(super) struct RetryWindow {
     since: Mono,
     /// When the retries end and the work fails with `error`.
     pub(super) deadline: Mono,
+    /// Whether `deadline` also ends a running attempt.
+    is_strict: bool,
     pub(super) error: Box<str>,
 }
 
@@ -44,14 +46,34 @@ impl Work {
         let timeout = self.kind.as_ref().map_or(Duration::ZERO, |kind| {
             kind.retry_timeout(ctx.view(self.taken_over))
         });
+        let left = self.kind.as_ref().and_then(|kind| {
+            let age_ms = (ctx.context.wall.0).saturating_sub(ctx.node.intent.as_ref()?.since.0);
+            Some(
+                kind.retry_limit()?
+                    .saturating_sub(Duration::from_millis(age_ms)),
+            )
+        });
+        let left = left.filter(|left| *left < timeout);
         let retry = self.retry.get_or_insert_with(|| RetryWindow {
             since: now,
-            deadline: now + timeout,
+            deadline: now + left.unwrap_or(timeout),
+            is_strict: left.is_some(),
             error: Box::default(),
         });
         retry.error = error.to_string().into();
-        let pause = (now.since(retry.since) / 10).clamp(RETRY_AFTER, PAUSE_MAX);
+        let longest = if retry.is_strict {
+            RETRY_AFTER
+        } else {
+            PAUSE_MAX
+        };
+        let pause = (now.since(retry.since) / 10).clamp(RETRY_AFTER, longest);
         (now < retry.deadline).then_some(pause)
+    }
+
+    /// Returns when the work fails, unless it has got further by then.
+    pub(super) fn fails_at(&self) -> Mono {
+        let strict = self.retry.as_ref().filter(|retry| retry.is_strict);
+        strict.map_or(self.deadline, |retry| retry.deadline.min(self.deadline))
     }
 
     /// Like [`Self::retry_delay`], but `None` for an error that a retry does not help with.

@@ -1,6 +1,6 @@
 //! The disk of a plan: the one that the agent will write the image to, by the last inspection.
 
-use super::finding::{Finding, Severity};
+use super::finding::Finding;
 use baton_model::hardware::root_device::choice::{Choice, Hints, choose, hints_in, impossible};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -22,8 +22,8 @@ pub(super) struct RootDisk {
     pub(super) text: String,
     /// Its entry in the inventory; null if it is unknown.
     pub(super) entry: Value,
-    /// How sure a failure is that follows from `entry`.
-    severity: Severity,
+    /// Whether the deployment creates the disk, so that `entry` cannot be out of date.
+    is_new: bool,
     problem: Option<Finding>,
 }
 
@@ -63,28 +63,17 @@ impl RootDisk {
             Choice::Disk(_) if !is_complete => Choice::Unknown,
             choice => choice,
         };
-        let has = |key| hints.as_ref().is_some_and(|hints| hints.contains_key(key));
-        let severity = match choice {
-            // A BMC lists drives where Linux sees their volume.
-            _ if !is_from_agent => Severity::Doubt,
-            // The kernel can give the disks other names at each boot.
-            Choice::Disk(_) if has("name") && disks.len() > 1 => Severity::Doubt,
-            // Disks get replaced.
-            _ => Severity::Likely,
-        };
         let (result, entry) = match choice {
             Choice::Disk(disk) => (describe_disk(disk), disk.clone()),
             Choice::NoDisk => ("none".to_owned(), Value::Null),
             Choice::Unknown => ("unknown".to_owned(), Value::Null),
         };
         let problem = match (never, choice) {
-            (Some(cause), _) => Some(Finding::new(Severity::Certain, cause)),
-            (_, Choice::NoDisk) if hints.is_some() => Some(Finding::new(
-                severity,
+            (Some(cause), _) => Some(Finding::certain(cause)),
+            (_, Choice::NoDisk) if hints.is_some() => Some(Finding::doubt(
                 "no inspected disk matches the root device hints (a size is in GiB, and must be exact unless it has `>=` or `<=`); without such a disk or volume, the deployment fails after erasing",
             )),
-            (_, Choice::NoDisk) => Some(Finding::new(
-                severity,
+            (_, Choice::NoDisk) => Some(Finding::doubt(
                 "no inspected disk has 4 GiB and is outside skip_block_devices; without such a disk or volume, the deployment fails after erasing",
             )),
             (_, Choice::Unknown) if hints_of(node).is_some_and(|all| has_broken_wwn(&all)) => {
@@ -98,7 +87,7 @@ impl RootDisk {
         Self {
             text,
             entry,
-            severity,
+            is_new: false,
             problem,
         }
     }
@@ -117,8 +106,8 @@ impl RootDisk {
         Self {
             text,
             entry: serde_json::json!({"size": bytes}),
-            severity: Severity::Certain,
-            problem: never.map(|cause| Finding::new(Severity::Certain, cause)),
+            is_new: true,
+            problem: never.map(Finding::certain),
         }
     }
 
@@ -127,13 +116,18 @@ impl RootDisk {
         self.problem.clone().or_else(|| {
             let needed = image_bytes?.saturating_add(CONFIG_DRIVE_BYTES);
             let size = self.entry["size"].as_u64().filter(|size| *size < needed)?;
-            let cause = "the image and its config drive do not fit the root disk";
+            let finding = match self.is_new {
+                true => Finding::certain("the image and its config drive do not fit the root volume"),
+                false => Finding::doubt(
+                    "the image and its config drive do not fit the inspected root disk; without a larger one, the deployment fails after erasing",
+                ),
+            };
             let sizes = format!(
                 "{} MiB, and it has {} MiB",
                 needed.div_ceil(1 << 20),
                 size >> 20
             );
-            Some(Finding::new(self.severity, cause).with(format!("they need {sizes}")))
+            Some(finding.with(format!("they need {sizes}")))
         })
     }
 }

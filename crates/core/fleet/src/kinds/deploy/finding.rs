@@ -1,57 +1,39 @@
 //! A problem in the plan of a machine, and whether the machine is refused for it.
 
-use baton_model::node::record::NodeRecord;
 use std::borrow::Cow;
 use std::fmt;
-
-/// How sure it is that a deployment fails.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Severity {
-    /// It may work.
-    Doubt,
-    /// It fails, unless the hardware has changed since its inspection.
-    Likely,
-    /// It fails, or harms another machine.
-    Certain,
-}
 
 /// Something that may keep a machine from working.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Finding {
-    severity: Severity,
+    /// Whether the machine is refused.
+    pub(super) is_certain: bool,
     /// The same for all machines with this problem.
     pub(super) cause: Cow<'static, str>,
     detail: Option<String>,
 }
 
 impl Finding {
-    pub(super) fn new(severity: Severity, cause: impl Into<Cow<'static, str>>) -> Self {
-        let (cause, detail) = (cause.into(), None);
+    /// Creates a warning. A record gives no more than that, because it can be out of date.
+    pub(super) fn doubt(cause: impl Into<Cow<'static, str>>) -> Self {
         Self {
-            severity,
-            cause,
-            detail,
+            is_certain: false,
+            cause: cause.into(),
+            detail: None,
         }
     }
 
-    pub(super) fn doubt(cause: &'static str) -> Self {
-        Self::new(Severity::Doubt, cause)
+    /// Creates a refusal: the request or the image shows that the deployment must fail.
+    pub(super) fn certain(cause: impl Into<Cow<'static, str>>) -> Self {
+        Self {
+            is_certain: true,
+            ..Self::doubt(cause)
+        }
     }
 
     pub(super) fn with(self, detail: impl Into<String>) -> Self {
         let detail = Some(detail.into());
         Self { detail, ..self }
-    }
-
-    /// Returns why `node` is not deployed. A likely failure is not worth a running system.
-    pub(super) fn refusal(&self, node: &NodeRecord) -> Option<String> {
-        match self.severity {
-            Severity::Certain => Some(self.to_string()),
-            Severity::Likely if node.provision_state.is_deployed() => Some(format!(
-                "{self}. Its instance stays; if its disks have changed, release the machine first"
-            )),
-            Severity::Likely | Severity::Doubt => None,
-        }
     }
 }
 

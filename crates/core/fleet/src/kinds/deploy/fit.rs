@@ -1,5 +1,5 @@
-//! Compares what an image contains with what is known of a machine. Only what is certain counts,
-//! because most properties that people have typed can be wrong without harm.
+//! Compares what an image contains with what is known of a machine. A machine is refused only for
+//! its architecture, which no repair changes, and for the boot mode that the deployment asks for.
 
 use baton_model::hardware::PowerDriver;
 use baton_model::image_facts::ImageFacts;
@@ -38,28 +38,13 @@ pub(super) fn check(
     };
     match is_certain.then_some(mode).filter(|_| !has_no_loader(image)) {
         Some(BootMode::Uefi) if image.boots_with_uefi == Some(false) => {
-            return Err(
-                "the machine boots with UEFI, and the image has no EFI system partition".into(),
-            );
+            Err("the machine boots with UEFI, and the image has no EFI system partition".into())
         }
         Some(BootMode::Bios) if image.boots_with_bios == Some(false) => {
-            return Err(
-                "the machine boots with a BIOS, and the image has no boot code for it".into(),
-            );
+            Err("the machine boots with a BIOS, and the image has no boot code for it".into())
         }
-        _ => {}
+        _ => Ok(()),
     }
-    let disks = inventory["disks"].as_array().into_iter().flatten();
-    let sizes = disks.map(|disk| disk["logical_sectors"].as_u64());
-    if let (Some(wanted), Some(sizes)) = (image.sector_size, sizes.collect::<Option<Vec<_>>>())
-        && let Some(own) = sizes.first().filter(|_| !sizes.contains(&wanted.into()))
-        && super::raid::wanted(node).is_none()
-    {
-        return Err(format!(
-            "the image is for sectors of {wanted} bytes, and the disks have {own}"
-        ));
-    }
-    Ok(())
 }
 
 /// Such an image is for no boot mode. People write it on purpose, for data or in a rehearsal.
@@ -67,18 +52,30 @@ fn has_no_loader(image: &ImageFacts) -> bool {
     (image.boots_with_uefi, image.boots_with_bios) == (Some(false), Some(false))
 }
 
+/// Whether the image is for other sectors than `disk` had at the inspection. If the inspection does
+/// not show which disk that is, all its disks count.
+fn has_other_sectors(image: &ImageFacts, inventory: &Value, disk: &Value) -> bool {
+    let differs = |disk: &Value| {
+        let sizes = image.sector_size.zip(disk["logical_sectors"].as_u64());
+        sizes.is_some_and(|(wanted, own)| u64::from(wanted) != own)
+    };
+    let disks = inventory["disks"].as_array().map_or(&[][..], Vec::as_slice);
+    differs(disk) || !disks.is_empty() && disks.iter().all(differs)
+}
+
 /// Returns what probably keeps the machine from booting the image from `disk`.
 pub(super) fn doubts(
     image: &ImageFacts,
     node: &NodeRecord,
+    inventory: &Value,
     disk: &Value,
 ) -> impl Iterator<Item = &'static str> {
     let is_secure = node.secure_boot == Some(true);
-    let sectors = image
-        .sector_size
-        .map(u64::from)
-        .zip(disk["logical_sectors"].as_u64());
     let all = [
+        (
+            image.is_iso,
+            "the image is an ISO file; if it is an installer, take an image of an installed system instead",
+        ),
         (
             has_no_loader(image),
             "the image has neither boot code nor an EFI system partition",
@@ -92,8 +89,8 @@ pub(super) fn doubts(
             "Secure Boot is on, and refuses an iPXE that is not signed: switch it off, or boot by virtual media",
         ),
         (
-            sectors.is_some_and(|(wanted, own)| wanted != own),
-            "the image is for another sector size than the root disk has",
+            has_other_sectors(image, inventory, disk),
+            "the image is for another sector size than the inspected root disk has",
         ),
     ];
     all.into_iter()
@@ -106,7 +103,29 @@ mod tests {
     use serde_json::json;
 
     fn warning(image: &ImageFacts, node: &NodeRecord) -> Option<&'static str> {
-        doubts(image, node, &Value::Null).next()
+        doubts(image, node, &Value::Null, &Value::Null).next()
+    }
+
+    #[test]
+    fn disks_with_other_sectors_give_a_warning() {
+        let image = ImageFacts {
+            sector_size: Some(512),
+            ..ImageFacts::default()
+        };
+        for (second, root, warns) in [
+            (json!(4096), None, true),
+            (json!(512), Some(0), true),
+            (json!(512), Some(1), false),
+            (json!(512), None, false),
+            (Value::Null, None, false),
+        ] {
+            let disks = json!([{"logical_sectors": 4096}, {"logical_sectors": second}]);
+            let disk = root.map_or(&Value::Null, |root| &disks[root]);
+            let (node, inventory) = (NodeRecord::default(), json!({"disks": disks}));
+            let found = doubts(&image, &node, &inventory, disk).next();
+            assert_eq!(found.is_some(), warns, "{root:?} of {disks}");
+            assert_eq!(check(&image, &node, &inventory), Ok(()));
+        }
     }
 
     #[test]
@@ -118,8 +137,8 @@ mod tests {
             sector_size: Some(512),
             has_signed_loader: Some(false),
             bytes: None,
+            is_iso: false,
         };
-        let disks = |second: Value| json!({"disks": [{"logical_sectors": 4096}, {"logical_sectors": second}]});
         for (mode, inventory, expected) in [
             (None, json!({}), ""),
             (Some("uefi"), json!({"cpu": {"architecture": ""}}), ""),
@@ -134,9 +153,6 @@ mod tests {
                 json!({"boot": {"current_boot_mode": "bios"}}),
                 "no boot code",
             ),
-            (None, disks(json!(512)), ""),
-            (None, disks(Value::Null), ""),
-            (None, disks(json!(4096)), "have 4096"),
         ] {
             let node = NodeRecord {
                 boot_mode: mode.map(Into::into),

@@ -26,15 +26,6 @@ pub(super) enum Network {
     Given(Value),
 }
 
-/// How a node has an address.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Use {
-    /// Its system gets it, in this VLAN.
-    Static(Option<u64>),
-    /// Its system has reported it, and may have lost it since.
-    Reported,
-}
-
 impl Network {
     pub(super) fn of(
         state: &ClusterState,
@@ -115,14 +106,32 @@ impl Network {
 
     /// Returns the static addresses that the system of a node gets. They do not depend on its
     /// ports.
-    pub(super) fn addresses(node: &NodeRecord) -> Vec<(IpAddr, Use)> {
+    pub(super) fn addresses(node: &NodeRecord) -> Vec<IpAddr> {
         let network = Self::read(node, &[], None, None).unwrap_or(Self::Dhcp);
         let data = network.for_cloud_init();
-        let address = |network: &Value| {
-            let vlan = base_of(&data, network).1;
-            Some((address_of(network)?.0.to_canonical(), Use::Static(vlan)))
+        let all = networks(&data).iter().filter_map(address_of);
+        all.map(|(ip, _)| ip.to_canonical()).collect()
+    }
+
+    /// Whether a static address that names no VLAN goes to the untagged bond, although a VLAN of
+    /// the bond has only the other IP version, and so may be meant.
+    pub(super) fn passes_over_vlan(&self) -> bool {
+        let Self::Bond(given, Some(address @ Address { vlan: None, .. })) = self else {
+            return false;
         };
-        networks(&data).iter().filter_map(address).collect()
+        let data = self.for_cloud_init();
+        let is_untagged = |added: &Value| base_of(&data, added).1.is_none();
+        let lacks_version = |vlan: &Value| {
+            let kinds = networks(given)
+                .iter()
+                .filter(|one| one["link"] == vlan["id"]);
+            let mut kinds = kinds.filter_map(|one| one["type"].as_str());
+            let base = link(given, |one| one["id"] == vlan["vlan_link"]);
+            base.is_some_and(|base| base["type"] == "bond")
+                && !kinds.any(|kind| kind.starts_with(address.family()))
+        };
+        let added = networks(&data).get(networks(given).len());
+        added.is_some_and(is_untagged) && link(given, lacks_version).is_some()
     }
 
     /// Returns the port and the address of the system in words, as its config drive has them. Of

@@ -1,6 +1,6 @@
 //! Finds what would keep an installed system from reaching its network.
 
-use super::finding::{Finding, Severity};
+use super::finding::Finding;
 use super::network::{Address, Network, link, network_data};
 use super::port_group;
 use baton_model::inspection::subnet::is_in;
@@ -42,6 +42,10 @@ pub(super) fn findings(
             "a VLAN in network_data has a larger MTU than its link, which Linux refuses",
         ),
         (
+            is_read && network.passes_over_vlan(),
+            "the static address goes to the untagged bond, because each VLAN in network_data has a network; to choose a VLAN, give the address the key `vlan`",
+        ),
+        (
             !services.is_empty() && services.iter().all(is_loopback),
             "the name server is a loopback address, so the system resolves no names unless its image has a resolver",
         ),
@@ -70,16 +74,8 @@ pub(super) fn findings(
         .into_iter()
         .filter_map(|(holds, text)| holds.then_some(text));
     let doubts = doubts.chain(network.address().and_then(doubt_of_address));
-    let mut all: Vec<Finding> = doubts.map(Finding::doubt).collect();
-    if let Some(cause) = without_address(&data).filter(|_| is_read) {
-        // User data can write the files of a network itself.
-        let severity = match wanted.user_data {
-            Some(_) => Severity::Doubt,
-            None => Severity::Certain,
-        };
-        all.push(Finding::new(severity, cause));
-    }
-    all
+    let doubts = doubts.chain(without_address(&data).filter(|_| is_read));
+    doubts.map(Finding::doubt).collect()
 }
 
 fn doubt_of_address(address: &Address) -> Option<&'static str> {
@@ -111,7 +107,8 @@ fn doubt_of_address(address: &Address) -> Option<&'static str> {
     }
 }
 
-/// Returns why cloud-init gives the system no address from `data`, if that is so.
+/// Returns why cloud-init gives the system no address from `data`, if that is so. The image or the
+/// user data can still configure one.
 fn without_address(data: &Value) -> Option<&'static str> {
     let exists = |id: &Value| link(data, |one| one["id"] == *id).is_some();
     let lacks_base = |one: &Value| match one["type"].as_str() {
@@ -124,11 +121,11 @@ fn without_address(data: &Value) -> Option<&'static str> {
     let mut networks = data["networks"].as_array().into_iter().flatten();
     if link(data, lacks_base).is_some() {
         Some(
-            "a bond or VLAN in network_data names a link that is not in `links`, so the system gets no address",
+            "a bond or VLAN in network_data names a link that is not in `links`, so cloud-init gives the system no address",
         )
     } else if !networks.any(|network| exists(&network["link"])) {
         Some(
-            "no link in network_data has a network, and the node has no static address, so the system gets no address",
+            "no link in network_data has a network, and the node has no static address, so cloud-init gives the system no address",
         )
     } else {
         None

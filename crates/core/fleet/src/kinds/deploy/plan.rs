@@ -2,10 +2,9 @@
 //! plan, the deployment is refused by its findings, and the provision request is made from it.
 
 use super::disk::RootDisk;
-use super::finding::{Finding, Severity};
+use super::finding::Finding;
 use super::network::Network;
 use super::{first_boot, fit, raid};
-use baton_model::large::Unreadable;
 use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
@@ -26,9 +25,10 @@ impl Plan {
     /// A preview has the default `wanted`, because the image is not known yet.
     pub(super) fn new(state: &ClusterState, node: &NodeRecord, wanted: &Deployment) -> Self {
         let mut findings = Vec::new();
-        let damaged = |error: Unreadable| error.to_string();
-        let inventory = stored_inventory(state, node.id).map_err(damaged);
-        let inventory = needed(inventory, &mut findings).unwrap_or_default();
+        let inventory = stored_inventory(state, node.id).unwrap_or_else(|error| {
+            findings.push(Finding::doubt("its inventory was not compared").with(error.to_string()));
+            Value::Null
+        });
 
         let volumes = raid::wanted(node).filter(|_| wanted.raid);
         let disk = match &volumes {
@@ -37,7 +37,8 @@ impl Plan {
         };
         needed(fit::check(&wanted.facts, node, &inventory), &mut findings);
         findings.extend(disk.finding(wanted.facts.bytes));
-        findings.extend(fit::doubts(&wanted.facts, node, &disk.entry).map(Finding::doubt));
+        findings
+            .extend(fit::doubts(&wanted.facts, node, &inventory, &disk.entry).map(Finding::doubt));
 
         let mut arguments = Map::new();
         let network = needed(Network::of(state, node, &inventory, wanted), &mut findings);
@@ -57,6 +58,11 @@ impl Plan {
             arguments,
             findings,
         }
+    }
+
+    /// Returns why the machine is not deployed.
+    pub(super) fn refusal(&self) -> Option<&Finding> {
+        self.findings.iter().find(|one| one.is_certain)
     }
 
     /// Returns the findings that a preview shows. If `--raid` could replace the disks, it has none
@@ -89,6 +95,6 @@ impl Plan {
 
 /// Returns a part without which there is no deployment, or else adds its error to `findings`.
 fn needed<T>(part: Result<T, String>, findings: &mut Vec<Finding>) -> Option<T> {
-    part.map_err(|cause| findings.push(Finding::new(Severity::Certain, cause)))
+    part.map_err(|cause| findings.push(Finding::certain(cause)))
         .ok()
 }

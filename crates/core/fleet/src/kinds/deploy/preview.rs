@@ -6,7 +6,10 @@ use super::plan::Plan;
 use super::raid;
 use super::site::{ConductorHosts, Site};
 use baton_admin_types::{DeployPlan, DeployPreview, FailureCause};
+use baton_model::boot_report::has_port;
+use baton_model::node::identity::names_lead_to_two_bmcs;
 use baton_model::node::record::NodeRecord;
+use baton_model::port::machine::Machines;
 use baton_model::rollout::{Deployment, Unbootable};
 use baton_model::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +36,7 @@ pub fn preview(
     nodes: &[Arc<NodeRecord>],
     limit: usize,
 ) -> DeployPreview {
-    let (site, mut causes) = (Site::new(state, conductors, nodes), BTreeMap::new());
+    let (site, mut causes) = (Site::new(state, conductors), BTreeMap::new());
     let (mut machines, mut with_raid) = (Vec::new(), Vec::new());
     for node in nodes {
         let plan = Plan::new(state, node, &Deployment::default());
@@ -68,18 +71,28 @@ pub fn preview(
     }
 }
 
-/// Returns the nodes that must not be deployed because of another machine of the site.
-#[must_use]
-pub fn conflicts(
+/// Returns the nodes that are probably the machine of another node, and have no port. Their
+/// inspection would restart that machine. Earlier versions let two nodes store one UUID in
+/// `driver_info`, so the conductor does not refuse their commands.
+pub async fn twins(
     state: &ClusterState,
-    conductors: &ConductorHosts,
+    machines: &dyn Machines,
     nodes: &[Arc<NodeRecord>],
 ) -> Unbootable {
-    let (site, mut causes) = (Site::new(state, conductors, nodes), BTreeMap::new());
-    for node in nodes {
-        let findings = site.findings(node);
-        if let Some(finding) = findings.iter().find(|one| one.refusal(node).is_some()) {
-            add(&mut causes, finding, node.id);
+    const CAUSE: &str =
+        "it has no port, and the system UUID of another node, which is probably the same machine";
+    let mut causes = BTreeMap::new();
+    for node in nodes.iter().filter(|node| !has_port(state, node)) {
+        if let Some(uuid) = node.system_uuid()
+            && let Some(other) = state.other_with_system_uuid(node.id, uuid)
+            && node.may_be_machine_of(other)
+            && !names_lead_to_two_bmcs(machines, node, other).await
+        {
+            add(
+                &mut causes,
+                &Finding::certain(CAUSE).with(other.label()),
+                node.id,
+            );
         }
     }
     causes.into_iter().collect()

@@ -1,4 +1,5 @@
-//! Compares the machines of a deployment with the whole site. These things must be unique:
+//! Compares the machines of a deployment with the whole site. Equal values give a warning: separate
+//! networks can have the same addresses, and a machine can replace a dead one.
 //!
 //! | what | in which spelling | where it is compared |
 //! |---|---|---|
@@ -8,19 +9,15 @@
 //! | MAC address | any case and separator | the index of ports; here with inventories and conductors |
 //! | static address | any notation | here, with nodes, BMCs and conductors |
 
-use super::finding::{Finding, Severity};
+use super::finding::Finding;
 use super::first_boot::host_name_of;
-use super::network::{Network, Use};
-use baton_model::boot_report::has_port;
-use baton_model::ids::NodeId;
+use super::network::Network;
 use baton_model::nic;
-use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::{ClusterReport, HostFacts};
 use baton_model::state::ClusterState;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
 /// The hosts of the conductors.
 #[derive(Default)]
@@ -67,30 +64,24 @@ impl ConductorHosts {
 pub(super) struct Site<'a> {
     state: &'a ClusterState,
     conductors: &'a ConductorHosts,
-    selected: HashSet<NodeId>,
-    addresses: HashMap<IpAddr, Vec<(&'a NodeRecord, Use)>>,
+    addresses: HashMap<IpAddr, Vec<&'a NodeRecord>>,
     host_names: HashMap<String, Vec<&'a NodeRecord>>,
 }
 
 impl<'a> Site<'a> {
     /// Reads all nodes once.
-    pub(super) fn new(
-        state: &'a ClusterState,
-        conductors: &'a ConductorHosts,
-        selected: &[Arc<NodeRecord>],
-    ) -> Self {
+    pub(super) fn new(state: &'a ClusterState, conductors: &'a ConductorHosts) -> Self {
         let mut site = Self {
             state,
             conductors,
-            selected: selected.iter().map(|node| node.id).collect(),
             addresses: HashMap::new(),
             host_names: HashMap::new(),
         };
         for node in state.nodes() {
             let reported = node.deployed_system().and_then(|system| system.started);
-            let reported = reported.map(|started| (started.address, Use::Reported));
-            for (ip, how) in Network::addresses(node).into_iter().chain(reported) {
-                site.addresses.entry(ip).or_default().push((node, how));
+            let reported = reported.map(|started| started.address);
+            for ip in Network::addresses(node).into_iter().chain(reported) {
+                site.addresses.entry(ip).or_default().push(node);
             }
             site.host_names
                 .entry(host_name_of(node))
@@ -102,9 +93,7 @@ impl<'a> Site<'a> {
 
     pub(super) fn findings(&self, node: &NodeRecord) -> Vec<Finding> {
         let addresses = Network::addresses(node).into_iter();
-        let mut all: Vec<Finding> = addresses
-            .filter_map(|(ip, how)| self.conflict(node, ip, how))
-            .collect();
+        let mut all: Vec<Finding> = addresses.filter_map(|ip| self.conflict(node, ip)).collect();
         let namesakes = self
             .host_names
             .get(&host_name_of(node))
@@ -125,50 +114,26 @@ impl<'a> Site<'a> {
         all
     }
 
-    fn conflict(&self, node: &NodeRecord, ip: IpAddr, how: Use) -> Option<Finding> {
-        let certain = |cause| Finding::new(Severity::Certain, cause);
+    fn conflict(&self, node: &NodeRecord, ip: IpAddr) -> Option<Finding> {
         // A conductor's host that is installed again keeps its address.
         let own = self.conductors.on(self.state, node);
         if let Some(name) = self.conductors.with(ip).filter(|name| own != Some(name)) {
-            return Some(certain("its static address is that of a conductor").with(name));
+            return Some(Finding::doubt("its static address is that of a conductor").with(name));
         }
         if let Some(other) = self.state.with_bmc_host(&ip.to_string()).next() {
             let cause = "its static address is that of the BMC of a node";
-            return Some(certain(cause).with(other.label()));
+            return Some(Finding::doubt(cause).with(other.label()));
         }
-        let others = self.addresses.get(&ip).into_iter().flatten();
-        let mut others = others.filter(|(other, _)| other.id != node.id);
-        // Separate networks can have the same addresses, and a machine can replace a dead one.
-        let collides = |(other, theirs): &&(&NodeRecord, Use)| {
-            let runs = other.has_instance() && other.power_state == Some(PowerState::On);
-            *theirs == how
-                && (&other.conductor_group, &other.owner) == (&node.conductor_group, &node.owner)
-                && (runs || self.selected.contains(&other.id))
-        };
-        Some(match others.clone().find(collides) {
-            Some((other, _)) => {
-                let cause = "its static address is that of a machine that runs or is deployed too";
-                certain(cause).with(other.label())
-            }
-            None => {
-                Finding::doubt("another node has its static address").with(others.next()?.0.label())
-            }
-        })
+        let mut others = self.addresses.get(&ip)?.iter();
+        let other = others.find(|other| other.id != node.id)?;
+        Some(Finding::doubt("another node has its static address").with(other.label()))
     }
 
-    /// Earlier versions let two nodes store one UUID.
     fn twin(&self, node: &NodeRecord) -> Option<Finding> {
         let other = self
             .state
             .other_with_system_uuid(node.id, node.system_uuid()?)?;
-        let finding = match has_port(self.state, node) || !node.may_be_machine_of(other) {
-            true => Finding::doubt("another node has the same system UUID"),
-            false => Finding::new(
-                Severity::Certain,
-                "it has no port, and the system UUID of another node, which is probably the same machine",
-            ),
-        };
-        Some(finding.with(other.label()))
+        Some(Finding::doubt("another node has the same system UUID").with(other.label()))
     }
 
     fn foreign_card(&self, node: &NodeRecord) -> Option<Finding> {

@@ -27,9 +27,6 @@ pub(super) fn request(
             "the address of its BMC leads to the machine of {name}"
         ));
     }
-    if let Some(other) = state.twin_of(node, found) {
-        return Err(node.twin_error(other, found).to_string());
-    }
     match target.system_uuid() {
         Some(stored) if stored == found => return Ok(None),
         Some(_) if !has_new_hardware => {

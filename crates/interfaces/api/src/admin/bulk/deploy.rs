@@ -8,7 +8,7 @@ use crate::admin::typed::{JsonBody, JsonReply, JsonResult};
 use baton_admin_types::{BulkQuery, BulkRequest, UserData, UserDataWarnings};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
-use baton_fleet::kinds::deploy::{self, ConductorHosts, Deploy};
+use baton_fleet::kinds::deploy::{self, Deploy};
 use baton_fleet::places::Widening;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
@@ -75,9 +75,7 @@ impl Checked {
             .deploy
             .as_ref()
             .ok_or_else(|| AdminError::bad(missing))?;
-        let mut wanted = deploy::parse(request).map_err(AdminError::bad)?;
-        let conductors = ConductorHosts::of(&admin.ports.cluster.report());
-        wanted.unbootable = deploy::conflicts(&admin.ports.state.copy(), &conductors, nodes);
+        let wanted = deploy::parse(request).map_err(AdminError::bad)?;
         if request.wait_minutes.is_some() {
             admin.needs(Feature::SystemReports, "Waiting for the installed system")?;
         }
@@ -170,9 +168,14 @@ impl Checked {
         // With the digits, all machines get the same image even if its URL changes meanwhile.
         self.wanted.checksum = image.digits.or(self.wanted.checksum);
         self.wanted.facts = image.facts;
-        if self.rollout.is_some() && !caller.admin.ports.state.read().has(Feature::DeployPlans) {
-            self.wanted.facts.bytes = None;
+        let state = caller.admin.ports.state.copy();
+        if self.rollout.is_some() {
+            let facts = &mut self.wanted.facts;
+            facts.bytes = facts.bytes.filter(|_| state.has(Feature::DeployPlans));
+            facts.is_iso &= state.has(Feature::IsoImages);
         }
+        let machines = &*caller.admin.ports.machines;
+        self.wanted.unbootable = deploy::twins(&state, machines, &self.nodes).await;
         self.wanted.unbootable.extend(image.unbootable);
         let wanted = Arc::new(self.wanted);
         let Some((mut settings, machines)) = self.rollout else {
@@ -194,8 +197,9 @@ impl Checked {
     }
 }
 
-/// Returns how many of these machines the conductors take at once. Further ones would wait for a
-/// cleaning, which can take longer than a request is retried.
+/// Returns how many of these machines a wave may have. Further ones would wait for a cleaning, which
+/// can take longer than a request is retried. A fifth of each limit is left to other clients, which
+/// is 50 deployments by default.
 fn site_limit(caller: &Caller, nodes: &[Arc<NodeRecord>]) -> usize {
     let limits = caller.cluster.options().limits;
     let is_clean = |node: &Arc<NodeRecord>| {
@@ -203,7 +207,7 @@ fn site_limit(caller: &Caller, nodes: &[Arc<NodeRecord>]) -> usize {
     };
     let unclean = nodes.iter().filter(|node| !is_clean(node)).count();
     let [deploy, clean] =
-        [limits.concurrent_deploy, limits.concurrent_clean].map(|max| max as usize);
+        [limits.concurrent_deploy, limits.concurrent_clean].map(|max| max as usize * 4 / 5);
     if unclean > clean {
         deploy.min(clean)
     } else {

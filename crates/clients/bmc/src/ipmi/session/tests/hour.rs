@@ -96,6 +96,7 @@ impl NodeHarness {
             ticket: baton_model::ids::Ticket(1),
             epoch: Epoch(0),
             limit: None,
+            needs_uuid: false,
             permit: baton_engine::login::Permit::of(&self.record, &target),
         };
         let mut out = Vec::new();
