@@ -5,7 +5,7 @@
 #   c2 ansible_host=10.0.0.2 baton_address=10.0.0.2 baton_rack=rack-2
 #   c3 ansible_host=10.0.0.3 baton_address=10.0.0.3 baton_rack=rack-3
 #
-# ansible-playbook -i inventory scripts/ansible/playbook.yml -e baton_package=target/baton_0.1.0_amd64.deb
+# ansible-playbook -i inventory scripts/ansible/playbook.yml -e baton_package=target/baton_0.8.0_amd64.deb
 - hosts: baton
   become: true
   gather_facts: false
