@@ -22,7 +22,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     (
         "baton-bmc",
-        &["baton-model", "baton-config", "baton-bmc-sim"],
+        &["baton-model", "baton-config", "baton-http", "baton-bmc-sim"],
     ),
     (
         "baton-bmc-sim",

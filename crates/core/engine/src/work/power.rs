@@ -30,8 +30,8 @@ use std::time::Duration;
 /// phase of a power cycle.
 const LATE_EFFECT: Duration = Duration::from_secs(15);
 
-/// A fence whose BMC fails ends this long after it has taken the lock. Pacemaker ends its agent after
-/// 60 s, and only then tries its next device. The rest is for the way to the lock, and back.
+/// A fence whose BMC fails ends this long after it has taken the lock. Pacemaker ends its agent
+/// after 60 s, and only then tries its next device. The rest is for the way to the lock, and back.
 const FENCE_LIMIT: Duration = Duration::from_secs(50);
 
 #[derive(Clone, Copy, Debug)]
