@@ -42,6 +42,7 @@ use baton_model::rollout::DeployStage::{
     self, Booting, Busy, Cleaning, Deploying, Inspecting, Prepared, Undeploying, Verifying,
 };
 use baton_model::rollout::{Deployment, Stage, Unbootable};
+use baton_model::state::ClusterState;
 use data_encoding::HEXLOWER;
 use plan::Plan;
 use serde_json::{Map, Value, json};
@@ -129,6 +130,28 @@ fn cause_of<'a>(causes: &'a Unbootable, node: &NodeRecord) -> Option<&'a str> {
     found.map(|(cause, _)| cause.as_str())
 }
 
+/// A warning leads to the stage `Busy`. After that, a node that has failed or needs a verification
+/// would get no further attempt.
+fn warns_in_first_step(state: &ClusterState, node: &NodeRecord) -> bool {
+    match node.provision_state {
+        State::Enroll => false,
+        State::Available => has_port(state, node),
+        other => !other.is_failed(),
+    }
+}
+
+/// Returns the warning about the image for a node whose deployment cannot report it.
+#[must_use]
+pub fn early_warning(
+    state: &ClusterState,
+    node: &NodeRecord,
+    wanted: &Deployment,
+) -> Option<String> {
+    let plan = (!warns_in_first_step(state, node)).then(|| Plan::new(state, node, wanted));
+    let plan = plan.filter(|plan| plan.refusal().is_none())?;
+    plan.warning_after_preview(state, node)
+}
+
 impl Kind for Deploy {
     type Stage = Stage;
     const FIRST: Stage = Stage::Comparing;
@@ -210,10 +233,8 @@ impl Kind for Deploy {
             let text = Vec::from_iter(lines.chain(warning())).join("; ");
             return Ok(Step::Report(text, Stage::Unchanged));
         }
-        // After `Busy`, a node that has failed or is not verified would get no further attempt.
-        let may_warn = next != Verifying && !node.provision_state.is_failed();
         if last.is_none()
-            && may_warn
+            && warns_in_first_step(view.state, node)
             && let Some(warning) = warning()
         {
             return Ok(Step::Report(warning, Stage::Deploy(Busy)));

@@ -178,6 +178,11 @@ impl Checked {
         self.wanted.unbootable = deploy::twins(&state, machines, &self.nodes).await;
         self.wanted.unbootable.extend(image.unbootable);
         let wanted = Arc::new(self.wanted);
+        for node in self.nodes.iter().filter(|_| !self.is_dry_run) {
+            if let Some(warning) = deploy::early_warning(&state, node, &wanted) {
+                operation.report(node, &warning);
+            }
+        }
         let Some((mut settings, machines)) = self.rollout else {
             let mut kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);
             if let Some(widening) = self.widening {
@@ -197,9 +202,9 @@ impl Checked {
     }
 }
 
-/// Returns how many of these machines a wave may have. Further ones would wait for a cleaning, which
-/// can take longer than a request is retried. A fifth of each limit is left to other clients, which
-/// is 50 deployments by default.
+/// Returns how many of these machines a wave may have. Further ones would wait for a cleaning,
+/// which can take longer than a request is retried. A fifth of each limit is left to other clients,
+/// which is 50 deployments by default.
 fn site_limit(caller: &Caller, nodes: &[Arc<NodeRecord>]) -> usize {
     let limits = caller.cluster.options().limits;
     let is_clean = |node: &Arc<NodeRecord>| {
