@@ -8,8 +8,8 @@ use baton_model::driver::console::ConsoleTarget;
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount, WallMs};
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse, Delivery, PowerAction,
-    PowerRead, PowerReading,
+    BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse, Delivery, Inventory,
+    PowerAction, PowerRead, PowerReading, SystemUuid,
 };
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ChangeSink, ProposeError, Proposer, RenewError, Sessions};
@@ -18,10 +18,14 @@ use baton_model::port::machine::Machines;
 use baton_model::port::vital::Vitals;
 use baton_model::state::StateView;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
+
+/// How long a read of the power state waits for the UUID, as in the IPMI client.
+const OPTIONAL_READ: Duration = Duration::from_millis(1500);
 
 /// Uses tokio's clock, which may be paused, and a splitmix64 generator for random numbers.
 pub struct TestEnv {
@@ -264,6 +268,16 @@ pub struct TestMachine {
     pub power: PowerReading,
     /// Whether the BMC ignores all requests.
     pub silent: bool,
+    /// Until this time, each read of the power state fails at once, as while the BMC restarts.
+    pub restarts_until: Option<tokio::time::Instant>,
+    /// The system UUID.
+    pub uuid: Option<SystemUuid>,
+    /// How long the BMC takes to report `uuid`.
+    pub uuid_delay: Duration,
+    /// The hardware, if the BMC reports it.
+    pub inventory: Option<Inventory>,
+    /// The addresses of the BMC, if its node has a name for it.
+    pub addresses: Vec<IpAddr>,
     /// Whether the BMC refuses to let one client end the BMC session of another client.
     pub keeps_sessions: bool,
     /// The only password that the BMC accepts. `None` accepts any password.
@@ -297,6 +311,11 @@ impl Default for TestMachine {
         Self {
             power: PowerReading::On,
             silent: false,
+            restarts_until: None,
+            uuid: None,
+            uuid_delay: Duration::ZERO,
+            inventory: None,
+            addresses: Vec::new(),
             keeps_sessions: false,
             password: None,
             takes_passwords: false,
@@ -402,12 +421,33 @@ impl TestBmc {
             tokio::time::sleep(budget).await;
             return Err(Self::silent(address, "power status", budget));
         }
+        if self.with(&address, |machine| machine.restarts_until) > Some(tokio::time::Instant::now())
+        {
+            return Err(Self::silent(address, "power status", Duration::ZERO));
+        }
         self.log_in(target).await?;
         self.open(&address);
-        Ok(CallResponse::Power(PowerRead::new(
-            power,
-            self.own(&address).map(BmcSession::Ipmi),
-        )))
+        let mut read = PowerRead::new(power, self.own(&address).map(BmcSession::Ipmi));
+        match self.read_uuid(address, OPTIONAL_READ).await {
+            Ok(uuid) => read.uuid = uuid,
+            Err(error) => read.uuid_error = Some(Box::new(error)),
+        }
+        Ok(CallResponse::Power(read))
+    }
+
+    async fn read_uuid(
+        &self,
+        address: Box<str>,
+        budget: Duration,
+    ) -> Result<Option<SystemUuid>, BmcError> {
+        let (uuid, delay) = self.with(&address, |machine| (machine.uuid, machine.uuid_delay));
+        if !delay.is_zero() {
+            tokio::time::sleep(delay.min(budget)).await;
+        }
+        match delay <= budget {
+            true => Ok(uuid),
+            false => Err(Self::silent(address, "system UUID", budget)),
+        }
     }
 
     async fn log_in(&self, target: &BmcTarget) -> Result<(), BmcError> {
@@ -530,8 +570,16 @@ impl Machines for TestBmc {
     ) -> BoxFuture<'a, Result<CallResponse, BmcError>> {
         Box::pin(async move {
             let address = Self::address(target);
+            let (uuid, inventory) = self.with(&address, |one| (one.uuid, one.inventory.clone()));
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
+                Call::ReadSystemUuid if uuid.is_some() => {
+                    let read = self.read_uuid(address, budget).await;
+                    read.map(CallResponse::SystemUuid)
+                }
+                Call::ReadInventory if inventory.is_some() => Ok(CallResponse::Inventory(
+                    Box::new(inventory.unwrap_or_default()),
+                )),
                 _ if call.reads_faults() => Ok(CallResponse::Faults(Vec::new().into())),
                 Call::Identify => Ok(CallResponse::Model(BmcModel::default())),
                 Call::Send { command, session } => {
@@ -545,6 +593,11 @@ impl Machines for TestBmc {
                 }),
             }
         })
+    }
+
+    fn addresses<'a>(&'a self, target: &'a BmcTarget) -> BoxFuture<'a, Vec<IpAddr>> {
+        let of_name = self.with(&Self::address(target), |one| one.addresses.clone());
+        Box::pin(async { target.ip().map_or(of_name, |ip| vec![ip]) })
     }
 
     fn console<'a>(

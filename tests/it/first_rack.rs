@@ -479,7 +479,9 @@ fn a_bond_is_used_and_the_preview_names_hints_and_networks_that_do_not_fit() {
     let printed = site.succeeds(&format!(
         "{first} --dry-run --first-boot ignition --user-data own.ign"
     ));
-    assert!(printed.contains("sim-00000: warning: Ignition does not read network_data"));
+    let line =
+        "sim-00000: would be erased and deployed; warning: Ignition does not read network_data";
+    assert!(printed.contains(line), "{printed}");
     assert!(site.succeeds(&first).contains("up at 192.0.2.10"));
     let data = &site.machine(0, "/disk")["config_drive"]["network_data.json"];
     assert_eq!(data["links"][3]["vlan_link"], "bond0");

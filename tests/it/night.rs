@@ -4,13 +4,17 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::deploy::reaches;
+use crate::rack::{Conductor, Endpoint, TOKEN};
 use crate::reload::rewrite;
-use crate::support::{BATON, DEADLINE, Dev, Running, eventually, outcome, request, send_signal};
+use crate::support::{
+    BATON, DEADLINE, Dev, Running, eventually, outcome, request, send_signal, succeeds,
+};
 use rustix::process::Signal;
 use serde_json::json;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
-use std::os::unix::process::ExitStatusExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 fn command(dev: &Dev, line: &str) -> Command {
@@ -145,7 +149,7 @@ fn configuration(dev: &Dev) {
     reload(false, "until a restart: cluster.quota_mib");
     expect(
         command(dev, "doctor"),
-        false,
+        true,
         "until a restart: cluster.quota_mib",
     );
     eventually("the option in the status", || {
@@ -189,30 +193,89 @@ fn ctrl_c_during_a_release_names_the_machines_that_go_on() {
     );
 }
 
+/// Returns a conductor that forms a cluster at its first start, as after `baton setup`.
+fn single_conductor(dir: &Path) -> Conductor {
+    let endpoint = Endpoint::loopback();
+    let cluster = format!("conductor_id = 1\npeers = [\"1@{}\"]", endpoint.peer());
+    Conductor::new("c1", endpoint, dir, &cluster)
+}
+
+#[test]
+fn a_removed_configuration_or_a_conductor_that_cannot_be_asked_fails_no_check() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut one, copy) = (single_conductor(dir.path()), dir.path().join("copy.toml"));
+    let check = |succeeds, wanted| {
+        let mut check = Command::new(BATON);
+        check.args(["config", "check", "--running"]).arg(&copy);
+        expect(check, succeeds, wanted)
+    };
+    one.start();
+    eventually("a write", || one.enroll("one").then_some(()));
+    std::fs::rename(one.config(), &copy).unwrap();
+    check(true, ": in effect");
+
+    rewrite(&copy, TOKEN, "another-token");
+    let printed = check(true, "could not ask the running conductor");
+    assert!(!printed.contains("in effect"), "{printed}");
+    one.stop();
+    check(false, "");
+}
+
 #[test]
 #[ignore = "needs root"]
-fn root_runs_the_conductor_of_another_user_as_that_user() {
-    use crate::rack::{Conductor, Endpoint};
-    use crate::support::succeeds;
-    let dir = tempfile::tempdir().unwrap();
-    let mut one = Conductor::new("c1", Endpoint::loopback(), dir.path(), "");
-    one.cluster_ok(&["init"]);
-    // That user may be unable to reach the directory of the build.
-    let program = dir.path().join("baton");
-    std::fs::hard_link(BATON, &program)
-        .or_else(|_| std::fs::copy(BATON, &program).map(drop))
-        .unwrap();
-    succeeds(
-        Command::new("chown")
-            .args(["-R", "65534:65534"])
-            .args([one.data(), one.config()]),
-    );
-    succeeds(Command::new("chmod").arg("755").arg(dir.path()));
-    one.start_program(program.to_str().unwrap());
-    eventually("a write", || one.enroll("one").then_some(()));
-    one.stop();
-    assert_eq!(
-        succeeds(Command::new("find").arg(one.data()).args(["-user", "root"])),
-        ""
-    );
+fn root_runs_a_conductor_in_the_directory_of_another_user_and_leaves_it_to_that_user() {
+    const USER: u32 = 65534;
+    // The package makes an empty directory. In a container, only root can read the configuration.
+    for (has_data, is_container) in [(false, false), (true, false), (true, true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut one = single_conductor(dir.path());
+        let run = |one: &mut Conductor, command: &mut Command, node: &str| {
+            one.start_command(command);
+            eventually("a write", || one.enroll(node).then_some(()));
+        };
+        std::fs::create_dir(one.data()).unwrap();
+        if has_data {
+            run(&mut one, &mut Command::new(BATON), "old");
+            one.stop();
+        }
+        let (owner, mode) = (
+            format!("{USER}:{USER}"),
+            if is_container { "600" } else { "644" },
+        );
+        succeeds(Command::new("chown").args(["-R", &owner]).arg(one.data()));
+        succeeds(Command::new("chmod").arg(mode).arg(one.config()));
+        succeeds(Command::new("chmod").arg("755").arg(dir.path()));
+
+        run(&mut one, &mut Command::new(BATON), "of-root");
+        let report = succeeds(
+            Command::new(BATON)
+                .args(["doctor", "--config"])
+                .arg(one.config()),
+        );
+        assert_eq!(
+            report.contains("only root can run baton"),
+            is_container,
+            "{report}"
+        );
+        assert!(!report.contains("chown"), "{report}");
+        one.stop();
+        assert_eq!(
+            succeeds(Command::new("find").arg(one.data()).args(["-user", "root"])),
+            ""
+        );
+        if !is_container {
+            // That user may be unable to reach the directory of the build.
+            let program = dir.path().join("baton");
+            std::fs::hard_link(BATON, &program)
+                .or_else(|_| std::fs::copy(BATON, &program).map(drop))
+                .unwrap();
+            run(
+                &mut one,
+                Command::new(program).uid(USER).gid(USER),
+                "of-user",
+            );
+            assert!(one.nodes().unwrap().contains("of-root"));
+            one.stop();
+        }
+    }
 }

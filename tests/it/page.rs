@@ -1,8 +1,11 @@
 //! The dashboard in a browser, and the export of traces.
 
+use crate::deploy::reaches;
 use crate::rack::{Conductor, Endpoint};
-use crate::support::{Dev, Timers, eventually, exchange, get, on_path};
-use serde_json::json;
+use crate::reload::rewrite;
+use crate::support::{Dev, Timers, eventually, exchange, get, on_path, succeeds};
+use rustix::process::Signal;
+use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -33,6 +36,39 @@ fn the_page_works_in_a_browser() {
         writeln!(input).expect("it listens");
     }
     assert!(browser.wait().expect("it ends").success());
+    dev.stop();
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn the_page_has_the_headlines_of_the_status_for_every_cause() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start_with(1, data.path(), &["--conductors=1", "--step-delay=50"]);
+    // One problem of a conductor, and one of a machine with its error.
+    rewrite(&dev.config(1), "[cluster]\n", "[cluster]\nquota_mib = 77\n");
+    dev.signal(1, Signal::HUP);
+    let image = data.path().join("images/blank.qcow2");
+    std::fs::write(&image, b"QFI\xfb").expect("writable");
+    let image = format!("file://{}", image.display());
+    dev.set("sim-00000", "/instance_info/image_source", &image);
+    dev.provision("sim-00000", "active");
+    reaches(&dev, 1, "sim-00000", "deploy failed");
+    let headlines = eventually("both problems", || {
+        let status = dev.baton(1, &["status", "--json"]).stdout;
+        let status: Value = serde_json::from_slice(&status).ok()?;
+        let problems = status["attention"].as_array()?.iter();
+        let all = Value::from_iter(problems.map(|one| one["headline"].clone())).to_string();
+        (all.contains("quota_mib") && all.contains("1 machine")).then_some(all)
+    });
+    let tools = on_path(Path::new("keystone-manage")).expect("run scripts/setup");
+    succeeds(
+        Command::new(tools.with_file_name("python3"))
+            .arg(concat!(
+                env!("CARGO_MANIFEST_DIR"),
+                "/tests/it/page_headlines.py"
+            ))
+            .args([format!("http://127.0.0.1:{}", dev.admin(1)), headlines]),
+    );
     dev.stop();
 }
 

@@ -1,15 +1,18 @@
-//! An emergency power-off wins against a command that has shown its preview before.
+//! What a command shows above its question, and what happens while the question is open.
 
+use crate::deploy::{machine, reaches};
 use crate::support::{BATON, Dev, Running, eventually, exchange, get};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::process::{Command, Stdio};
 
 const NODE: &str = "sim-00000";
 
-/// Runs a command in a terminal, and stops the machine while it asks for confirmation.
+/// Runs a command in a terminal, calls `at_question` with its output so far, and confirms. Returns
+/// all its output.
 #[expect(clippy::expect_used, reason = "a helper of tests")]
-fn assert_stop_wins(dev: &Dev, arguments: &[&str]) {
+fn confirm(dev: &Dev, arguments: &[&str], at_question: impl FnOnce(&str)) -> String {
     let mut command = Command::new("python3");
     command.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])", BATON]);
     command.args(arguments).arg("--config").arg(dev.config(1));
@@ -21,13 +24,22 @@ fn assert_stop_wins(dev: &Dev, arguments: &[&str]) {
         screen.read_exact(&mut byte).expect(&printed);
         printed.push(byte[0].into());
     }
-    assert!(printed.contains("[site conductor-1] "), "{printed}");
-    let stop = dev.baton(1, &["power", "off", "--emergency", "--yes", NODE]);
-    assert!(stop.status.success(), "{stop:?}");
-    let stopped = dev.nodes(1);
+    at_question(&printed);
     let keyboard = running.0.stdin.as_mut().expect("a pipe");
     keyboard.write_all(b"y\n").expect("it reads");
     screen.read_to_string(&mut printed).expect("text");
+    printed
+}
+
+/// Stops the machine while a command asks for confirmation.
+fn assert_stop_wins(dev: &Dev, arguments: &[&str]) {
+    let mut stopped = BTreeMap::new();
+    let printed = confirm(dev, arguments, |printed| {
+        assert!(printed.contains("[site conductor-1] "), "{printed}");
+        let stop = dev.baton(1, &["power", "off", "--emergency", "--yes", NODE]);
+        assert!(stop.status.success(), "{stop:?}");
+        stopped = dev.nodes(1);
+    });
     assert!(printed.contains("switched the machine off"), "{printed}");
     for key in ["power_state", "provision_state", "provision_updated_at"] {
         assert_eq!(dev.nodes(1)[NODE][key], stopped[NODE][key], "{key}");
@@ -67,5 +79,41 @@ fn a_stop_after_the_preview_wins_against_a_baseline_and_an_enrollment() {
     let rows = format!("name,bmc,user,password\n{NODE},{bmc},admin,password");
     std::fs::write(&file, rows).expect("it is written");
     assert_stop_wins(&dev, &["enroll", file.to_str().expect("UTF-8")]);
+    dev.stop();
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn an_overwrite_warns_of_an_iso_file_above_its_question_and_then_writes_it() {
+    let data = tempfile::tempdir().expect("a directory");
+    let arguments = ["--conductors=1", "--redfish=1", "--step-delay=50"];
+    let dev = Dev::start_with(1, data.path(), &arguments);
+    machine(&dev, "redfish");
+    dev.provision(NODE, "active");
+    reaches(&dev, 1, NODE, "active");
+    // Only its content shows what it is: boot code, an MBR, and the file system of a CD.
+    let mut content = vec![0; 1 << 20];
+    for (at, bytes) in [
+        (0, &b"\xeb"[..]),
+        (510, b"\x55\xaa"),
+        (0x8000, b"\x01CD001"),
+    ] {
+        content[at..][..bytes.len()].copy_from_slice(bytes);
+    }
+    let [image, key] = ["images/live.raw", "key.pub"].map(|name| data.path().join(name));
+    std::fs::write(&image, content).expect("it is written");
+    let text = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE";
+    std::fs::write(&key, text).expect("it is written");
+
+    let writes = || get(dev.control(), "/v1/machines/0/disk").expect("a disk")["writes"].take();
+    let image = format!("--image=file://{}", image.display());
+    let key = format!("--ssh-key={}", key.display());
+    let arguments = ["deploy", NODE, &image, &key, "--overwrite", "--no-wait"];
+    let printed = confirm(&dev, &arguments, |printed| {
+        assert!(printed.contains("the image is an ISO file"), "{printed}");
+        assert_eq!(dev.nodes(1)[NODE]["provision_state"], "active");
+        assert_eq!(writes(), 1);
+    });
+    assert_eq!(writes(), 2, "{printed}");
     dev.stop();
 }

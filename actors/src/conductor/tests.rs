@@ -28,11 +28,13 @@ use tokio::task::LocalSet;
 use uuid::Uuid;
 
 mod emergency;
+mod fences;
 mod life;
 mod login_search;
 mod passwords;
 mod preload;
 mod relatives;
+mod twins;
 
 /// How long a conductor's session (its right to manage nodes) lasts without a renewal.
 const TTL: Duration = Duration::from_secs(1);
@@ -59,6 +61,15 @@ impl World {
             env: TestEnv::env(5),
             machines: TestBmc::default(),
         }
+    }
+
+    /// A world at the current feature level, whose log entries have the time of the clock.
+    fn current() -> Self {
+        let world = Self::new();
+        world.cluster.env.get_or_init(|| world.env.clone());
+        let level = baton_model::level::LEVEL;
+        world.cluster.commit(Command::RaiseLevel(level));
+        world
     }
 
     /// A world with one machine, and one conductor that manages it.
@@ -183,6 +194,15 @@ impl Conductor {
             },
         )
         .await
+    }
+
+    async fn power_off_as(&self, node: NodeId, caller: Caller) -> Result<NodeResponse, NodeError> {
+        let request = NodeRequest::Power {
+            request: PowerRequest::Off,
+            timeout_s: None,
+            caller,
+        };
+        self.request(node, request).await
     }
 
     /// Asks the node's actor for its in-memory state, which is not in the node record.

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 /// The pause between two reads. A machine needs a few seconds to go off.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) async fn switch_off(
+pub(crate) async fn switch_off(
     shared: &Shared,
     records: &ClusterState,
     node: &NodeRecord,

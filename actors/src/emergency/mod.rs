@@ -3,7 +3,7 @@
 //! the decisions.
 
 mod file;
-mod machine;
+pub(crate) mod machine;
 mod reboot;
 pub(crate) mod recovery;
 mod spare;

@@ -47,6 +47,39 @@ fn a_bmc_under_a_second_name_gives_no_second_node_its_machine() {
 
 #[test]
 #[ignore = "needs programs"]
+fn two_boards_with_one_uuid_are_enrolled_and_each_node_switches_its_own() {
+    let site = Rehearsal::enroll("--ipmi 0 --redfish 1");
+    // The first machines of all simulators have one UUID.
+    site.succeeds(&format!("baton remove sim-00000 {CONFIG}"));
+    let ipmi = Endpoint::loopback().port;
+    let boards = [
+        ("a", "127.0.0.2", "127.0.0.2", ipmi + 1),
+        ("b", "localhost", "127.0.0.1", ipmi + 2),
+    ];
+    let power = |control| get(control, "/v1/machines/0").map(|machine| machine["power"].clone());
+    let _simulators = boards.map(|(name, host, address, control)| {
+        let simulator = site.spawn(&format!(
+            "baton bmc-sim --address {address} --ipmi 1 --redfish 0 --power on \
+             --ipmi-port {ipmi} --control-port {control}"
+        ));
+        eventually("the simulator", || power(control));
+        let rows =
+            format!("name,bmc,username,password\n{name},ipmi://{host}:{ipmi},admin,password");
+        fs::write(site.dir.path().join("board.csv"), rows).unwrap();
+        site.succeeds(&format!("baton enroll board.csv {CONFIG}"));
+        simulator
+    });
+    for (name, expected) in [("b", ["on", "off"]), ("a", ["off", "off"])] {
+        site.succeeds(&format!("baton power off --emergency {name} {CONFIG}"));
+        assert_eq!(
+            boards.map(|(.., control)| power(control).unwrap()),
+            expected
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs programs"]
 fn machines_with_swapped_mac_addresses_are_not_erased() {
     let site = Rehearsal::enroll("--ipmi 2 --redfish 0 --step-ms 50");
     // It stands for a system on the disks, which a cleaning would erase.

@@ -548,6 +548,36 @@ async fn a_reserved_vif_has_its_addresses_for_the_config_drive_and_no_switch_por
 }
 
 #[tokio::test]
+async fn a_vif_that_was_detached_while_neutron_was_down_gives_its_mac_address_to_the_next() {
+    for (is_reserved, has_ramdisk) in [(true, false), (false, true), (false, false)] {
+        let simulator = simulator().await;
+        let network = simulator.network("racks").to_string();
+        let (former, next) = (simulator.user_port(&network), simulator.user_port(&network));
+        let client = client(&simulator);
+        let with = |vif: &str| linked(connection(None, Some(vif), true));
+        assert_eq!(client.0.reserve(with(&former), &|_| true).await, Ok(()));
+        if is_reserved {
+            assert_eq!(client.0.reserve(with(&next), &|_| true).await, Ok(()));
+        }
+        if has_ramdisk {
+            let ramdisk = connection(Some("racks"), Some(&next), false);
+            assert_eq!(client.connect(ramdisk).await, Ok(()));
+        }
+        assert_eq!(client.connect(with(&next)).await, Ok(()));
+        let port = |id: &str| {
+            let mut all = simulator.ports().into_iter();
+            all.find(|port| port["id"] == id).expect("it stays")
+        };
+        let (former, next) = (port(&former), port(&next));
+        assert!(
+            next["mac_address"] == MAC && next["status"] == "ACTIVE",
+            "{next}"
+        );
+        assert_ne!(former["binding:host_id"], next["binding:host_id"]);
+    }
+}
+
+#[tokio::test]
 async fn a_refusal_by_the_policy_names_the_roles() {
     let simulator = simulator().await;
     let user = simulator.user_port(&simulator.network("racks").to_string());

@@ -87,3 +87,73 @@ fn may_have_booted(
         };
     owners.any(|owner| owner.id == other.id) || !is_forwarded && !rests
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::ids::{NodeId, WallMs};
+    use baton_model::json::Json;
+    use baton_model::object::{Kind, Object};
+    use baton_model::state::Stored;
+    use serde_json::{Value, json};
+    use uuid::Uuid;
+
+    const MAC: &str = "00:00:5e:00:53:01";
+
+    fn to_json(value: &Value) -> Json {
+        Json::from_map(value.as_object().unwrap())
+    }
+
+    fn node(number: u128, port: u16) -> NodeRecord {
+        let mut node = NodeRecord::new(NodeId(Uuid::from_u128(number)), "ipmi".into(), WallMs(0));
+        let info = json!({"ipmi_address": format!("192.0.2.{number}"), "ipmi_port": port});
+        (node.interfaces.power, node.driver_info) = ("ipmitool".into(), to_json(&info));
+        node
+    }
+
+    #[test]
+    fn an_equal_bmc_address_shows_a_swap_only_if_the_other_machine_can_have_booted() {
+        use PowerState::{Off, On};
+        use ProvisionState::{Active, Available, CleanFailed, CleanWait};
+        for (port, state, power, maintenance, has_card, is_swap) in [
+            // Both machines were started, each for the other's node.
+            (623, CleanWait, On, false, false, true),
+            (623, CleanFailed, Off, false, false, true),
+            (623, Available, On, false, false, true),
+            // Nobody has read this power state lately.
+            (623, Available, Off, true, false, true),
+            // The machine is in another network, in which its BMC has that address.
+            (623, Active, On, false, false, false),
+            (623, Available, Off, false, false, false),
+            (6231, CleanWait, On, false, false, false),
+            (6231, Active, On, false, false, false),
+            (6231, Available, Off, false, false, false),
+            // A card of the other node outweighs all that.
+            (6231, CleanWait, On, false, true, true),
+            (623, Active, On, false, true, true),
+        ] {
+            let (own, mut other) = (node(1, port), node(2, 623));
+            (other.provision_state, other.power_state) = (state, Some(power));
+            other.maintenance = maintenance;
+            let card = Object {
+                node: Some(if has_card { other.id } else { own.id }),
+                body: to_json(&json!({"address": MAC})).into(),
+                ..Object::new(Kind::Port, Uuid::from_u128(3), WallMs(0))
+            };
+            let nodes = [&own, &other].map(|node| Stored::Node(Arc::new(node.clone())));
+            let records =
+                ClusterState::restore(nodes.into_iter().chain([Stored::Object(card.into())]));
+            let found = Inventory {
+                ports: vec![MAC.into()],
+                ..Inventory::default()
+            };
+            assert_eq!(
+                may_have_booted(&records, &own, &other, &found),
+                is_swap,
+                "{port} {state:?} {power:?} {maintenance} {has_card}"
+            );
+            other.parent_node = Some(own.id);
+            assert!(!may_have_booted(&records, &own, &other, &found));
+        }
+    }
+}

@@ -498,7 +498,8 @@ async fn the_facts_of_a_disk_are_the_same_in_each_format() {
             .prepare(&node(&json!({ "image_source": source })))
             .await?;
         let mut facts = images.facts(&image).await?;
-        let disk = std::fs::metadata(rig.dir.path().join("raw")).unwrap();
+        let raw = if name == "iso" { name } else { "raw" };
+        let disk = std::fs::metadata(rig.dir.path().join(raw)).unwrap();
         assert_eq!(facts.bytes.take(), Some(disk.len()), "{name}");
         Ok::<_, baton_provision::image::ImageError>(facts)
     };
@@ -509,6 +510,7 @@ async fn the_facts_of_a_disk_are_the_same_in_each_format() {
         sector_size,
         has_signed_loader: architecture.map(|_| false),
         bytes: None,
+        is_iso: false,
     };
     let without_esp = ImageFacts {
         boots_with_uefi: Some(false),
@@ -564,8 +566,11 @@ async fn the_facts_of_a_disk_are_the_same_in_each_format() {
     let script = "mkdir cd && cp /usr/lib/ISOLINUX/isolinux.bin cd/ && xorriso -as mkisofs -o iso -b isolinux.bin \
         -no-emul-boot -boot-info-table -isohybrid-mbr /usr/lib/ISOLINUX/isohdpfx.bin cd";
     sh(rig.dir.path(), script);
-    let error = facts("iso").await.unwrap_err().to_string();
-    assert!(error.contains("such as an installer"), "{error}");
+    let iso = facts("iso").await.unwrap();
+    assert_eq!(
+        (iso.is_iso, iso.boots_with_bios, iso.boots_with_uefi),
+        (true, Some(true), None)
+    );
 }
 
 #[tokio::test]

@@ -6,13 +6,14 @@ use baton_config::sections::OciSection;
 use baton_model::env::{Clock, Mono};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
+use baton_model::machine::ProvisionError;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_provision::boot::{BootPreparer, Loaders};
 use baton_provision::image::{
     AgentImage, Algorithm, Checksum, Glance, Image, ImageError, ImageRules, Images, Registries,
 };
-use baton_provision::serve::{Attempt, Attempts, Fetch, Files};
+use baton_provision::serve::{Attempt, Attempts, Fetch, Files, NetworkData};
 use baton_provision::store::{Store, StoreOptions};
 use baton_provision::web::{HostPolicy, Web, WebOptions};
 use data_encoding::HEXLOWER;
@@ -28,6 +29,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
@@ -56,6 +58,8 @@ pub(crate) struct Fixture {
     pub(crate) config: baton_config::Config,
     /// The node whose image was prepared last.
     pub(crate) record: Arc<Mutex<Arc<NodeRecord>>>,
+    /// If the node has VIFs: when Neutron begins to respond, and their network data.
+    pub(crate) neutron: Option<(Instant, Value)>,
 }
 
 /// Returns HTTP client options that have short timeouts, make no retries, and allow servers on
@@ -117,6 +121,7 @@ impl Fixture {
             dir,
             config: baton_config::Config::default(),
             record: Arc::new(Mutex::new(Arc::new(node(&serde_json::json!({}))))),
+            neutron: None,
         }
     }
 
@@ -148,6 +153,7 @@ impl Fixture {
                 attempt,
                 record: Arc::clone(&self.record),
                 lags: Arc::clone(&lags),
+                neutron: self.neutron.clone(),
             }),
             Arc::new(move |fetch: Fetch| recorded.lock().unwrap().push(fetch)),
         ));
@@ -203,6 +209,7 @@ struct SingleNode {
     attempt: Attempt,
     record: Arc<Mutex<Arc<NodeRecord>>>,
     lags: Arc<AtomicBool>,
+    neutron: Option<(Instant, Value)>,
 }
 
 impl SingleNode {
@@ -230,6 +237,16 @@ impl Attempts for SingleNode {
 
     fn record(&self, _: NodeId) -> Option<Arc<NodeRecord>> {
         Some(Arc::clone(&self.record.lock().unwrap()))
+    }
+
+    fn network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {
+        let (up_at, data) = self.neutron.as_ref()?;
+        Some(Box::pin(async move {
+            match Instant::now() < *up_at {
+                true => Err(ProvisionError::transient("Neutron is down")),
+                false => Ok(Some(data.clone())),
+            }
+        }))
     }
 
     fn find_by_macs(&self, macs: &[Box<str>], _: bool) -> Option<Attempt> {

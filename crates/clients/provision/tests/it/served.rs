@@ -10,10 +10,14 @@ use baton_provision::config_drive::ConfigDrive;
 use baton_provision::serve::{Attempt, Files, Item};
 use baton_provision::web::WebOptions;
 use serde_json::json;
+use std::io::Read as _;
 use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 const KEY: &str = "c2l4dGVlbiByYW5kb20gYnl0ZXM";
 const AGENT_KEY: &str = "b25seSBmb3IgdGhlIGFnZW50";
@@ -379,4 +383,32 @@ async fn a_kernel_that_cannot_be_had_is_named_in_the_answer() {
         message.contains("/ramdisk: the server answers HTTP 404"),
         "{message}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_config_drive_waits_for_neutron_and_is_served_without_it_before_the_agent_gives_up() {
+    let (server, mut rig) = (files().await, Fixture::new(short_timeouts()));
+    let path = Files::path(&attempt(&server), Item::ConfigDrive, None);
+    for (outage, has_address) in [(0, true), (10, true), (3600, false)] {
+        let (began, data) = (
+            Instant::now(),
+            json!({"networks": [{"ip_address": "192.0.2.77"}]}),
+        );
+        rig.neutron = Some((began + Duration::from_secs(outage), data));
+        let serving = rig.serve("127.0.0.1:0", attempt(&server)).await;
+        let mut stream = TcpStream::connect(serving.address).await.unwrap();
+        let (request, mut response) = (format!("GET {path} HTTP/1.0\r\n\r\n"), String::new());
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(began.elapsed() < Duration::from_secs(30), "{outage}");
+
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        let packed = data_encoding::BASE64.decode(body.as_bytes()).expect(head);
+        let mut drive = Vec::new();
+        let mut unpacked = flate2::read::GzDecoder::new(&*packed);
+        unpacked.read_to_end(&mut drive).unwrap();
+        let drive = String::from_utf8_lossy(&drive);
+        assert!(drive.contains("hello"), "{outage}");
+        assert_eq!(drive.contains("192.0.2.77"), has_address, "{outage}");
+    }
 }

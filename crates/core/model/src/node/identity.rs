@@ -166,9 +166,9 @@ impl ClusterState {
         })
     }
 
-    /// Returns the *twin* of `node`: a node with a better claim to the machine with this UUID, unless
-    /// the conductor finds that they are two machines. A node keeps a machine that has its instance,
-    /// or whose UUID is in its `driver_info`.
+    /// Returns the *twin* of `node`: a node with a better claim to the machine with this UUID,
+    /// unless the conductor finds that they are two machines. A node keeps a machine that has its
+    /// instance, or whose UUID is in its `driver_info`.
     #[must_use]
     pub fn twin_of(&self, node: &NodeRecord, found: SystemUuid) -> Option<NodeId> {
         let other = self.other_with_system_uuid(node.id, found)?;
@@ -181,5 +181,108 @@ impl ClusterState {
             )
         };
         (is_weak && rank(other) < rank(node) && node.may_be_machine_of(other)).then_some(other.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::WallMs;
+    use crate::json::Json;
+    use crate::machine::PowerReading;
+    use crate::state::Stored;
+    use serde_json::json;
+    use std::sync::Arc;
+    use uuid::Uuid;
+
+    fn node(number: u64, address: &str) -> NodeRecord {
+        let id = NodeId(Uuid::from_u128(number.into()));
+        let mut node = NodeRecord::new(id, "redfish".into(), WallMs(0));
+        (node.interfaces.power, node.serial) = ("redfish".into(), number);
+        node.driver_info = Json::parse(&json!({"redfish_address": address}).to_string()).unwrap();
+        node
+    }
+
+    #[test]
+    fn bmcs_are_two_if_they_share_an_ip_version_and_no_address() {
+        let parse =
+            |all: &str| Vec::from_iter(all.split_whitespace().map(|one| one.parse().unwrap()));
+        for (own, theirs, are_two) in [
+            ("192.0.2.1", "192.0.2.2", true),
+            ("192.0.2.1 2001:db8::1", "2001:db8::2", true),
+            ("192.0.2.1", "192.0.2.1", false),
+            ("192.0.2.1 192.0.2.2", "192.0.2.2 192.0.2.3", false),
+            ("192.0.2.1 2001:db8::1", "192.0.2.2 2001:db8::1", false),
+            ("192.0.2.1", "2001:db8::1", false),
+            ("192.0.2.1", "", false),
+        ] {
+            let (own, theirs) = (parse(own), parse(theirs));
+            assert_eq!(are_two_bmcs(&own, &theirs), are_two, "{own:?} {theirs:?}");
+            assert_eq!(are_two_bmcs(&theirs, &own), are_two, "{theirs:?} {own:?}");
+        }
+    }
+
+    #[test]
+    fn records_show_two_machines_by_another_address_or_port_but_not_by_a_name() {
+        for (address, may_be_one) in [
+            ("https://192.0.2.2", false),
+            ("https://192.0.2.1:8443", false),
+            ("https://192.0.2.1:443", true),
+            ("http://192.0.2.1", true),
+            ("https://[2001:db8::1]", true),
+            ("https://bmc.example", true),
+        ] {
+            let (one, other) = (node(1, "https://192.0.2.1"), node(2, address));
+            assert_eq!(one.may_be_machine_of(&other), may_be_one, "{address}");
+        }
+    }
+
+    #[test]
+    fn inventories_differ_by_a_serial_number_or_by_a_card_on_each_side() {
+        let inventory = |serial: Option<&str>, cards: &[&str]| {
+            let document = json!({"system_vendor": {"serial_number": serial}});
+            Inventory {
+                document: Json::parse(&document.to_string()).unwrap(),
+                ports: cards.iter().map(|mac| (*mac).into()).collect(),
+                ..Inventory::default()
+            }
+        };
+        let own = inventory(Some("S1"), &["a", "b"]);
+        for (serial, cards, differs) in [
+            (Some("S2"), &["a", "b"][..], true),
+            (Some("S1"), &["c", "d"], true),
+            (None, &["a", "c"], true),
+            (Some("S1"), &["b", "a"], false),
+            (Some("S1"), &["a"], false),
+            (None, &[], false),
+        ] {
+            let other = inventory(serial, cards);
+            assert_eq!(own.is_of_other_machine(&other), differs, "{other:?}");
+            assert_eq!(other.is_of_other_machine(&own), differs, "{other:?}");
+        }
+    }
+
+    #[test]
+    fn the_newer_node_with_a_uuid_is_a_twin_unless_its_machine_differs() {
+        let uuid = SystemUuid::parse("8f5c1e00-7b1d-11e8-8000-ac1f6b0a9d24").unwrap();
+        let (mut first, second) = (
+            node(1, "https://one.example"),
+            node(2, "https://two.example"),
+        );
+        first.identity = Some(uuid);
+        let both = [&first, &second].map(|node| Stored::Node(Arc::new(node.clone())));
+        let state = ClusterState::restore(both);
+        for (node, differs_from_twin, expected) in [
+            (&first, false, Identity::Own(uuid)),
+            (&second, false, Identity::Twin(first.id, uuid)),
+            (&second, true, Identity::First(uuid)),
+        ] {
+            let read = PowerRead {
+                uuid: Some(uuid),
+                differs_from_twin,
+                ..PowerRead::new(PowerReading::On, None)
+            };
+            assert_eq!(state.identify(node, &read), Some(expected));
+        }
     }
 }

@@ -10,6 +10,7 @@ use baton_model::command::{
     ActOnNode, Command, DeleteNode, EditNode, FencingToken, NodeChange, Reply,
 };
 use baton_model::ids::{LogIndex, NodeId};
+use baton_model::image_facts::ImageFacts;
 use baton_model::level::LEVEL;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{PowerCause, PowerState};
@@ -24,16 +25,37 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::timeout;
 
-const KEY: &str =
+pub(crate) const KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE test";
 
-/// Accepts every image whose URL does not contain `missing`.
+/// Accepts every image whose URL does not contain `missing`. The files `uefi` and `bios` have 8
+/// GiB, and boot `x86_64` only in that mode. The file `iso` is an ISO file.
 pub(crate) struct FakeImages;
 
 impl ImageCheck for FakeImages {
     fn check(&self, node: NodeRecord, _: Targets) -> BoxFuture<'_, Result<CheckedImage, String>> {
         let is_missing = node.instance_info.summary().text().contains("missing");
+        let is = |name| {
+            node.instance_info
+                .summary()
+                .text()
+                .contains(&format!("h/{name}"))
+        };
+        let facts = match is("uefi") || is("bios") {
+            true => ImageFacts {
+                boots_with_uefi: Some(is("uefi")),
+                boots_with_bios: Some(is("bios")),
+                architecture: Some("x86_64".into()),
+                bytes: Some(8 << 30),
+                ..ImageFacts::default()
+            },
+            false => ImageFacts {
+                is_iso: is("iso"),
+                ..ImageFacts::default()
+            },
+        };
         let image = (!is_missing).then(|| CheckedImage {
+            facts,
             digits: Some("ab".repeat(32).into()),
             ..CheckedImage::default()
         });
@@ -51,7 +73,7 @@ pub(crate) async fn deploy(world: &World, select: &str, mut wanted: Value) -> Va
 }
 
 /// Returns and forgets the provision requests that the conductor of the nodes has got.
-fn verbs(world: &World) -> Vec<Verb> {
+pub(crate) fn verbs(world: &World) -> Vec<Verb> {
     let mut requests = world.owner.requests.lock().expect("not poisoned");
     let verbs = requests.drain(..).filter_map(|request| match request.2 {
         NodeRequest::Provision { verb, .. } => Some(verb),
@@ -293,14 +315,21 @@ async fn a_failed_canary_stops_a_detached_deployment_and_a_skipped_machine_does_
 
 #[tokio::test(start_paused = true)]
 async fn a_deployment_widens_after_a_success_and_not_after_a_failure() {
-    for (query, is_sound, is_overwrite, running) in [
-        ("?widen=true", true, false, 3),
-        ("?widen=true", false, false, 1),
-        ("?widen=true", true, true, 1),
-        ("", true, false, 1),
+    const WAITING: [&str; 7] = ["b", "c", "d", "e", "f", "g", "h"];
+    for (query, at_once, is_sound, is_overwrite, of_others, running) in [
+        // A fifth of the site's limit stays free.
+        ("?widen=true", 1, true, false, 0, 4),
+        ("?widen=true", 1, false, false, 0, 1),
+        ("?widen=true", 1, true, true, 0, 1),
+        // The deployments of other clients narrow a wave, but not below its first width.
+        ("?widen=true", 1, true, false, 1, 3),
+        ("?widen=true", 2, true, false, 5, 2),
+        // An operator's number is obeyed.
+        ("", 1, true, false, 0, 1),
+        ("", 6, true, false, 2, 6),
     ] {
         for detach in [false, true] {
-            let world = World::with(|options| options.limits.concurrent_deploy = 3);
+            let world = World::with(|options| options.limits.concurrent_deploy = 5);
             world.cluster.apply(Command::RaiseLevel(LEVEL));
             world.enroll("a").await;
             if !is_sound {
@@ -308,14 +337,22 @@ async fn a_deployment_widens_after_a_success_and_not_after_a_failure() {
                 world.patch("/v1/nodes/a", wrong).await.expect(200);
             }
             // Their cleaning never ends.
-            for name in ["b", "c", "d", "e"] {
+            for name in WAITING {
                 let node = world.node_after(name, &["manage"]).await;
                 let steps = [Verb::Provide, Verb::Wait];
                 let steps = steps.map(|verb| NodeChange::Provision { verb, target: None });
                 world.cluster.act(node, steps.into());
             }
+            for number in 0..of_others {
+                let name = format!("nova-{number}");
+                let node = world.node_after(&name, &["manage", "provide"]).await;
+                let steps = [Verb::Deploy, Verb::Wait];
+                let steps = steps.map(|verb| NodeChange::Provision { verb, target: None });
+                world.cluster.act(node, steps.into());
+            }
             let wanted = json!({"image": "https://h/one", "ssh_keys": [KEY], "detach": detach, "overwrite": is_overwrite});
-            let body = json!({"select": "*", "deploy": wanted, "at_once": 1}).to_string();
+            let select = format!("a,{}", WAITING.join(","));
+            let body = json!({"select": select, "deploy": wanted, "at_once": at_once}).to_string();
             let request = Request::post(format!("/admin/v1/bulk/deploy{query}"));
             let (request, api) = (request.body(Full::new(Bytes::from(body))), admin(&world));
             let response =
@@ -327,13 +364,12 @@ async fn a_deployment_widens_after_a_success_and_not_after_a_failure() {
                 printed.extend(frame.expect("no error").into_data().expect("data"));
             }
             let printed = String::from_utf8_lossy(&printed);
-            let started =
-                ["b", "c", "d", "e"].map(|name| printed.contains(&format!(r#""{name}""#)));
+            let started = WAITING.map(|name| printed.contains(&format!(r#""{name}""#)));
             let found = match detach {
                 true => get(&api, "/admin/v1/rollouts/1").await["running"].take(),
                 false => started.iter().filter(|is| **is).count().into(),
             };
-            assert_eq!(found, running, "{query} {detach}: {printed}");
+            assert_eq!(found, running, "{query} {of_others} {detach}: {printed}");
         }
     }
 }

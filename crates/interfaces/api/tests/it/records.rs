@@ -89,6 +89,38 @@ async fn the_first_port_of_a_group_is_on_its_network() {
         .expect(400);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_vif_is_detached_while_neutron_is_down_unless_its_node_is_deployed() {
+    use baton_model::command::{Command, NodeChange};
+    use baton_model::node::edit::Refused;
+    use baton_model::node::provision::Verb::{Deploy, Done, Manage, Provide};
+    for (verbs, status, left) in [
+        (&[Manage, Done, Provide, Done][..], 204, json!([])),
+        (
+            &[Manage, Done, Provide, Done, Deploy, Done],
+            503,
+            json!([{"id": "v1"}]),
+        ),
+    ] {
+        let world = World::with(|options| options.provided.networks = true);
+        let level = baton_model::level::LEVEL;
+        world.cluster.apply(Command::RaiseLevel(level));
+        let node = flat(&world, "one").await;
+        let port = json!({"node_uuid": node, "address": "52:54:00:00:00:01"});
+        made(&world, "/v1/ports", port).await;
+        let step = |&verb| NodeChange::Provision { verb, target: None };
+        let id = serde_json::from_value(json!(node)).expect("a UUID");
+        world.cluster.act(id, verbs.iter().map(step).collect());
+        let vifs = "/v1/nodes/one/vifs";
+        world.post(vifs, json!({"id": "v1"})).await.expect(204);
+
+        let error = Refused::new(503, "Neutron does not respond");
+        *world.owner.injected_error.lock().expect("not poisoned") = Some(error.into());
+        world.delete("/v1/nodes/one/vifs/v1").await.expect(status);
+        assert_eq!(world.get(vifs).await.json()["vifs"], left);
+    }
+}
+
 #[tokio::test]
 async fn vifs_use_whole_groups_and_keep_their_ports() {
     let world = World::new();

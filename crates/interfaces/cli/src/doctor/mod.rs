@@ -464,6 +464,7 @@ async fn reach(who: &str, address: &str, must_run: bool) -> CheckResult {
 mod tests {
     use super::*;
     use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+    use std::path::PathBuf;
 
     /// Writes a certificate that is valid from 2020 to the year `until`, and its key.
     fn issue(dir: &Path, name: &str, until: i32) -> (PathBuf, PathBuf) {

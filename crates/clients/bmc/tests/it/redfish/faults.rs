@@ -224,6 +224,43 @@ async fn a_known_detector_that_is_missing_fails_the_read_unless_all_else_is_well
 }
 
 #[tokio::test]
+async fn detectors_that_only_the_record_has_or_that_were_renamed_fail_no_read() {
+    let detector = |state| json!({"Name": "Tray", "DetectorState": state});
+    for (renamed, leaks) in [(None, 0), (Some("OK"), 0), (Some("Critical"), 1)] {
+        let bmc = FakeBmc::new();
+        let system = bmc.state().system_path;
+        let server = Server::plain(move |seen| {
+            json_response(&match (&*seen.path, renamed) {
+                // A failed disk is enough for this health.
+                (path, _) if path == system => {
+                    json!({"PowerState": "Off", "Status": {"Health": "Critical"}, "Links": {"Chassis": [link("/chassis")]}})
+                }
+                ("/chassis", None) => json!({}),
+                ("/chassis", _) => json!({"LeakDetectors": link("/LeakDetectors")}),
+                ("/LeakDetectors", Some(_)) => members(&["/LeakDetectors/new"]),
+                ("/LeakDetectors/new", Some(state)) => detector(state),
+                _ => return bmc.respond(seen),
+            })
+        })
+        .await;
+        let (client, target) = (client(), target(&server.origin, json!({})));
+        // The second call comes from a client that has seen the new detector.
+        for _ in 0..2 {
+            let recorded = std::iter::once("/LeakDetectors/old".into()).collect();
+            let call = Call::ReadDetectors(Box::new(recorded));
+            let result = client.call_once(&target, call).await;
+            let Ok(CallResponse::Faults(found)) = result else {
+                panic!("{renamed:?}: {result:?}")
+            };
+            let wet = found.sensors.iter();
+            let wet = wet.filter(|one| one.health > Some(Health::Ok));
+            assert_eq!(wet.count(), leaks, "{renamed:?}");
+            assert_eq!(found.detectors.is_empty(), renamed.is_none());
+        }
+    }
+}
+
+#[tokio::test]
 async fn what_hangs_hides_no_wet_detector() {
     let bmc = FakeBmc::new();
     let system = bmc.state().system_path;

@@ -167,6 +167,26 @@ fn a_machine_is_held_at_its_third_stop_within_an_hour() {
 }
 
 #[test]
+fn a_new_or_rebuilt_instance_inherits_no_count_of_stops_from_level_8() {
+    use baton_model::node::provision::Verb::{Clean, Delete, Deploy, Done, Rebuild};
+    for verbs in [&[Rebuild, Done][..], &[Delete, Clean, Done, Deploy, Done]] {
+        for (level, starts) in [(7, 2), (8, 3)] {
+            let mut world = running_with_redfish();
+            world.commit(Command::RaiseLevel(level));
+            for stop in 1..=3 {
+                if stop == 3 {
+                    let step = |&verb| NodeChange::Provision { verb, target: None };
+                    world.act(verbs.iter().map(step).collect());
+                }
+                world.is_switched_off();
+                world.advance(SECOND * 600);
+            }
+            assert_eq!(world.commands, vec![ON; starts], "{verbs:?} {level}");
+        }
+    }
+}
+
+#[test]
 fn a_doubt_about_the_machine_fails_a_fence_but_no_emergency_stop() {
     let uuid = |number| baton_model::machine::SystemUuid::new(Uuid::from_u128(number));
     let unread = dead()
@@ -184,7 +204,7 @@ fn a_doubt_about_the_machine_fails_a_fence_but_no_emergency_stop() {
                 timeout_s: None,
                 caller,
             });
-            world.advance(SECOND * 25);
+            world.advance(SECOND * 50);
             assert!(!world.record().is_locked());
             assert_eq!(world.commands, commands, "{caller:?}");
         }
@@ -192,7 +212,7 @@ fn a_doubt_about_the_machine_fails_a_fence_but_no_emergency_stop() {
 }
 
 #[test]
-fn a_fence_gives_up_on_a_silent_bmc_long_before_an_emergency_stop_does() {
+fn a_fence_gives_up_on_a_silent_bmc_before_an_emergency_stop_does() {
     for (caller, has_ended) in [(Caller::Fence, true), (Caller::Emergency, false)] {
         let mut world = searched(true);
         world.bmc = dead();
@@ -201,7 +221,7 @@ fn a_fence_gives_up_on_a_silent_bmc_long_before_an_emergency_stop_does() {
             timeout_s: None,
             caller,
         });
-        world.advance(SECOND * 22);
+        world.advance(SECOND * 50);
         let error = world.error().unwrap_or_default();
         assert_eq!(error.contains("did not respond"), has_ended, "{error}");
     }

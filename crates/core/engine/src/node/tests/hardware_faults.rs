@@ -3,7 +3,7 @@
 use super::corrections::{SECOND, running, running_with_redfish};
 use super::*;
 use baton_model::corrections::CorrectionsCommand;
-use baton_model::machine::SensorKind::{Disk, Fan, Leak, Memory, Power};
+use baton_model::machine::SensorKind::{Disk, Fan, Leak, Memory, Power, Temperature};
 
 #[test]
 fn only_a_failed_disk_or_memory_module_allows_a_correction() {
@@ -39,6 +39,41 @@ fn a_supply_that_had_failed_while_the_machine_ran_forbids_no_start() {
             world.nova_requests(PowerRequest::On) == 202,
             has_run_with_it
         );
+    }
+}
+
+#[test]
+fn a_part_that_the_machine_has_run_without_keeps_it_off_only_if_it_concerns_cooling() {
+    for (parts, is_started) in [
+        (vec![Disk], true),
+        (vec![Memory], true),
+        (vec![Power], true),
+        (vec![Temperature], false),
+        (vec![Fan], false),
+        (vec![Disk, Fan], false),
+    ] {
+        for is_taken_over in [false, true] {
+            let mut world = running_with_redfish();
+            world.commit(Command::RaiseLevel(8));
+            world.settings.sensor_interval = Some(SECOND * 60);
+            // OpenBMC always reports good health.
+            world.hardware.health = Some(Health::Ok);
+            world.hardware.critical_sensors.clone_from(&parts);
+            world.advance(SECOND * 400);
+            assert_eq!(world.record().health(), Some(Health::Critical));
+            if is_taken_over {
+                // The next conductor has only the record: the BMC hides parts that are off.
+                world.hardware.critical_sensors.clear();
+                world.rebuild();
+            }
+            world.is_switched_off();
+            world.advance(SECOND * 600);
+            assert_eq!(
+                world.commands == [ON],
+                is_started,
+                "{parts:?} {is_taken_over}"
+            );
+        }
     }
 }
 

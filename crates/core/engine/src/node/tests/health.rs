@@ -18,6 +18,8 @@ pub(super) struct Hardware {
     pub(super) fan: Option<Health>,
     /// The parts that have failed.
     pub(super) failed: Vec<SensorKind>,
+    /// The critical parts that only a read of all sensors shows, and no check before a start.
+    pub(super) critical_sensors: Vec<SensorKind>,
     pub(super) uuid: Option<baton_model::machine::SystemUuid>,
     pub(super) has_gaps: bool,
     pub(super) is_air_cooled: bool,
@@ -85,6 +87,9 @@ impl Hardware {
                     .contains(&SensorKind::Leak)
                     .then(|| Sensor::of_part(SensorKind::Leak, "Part 1", Some(Health::Critical))),
             );
+            let critical = |&kind| Sensor::of_part(kind, "Part 2", Some(Health::Critical));
+            part.sensors
+                .extend(self.critical_sensors.iter().map(critical));
             part.sensors.extend(self.watts.map(|watts| Sensor {
                 measure: Measure::new(watts, Unit::Watts),
                 ..Sensor::of_part(SensorKind::Power, "Consumption", None)

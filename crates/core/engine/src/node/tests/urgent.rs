@@ -80,6 +80,23 @@ fn an_emergency_repeats_a_power_off_that_the_bmc_has_dropped() {
 }
 
 #[test]
+fn an_emergency_reads_first_and_so_sends_no_command_in_a_lost_session() {
+    for (caller, reads_first) in [(Caller::Operator, false), (Caller::Emergency, true)] {
+        let mut world = running_with_redfish();
+        world.request(1, NodeRequest::SyncNow);
+        (world.session, world.delays_reads) = (BmcSession::Ipmi(2), true);
+        world.request(2, power_off(caller));
+        assert_eq!(world.commands.is_empty(), reads_first, "{caller:?}");
+        if reads_first {
+            let ticket = world.unanswered.remove(0);
+            world.respond_to_read(ticket, Ok(PowerReading::On));
+            let write = world.record().intent.clone().unwrap().write.unwrap();
+            assert_eq!((world.commands, write.session), (vec![OFF], world.session));
+        }
+    }
+}
+
+#[test]
 fn only_an_emergency_uses_the_login_in_reserve() {
     for is_emergency in [false, true] {
         let mut world = running_with_redfish();

@@ -201,15 +201,49 @@ fn the_agent_takes_the_disk_of_the_plan() {
 }
 
 #[test]
-fn an_image_that_does_not_fit_costs_no_instance() {
+#[ignore = "needs programs"]
+fn a_refused_plan_fails_in_the_agent_whatever_disks_the_machine_has_today() {
+    let (mut inputs, mut plans) = (Vec::new(), Vec::new());
+    for (inspected, today, hints) in cases((disks(), disks(), hints())) {
+        let (mut node, properties) = (node(), json!({"root_device": hints}));
+        (node.provision_state, node.properties) = (ProvisionState::Active, to_json(&properties));
+        let inventory = json!({"inventory": {"disks": inspected}});
+        let objects = vec![object(Kind::Inventory, NODE.0, &inventory)];
+        let plan = plan(&node, objects, &Deployment::default()).1;
+        let node = json!({
+            "uuid": NODE, "instance_info": {}, "properties": properties,
+            "target_raid_config": {"logical_disks": []},
+        });
+        for disks in [inspected, today] {
+            inputs.push(json!({"disks": disks, "node": node}));
+            plans.push((plan.refusal().cloned(), plan.disk.finding(None).is_some()));
+        }
+    }
+    let (mut refused, mut work_despite_warning) = (0, 0);
+    let results = judge("disk", inputs.iter().cloned());
+    for ((input, (refusal, has_finding)), taken) in inputs.iter().zip(plans).zip(results) {
+        if let Some(refusal) = refusal {
+            assert!(taken.is_null(), "{refusal}, but it takes {taken}: {input}");
+            refused += 1;
+        }
+        work_despite_warning += usize::from(has_finding && !taken.is_null());
+    }
+    assert!(
+        refused > 0 && work_despite_warning > 0,
+        "{refused} refusals, {work_despite_warning} warnings"
+    );
+}
+
+#[test]
+fn an_image_that_does_not_fit_the_inspected_disk_gets_a_warning() {
     let disk = |name| json!({"name": name, "serial": "A", "size": 5_u64 << 30});
-    for (name, state, gib, warns, refuses) in [
-        ("/dev/sda", ProvisionState::Active, 4, false, false),
+    for (name, state, gib, warns) in [
+        ("/dev/sda", ProvisionState::Active, 4, false),
         // The config drive needs room too.
-        ("/dev/sda", ProvisionState::Active, 5, true, true),
-        ("/dev/sda", ProvisionState::Available, 5, true, false),
+        ("/dev/sda", ProvisionState::Active, 5, true),
+        ("/dev/sda", ProvisionState::Available, 5, true),
         // A BMC lists drives, and Linux may see a larger volume.
-        ("Disk 1", ProvisionState::Active, 5, true, false),
+        ("Disk 1", ProvisionState::Active, 5, true),
     ] {
         let (mut node, mut wanted) = (node(), Deployment::default());
         (node.provision_state, wanted.facts.bytes) = (state, Some(gib << 30));
@@ -224,9 +258,6 @@ fn an_image_that_does_not_fit_costs_no_instance() {
             warning.is_some_and(|text| text.contains("do not fit")),
             warns
         );
-        assert_eq!(
-            plan.findings.iter().any(|one| one.refusal(&node).is_some()),
-            refuses
-        );
+        assert_eq!(plan.refusal(), None);
     }
 }

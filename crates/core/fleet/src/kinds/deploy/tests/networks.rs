@@ -96,24 +96,59 @@ fn cloud_init_configures_the_port_and_the_address_of_the_plan() {
                 !is_grouped.contains(&true) || is_bonded != mentions_group,
                 "{data}"
             );
-            let is_refused = plan.findings.iter().any(|one| one.refusal(&node).is_some());
-            (data, port, address, is_refused)
+            assert_eq!(plan.refusal(), None, "{data}");
+            let mut findings = plan.findings.iter();
+            let warns = findings.any(|one| one.cause.contains("the system no address"));
+            (data, port, address, warns)
         });
     // Without `network_data`, the conductor adds the port when the agent runs.
     let plans: Vec<_> = plans.filter(|(data, ..)| !data.is_null()).collect();
     let inputs = plans
         .iter()
         .map(|(data, ..)| json!({"macs": MACS, "network_data": data}));
-    for ((data, port, address, is_refused), found) in plans.iter().zip(judge("networks", inputs)) {
+    for ((data, port, address, warns), found) in plans.iter().zip(judge("networks", inputs)) {
         let found: Vec<(String, String)> = serde_json::from_value(found).unwrap();
-        assert_eq!(found.is_empty(), *is_refused, "{found:?}: {data}");
+        assert_eq!(found.is_empty(), *warns, "{found:?}: {data}");
         let first = address.split(',').next().unwrap();
         let is_planned = |(own, address): &(String, String)| {
             address == first && (own == port || port == "the ramdisk finds it" && own != "the bond")
         };
         assert!(
-            *is_refused || found.iter().any(is_planned),
+            *warns || found.iter().any(is_planned),
             "{port}, {address}: {found:?}: {data}"
+        );
+    }
+}
+
+#[test]
+fn an_address_that_passes_over_a_vlan_without_its_ip_version_gets_a_warning() {
+    let links = json!([
+        {"id": "x", "type": "phy", "ethernet_mac_address": MACS[0]},
+        {"id": "bond", "type": "bond", "bond_links": ["x"], "ethernet_mac_address": MACS[0]},
+        {"id": "tagged", "type": "vlan", "vlan_id": 12, "vlan_link": "bond"},
+    ]);
+    for (of_vlan, vlan, link, warns) in [
+        (Some("ipv6_slaac"), None, "bond", true),
+        (Some("ipv6_slaac"), Some(12), "tagged", false),
+        (Some("ipv4_dhcp"), None, "bond", false),
+        (None, None, "tagged", false),
+    ] {
+        let network = of_vlan.map(|kind| json!({"id": "n", "type": kind, "link": "tagged"}));
+        let data = json!({"links": links, "networks": Vec::from_iter(network)});
+        let address = json!({"address": "192.0.2.7/24", "gateway": "192.0.2.1", "vlan": vlan});
+        let mut node = node();
+        node.kept.update(Kept::field("network_data", &data));
+        node.kept
+            .update(Kept::field("extra", &json!({"static_address": address})));
+        let plan = plan(&node, Vec::new(), &Deployment::default()).1;
+        let networks = &plan.arguments["configdrive"]["network_data"]["networks"];
+        assert_eq!(networks[usize::from(of_vlan.is_some())]["link"], link);
+        let mut findings = plan.findings.iter();
+        let found = findings.any(|one| one.cause.contains("untagged bond"));
+        assert_eq!(
+            (found, plan.refusal()),
+            (warns, None),
+            "{of_vlan:?} {vlan:?}"
         );
     }
 }
