@@ -197,3 +197,4 @@ nav:
           - docs/adr/0070-compare-the-uuid-in-every-read.md
           - docs/adr/0071-one-table-of-checks.md
           - docs/adr/0072-one-plan-for-each-machine.md
+          - docs/adr/0073-ask-nova-who-stops.md

@@ -262,7 +262,7 @@ impl Conductor {
             runtime.clone(),
         )
         .open(&vitals);
-        let events = NotifierView::new(env, state, race_window, compute.is_some());
+        let events = NotifierView::new(env, state, race_window, compute.clone());
         let events = Arc::new(events);
         let notifier = NotifierActor::new(
             shared.clone(),

@@ -19,6 +19,8 @@ from typing import Any
 from services import COMPARES_EVERY, Stack
 
 LIMIT = 300
+# Nova's power state of a machine that is on.
+RUNNING = 1
 VLANS = {"deploy": 100, "home": 200, "tagged": 300}
 SECOND_VLANS = {"second-deploy": 400, "second-home": 500}
 
@@ -182,6 +184,9 @@ def in_a_flat_network_and_switched_beside_nova(cloud: Cloud) -> None:
         assert cloud.port(server).extra_dhcp_opts == []
 
     life(cloud, server, is_in_place)
+    # Nova's cache may be from the unrescue, when the machine was off. Nova ignores events until it has compared again.
+    time.sleep(2.5 * COMPARES_EVERY)
+    eventually("Nova to know that the machine runs", lambda: cloud.nova.get_server(server.id).power_state == RUNNING)
     # Somebody switches the machine off beside Nova, which hears of it.
     cloud.machines.set_node_power_state(cloud.node, "power off")
     eventually("the machine to be off", lambda: cloud.machine().power_state == "power off", 0.05)
@@ -201,7 +206,29 @@ def in_a_flat_network_and_switched_beside_nova(cloud: Cloud) -> None:
     cloud.reaches(server, "ACTIVE")
     time.sleep(1.5 * COMPARES_EVERY)
     cloud.reaches(server, "ACTIVE")
-    assert cloud.machine().power_state == "power on"
+    assert simulator("")["power"] == "on"
+    cloud.delete(server)
+
+
+def off_and_on_while_nova_compute_is_down(cloud: Cloud) -> None:
+    """Nova ignores the second event, and its comparison requests a stop."""
+    server = cloud.reaches(cloud.create("missed", "flat", "--image=disk", "--network=racks"), "ACTIVE")
+    time.sleep(2.5 * COMPARES_EVERY)
+
+    def stops_without_user() -> int:
+        return sum(one.action == "stop" and one.user_id is None for one in cloud.nova.server_actions(server))
+
+    earlier = stops_without_user()
+    cloud.stack.end("nova-compute")
+    for state in ("power off", "power on"):
+        cloud.machines.set_node_power_state(cloud.node, state, wait=True)
+        time.sleep(3)
+    cloud.stack.start_nova_service("nova-compute")
+    eventually("Nova's comparison to stop the server", lambda: stops_without_user() > earlier)
+    cloud.reaches(server, "ACTIVE")
+    time.sleep(2.5 * COMPARES_EVERY)
+    cloud.reaches(server, "ACTIVE")
+    assert simulator("")["power"] == "on"
     cloud.delete(server)
 
 
@@ -380,6 +407,7 @@ def between_two_projects(cloud: Cloud) -> None:
 SCENARIOS = (
     in_the_network_of_its_tenant,
     in_a_flat_network_and_switched_beside_nova,
+    off_and_on_while_nova_compute_is_down,
     held_by_the_brake,
     on_a_trunk,
     from_a_volume,

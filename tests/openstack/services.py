@@ -307,7 +307,7 @@ class Stack:
                 "keystone_authtoken": login("cinder"),
             },
         )
-        users = ("placement", "neutron", "cinder", "ironic", "keystone_authtoken")
+        users = ("placement", "neutron", "cinder", "keystone_authtoken")
         self.write(
             "nova.conf",
             {
@@ -330,6 +330,7 @@ class Stack:
                 "service_user": {**login("nova"), "send_service_user_token": "true"},
                 "vnc": {"enabled": "false"},
                 "glance": {"region_name": "one"},
+                "ironic": {**login("nova"), "status_code_retries": 8},
                 **{user: login("nova") for user in users},
             },
         )
@@ -396,8 +397,11 @@ class Stack:
     def start_nova_api(self) -> None:
         self.serve("nova", "nova.wsgi.osapi_compute")
 
+    def start_nova_service(self, name: str) -> None:
+        self.start(name, name, "--config-file", self.etc / "nova.conf")
+
     def start_nova(self) -> None:
         """nova-compute ends if no conductor answers."""
         self.start_nova_api()
         for name in ("nova-conductor", "nova-scheduler", "nova-compute"):
-            self.start(name, name, "--config-file", self.etc / "nova.conf")
+            self.start_nova_service(name)

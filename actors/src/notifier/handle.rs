@@ -5,11 +5,16 @@
 use baton_model::env::Env;
 use baton_model::node::power::PowerRequest;
 use baton_model::outbox::{Contradiction, OutboxStats, RaceGuard, is_expected};
-use baton_model::port::compute::Notifier;
+use baton_model::port::BoxFuture;
+use baton_model::port::compute::{Compute, Notifier, StopAuthor};
 use baton_model::state::StateView;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
+
+/// How long a stop waits for Nova to name its author. That covers a new token and two requests to a
+/// busy Nova, and is short beside the 60 s that Nova gives a system to shut down.
+const AUTHOR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The notifier's statistics and race guard, as the notifier last updated them. The race guard
 /// tracks power changes that Nova does not know of yet, so that a request from Nova that
@@ -18,7 +23,7 @@ pub struct NotifierView {
     env: Env,
     state: StateView,
     window: Duration,
-    is_sending: bool,
+    compute: Option<Arc<dyn Compute>>,
     guard: Mutex<RaceGuard>,
     stats: Mutex<OutboxStats>,
 }
@@ -28,12 +33,17 @@ impl NotifierView {
     /// that Nova has not received yet. `window` limits how long such requests are refused; zero
     /// disables the refusals.
     #[must_use]
-    pub fn new(env: Env, state: StateView, window: Duration, is_sending: bool) -> Self {
+    pub fn new(
+        env: Env,
+        state: StateView,
+        window: Duration,
+        compute: Option<Arc<dyn Compute>>,
+    ) -> Self {
         Self {
             env,
             state,
             window,
-            is_sending,
+            compute,
             guard: Mutex::default(),
             stats: Mutex::default(),
         }
@@ -49,6 +59,13 @@ impl NotifierView {
 }
 
 impl Notifier for NotifierView {
+    fn stop_author(&self, instance: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
+        Box::pin(async move {
+            let author = self.compute.as_ref()?.stop_author(instance);
+            tokio::time::timeout(AUTHOR_TIMEOUT, author).await.ok()?
+        })
+    }
+
     fn contradiction(&self, instance: Uuid, request: PowerRequest) -> Option<Contradiction> {
         let now = self.env.clock.now();
         let event = {
@@ -68,6 +85,6 @@ impl Notifier for NotifierView {
     }
 
     fn is_sending(&self) -> bool {
-        self.is_sending
+        self.compute.is_some()
     }
 }

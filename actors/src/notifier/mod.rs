@@ -11,6 +11,7 @@
 //! Nova client the notifier only tracks the events, so that an operator can see what is not sent.
 
 mod handle;
+mod unconfirmed;
 
 pub use handle::NotifierView;
 
@@ -32,6 +33,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use uuid::Uuid;
 
 /// Mailbox capacity. The mailbox holds the results of Nova requests and of Raft proposals, and at
@@ -63,6 +65,9 @@ pub struct NotifierActor {
     releasing: bool,
     reporting: bool,
     wake: Option<SpawnHandle>,
+    /// The last round of [`unconfirmed::read_again`], and when the next one is due.
+    rereading: Option<JoinHandle<()>>,
+    reread_at: Mono,
 }
 
 impl NotifierActor {
@@ -79,6 +84,8 @@ impl NotifierActor {
     ) -> Self {
         Self {
             session: shared.lease.session(),
+            rereading: None,
+            reread_at: shared.env.clock.now() + unconfirmed::INTERVAL,
             shared,
             compute,
             feed,
@@ -115,7 +122,13 @@ impl NotifierActor {
                 self.send(compute.clone(), batch, ctx);
             }
             if let Some(check) = self.core.next_check(now) {
-                self.read_back(compute, check.servers, ctx);
+                self.read_back(compute.clone(), check.servers, ctx);
+            }
+            if now >= self.reread_at && self.rereading.as_ref().is_none_or(JoinHandle::is_finished)
+            {
+                self.reread_at = now + unconfirmed::INTERVAL;
+                let round = unconfirmed::read_again(self.shared.clone(), compute);
+                self.rereading = Some(self.runtime.spawn(round));
             }
             self.claim(now, ctx);
             self.release(now, ctx);

@@ -6,13 +6,15 @@ use crate::shared::Lease;
 use crate::sync_pool::SyncPoolActor;
 use crate::testkit::{TestBmc, TestCluster, TestEnv};
 use actix::Addr;
-use baton_model::command::{ActOnNode, ConductorUp, FencingToken, NodeChange, Session};
+use baton_model::command::{
+    ActOnNode, ConductorUp, EventDone, EventOutcome, FencingToken, NodeChange, Session,
+};
 use baton_model::endpoint::BlockPrefix;
 use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, NodeId, WallMs};
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
-use baton_model::outbox::EventStatus;
+use baton_model::outbox::{Delivery, EventStatus};
 use baton_model::port::BoxFuture;
 use baton_model::port::compute::{MaySend, Notifier as _, PowerUpdate};
 use baton_model::settings::{NodeSettings, PoolSettings};
@@ -33,6 +35,8 @@ struct Nova {
     received: Mutex<Vec<Vec<PowerUpdate>>>,
     /// How long it takes to get a Keystone token, before anything is sent to Nova.
     token: Mutex<Duration>,
+    /// What a read of any server shows, unless it is gone.
+    server: Mutex<Option<ServerPower>>,
 }
 
 impl Compute for Nova {
@@ -58,7 +62,8 @@ impl Compute for Nova {
         &'a self,
         servers: &'a [Uuid],
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>> {
-        Box::pin(async move { Ok(vec![ServerPower::Gone; servers.len()]) })
+        let server = self.server.lock().unwrap().unwrap_or(ServerPower::Gone);
+        Box::pin(async move { Ok(vec![server; servers.len()]) })
     }
 }
 
@@ -116,7 +121,7 @@ impl Bench {
         cluster.subscribe(feed.clone());
         let state = cluster.state.clone();
         let window = Duration::from_secs(600);
-        let view = Arc::new(NotifierView::new(env, state, window, with_client));
+        let view = Arc::new(NotifierView::new(env, state, window, client.clone()));
         let notifier = NotifierActor::new(
             Arc::new(shared),
             client,
@@ -338,6 +343,38 @@ async fn the_compute_service_may_not_undo_what_it_has_not_heard_of() {
                 .is_none()
         );
         drop(bench.notifier);
+    };
+    LocalSet::new().run_until(test).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unconfirmed_event_is_confirmed_when_nova_has_caught_up() {
+    let test = async {
+        let bench = Bench::new(true);
+        bench.cluster.commit(Command::RaiseLevel(8));
+        bench.change(1, PowerState::Off);
+        let instance = Uuid::from_u128(1);
+        let event = || {
+            bench
+                .cluster
+                .state
+                .read()
+                .event_of(instance)
+                .unwrap()
+                .clone()
+        };
+        bench.cluster.commit(Command::EventsDone(vec![EventDone {
+            instance,
+            seq: event().seq,
+            outcome: EventOutcome::Delivered(Delivery::Unconfirmed),
+            in_doubt: false,
+        }]));
+        for (shown, is_recorded) in [(PowerState::On, false), (PowerState::Off, true)] {
+            let (state, busy) = (Some(shown), false);
+            *bench.nova.server.lock().unwrap() = Some(ServerPower::Known { state, busy });
+            tokio::time::sleep(unconfirmed::INTERVAL * 2).await;
+            assert_eq!(event().is_recorded(), is_recorded, "Nova shows {shown}");
+        }
     };
     LocalSet::new().run_until(test).await;
 }

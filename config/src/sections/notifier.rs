@@ -27,12 +27,13 @@ section! {
     /// How many times baton sends an event again if Nova has not applied it.
     read_back_repeats: u32 = 3, ours, live, range(0, 100);
     /// User name under which Nova calls baton's API: its HTTP Basic user, or the name that a proxy
-    /// in front of baton sends in `X-User-Name`. Until Nova has been notified of a power change,
-    /// baton shows this user the previous power state, and returns 409 if this user sends a power
-    /// request that would undo the change. Unset: no user is treated in this way.
+    /// in front of baton sends in `X-User-Name`. baton asks Nova who is behind each stop of this
+    /// user, so that Nova's periodic comparison stops no machine that should run. Until Nova has
+    /// accepted a power event, this user sees the previous power state. Unset: baton asks about
+    /// the stops of the user `nova`, but refuses none for an event that waits.
     compute_user: Option<String> = Nothing, ours;
-    /// How long after a power change baton refuses power requests of `compute_user` that would undo
-    /// the change. Nova's own periodic power sync runs every 600 s by default.
+    /// How long after a start that Nova has not learned of baton refuses a stop by `compute_user`,
+    /// if Nova does not say who is behind that stop. Nova compares every 600 s by default.
     race_window: Seconds = 600, ours, range(0, 86_400);
     /// Memory for notifications that RabbitMQ has not confirmed yet, in MiB. When this memory is
     /// full, baton drops new notifications. A notification about a node needs 2 to 5 KiB for each

@@ -37,10 +37,13 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
          username = \"baton\"\npassword = \"s3cret\"\nproject_name = \"service\"\nregion_name = \"one\"\n\
          user_domain_name = \"Default\"\nproject_domain_name = \"Default\"\n"
     );
-    // There is only one machine, so the brake has to stop the first correction.
+    // There is only one machine, so the brake has to stop the first correction. The manual's setup
+    // has no read-back.
     for conductor in dev.conductors() {
         let text = std::fs::read_to_string(dev.config(conductor)).expect("readable");
         let text = text.replace("[conductor]\n", "[conductor]\npower_corrections_max = 0\n");
+        assert!(text.contains("read_back_after = 2\n"));
+        let text = text.replace("read_back_after = 2\n", "");
         std::fs::write(dev.config(conductor), text).expect("writable");
     }
     dev.join_cloud("auth_strategy = \"keystone\"", &sections);

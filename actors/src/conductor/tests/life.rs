@@ -29,7 +29,7 @@ async fn the_end_of_an_actor_that_must_live_is_reported() {
             world.env.clone(),
             world.cluster.state.clone(),
             Duration::ZERO,
-            false,
+            None,
         );
         let notifier = NotifierActor::new(
             one.shared.clone(),

@@ -389,6 +389,7 @@ pub(crate) fn proposals() -> Vec<(&'static str, Proposal)> {
             | Command::Rollout(_)
             | Command::EmergencyOff(_)
             | Command::EmergencyFailed(_)
+            | Command::ComparisonStop(_)
             | Command::NodeImport(_)
             | Command::Attributed(_)
             | Command::NodeDiscover(_) => command.name(),

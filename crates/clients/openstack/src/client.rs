@@ -5,14 +5,14 @@ use crate::catalog;
 use crate::http::refused;
 use crate::identity::Token;
 use crate::login::ServiceLogin;
-use crate::nova_response;
+use crate::nova_response::{self, Stop};
 use crate::options::{ComputeOptions, OptionsError};
 use baton_http::HttpResponse;
 use baton_model::env::Entropy;
 use baton_model::node::power::PowerState;
 use baton_model::port::BoxFuture;
 use baton_model::port::compute::{
-    Compute, ComputeError, ItemResult, MaySend, PowerUpdate, ServerPower,
+    Compute, ComputeError, ItemResult, MaySend, PowerUpdate, ServerPower, StopAuthor,
 };
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -24,6 +24,9 @@ use uuid::Uuid;
 
 /// The microversion that introduced `power-update` (Nova 20.0.0, Train).
 const MICROVERSION: &str = "2.76";
+
+/// How many actions of a server are read. Few others, such as a lock, can follow a running stop.
+const ACTIONS_MAX: u8 = 5;
 
 #[derive(Serialize)]
 struct Body<'a> {
@@ -67,6 +70,10 @@ impl NovaClient {
             may_send().then_some(request).ok_or(ComputeError::Withheld)
         };
         self.login.send(make).await
+    }
+
+    async fn get(&self, path: &str) -> Result<HttpResponse, ComputeError> {
+        self.send("GET", path, &Bytes::new(), &|| true).await
     }
 
     fn request(
@@ -135,11 +142,22 @@ impl Compute for NovaClient {
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>> {
         Box::pin(async move {
             let one = |server: &'a Uuid| async move {
-                let path = format!("/servers/{server}");
-                let reply = self.send("GET", &path, &Bytes::new(), &|| true).await?;
-                nova_response::server(&reply)
+                nova_response::server(&self.get(&format!("/servers/{server}")).await?)
             };
             try_join_all(servers.iter().map(one)).await
+        })
+    }
+
+    fn stop_author(&self, server: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
+        Box::pin(async move {
+            let path = format!("/servers/{server}");
+            match nova_response::stop(&self.get(&path).await.ok()?)? {
+                Stop::By(author) => Some(author),
+                Stop::OfMachineThatWasOff => {
+                    let path = format!("{path}/os-instance-actions?limit={ACTIONS_MAX}");
+                    nova_response::author_of_stop(&self.get(&path).await.ok()?)
+                }
+            }
         })
     }
 }

@@ -10,9 +10,10 @@ use baton_http::HttpResponse;
 use baton_model::node::power::PowerState;
 use baton_model::port::compute::UnavailableCause::Garbled;
 use baton_model::port::compute::{
-    ComputeError, ItemResult, PowerUpdate, ServerPower, UnavailableCause,
+    ComputeError, ItemResult, PowerUpdate, ServerPower, StopAuthor, UnavailableCause,
 };
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use uuid::Uuid;
@@ -81,20 +82,58 @@ pub(crate) fn server(response: &HttpResponse) -> Result<ServerPower, ComputeErro
         200..=299 => {}
         _ => return Err(failure(response)),
     }
-    let shown: ServerBody = serde_json::from_slice(&response.body)
+    let ServerBody { server } = serde_json::from_slice(&response.body)
         .map_err(|error| unavailable(Garbled, format!("a body that is no server: {error}")))?;
     Ok(ServerPower::Known {
-        // A server whose `vm_state` is `stopped` counts as off, even if its `power_state` says
-        // running. Nova's power sync forces the machine to match `vm_state`, so that is the field
-        // that has to be right. The two fields can differ: when Nova polls the machine itself, it
-        // updates only `power_state`, and afterwards ignores an event for the same change
-        // (`compute/manager.py`, `external_instance_event`).
-        state: match (shown.server.vm_state.as_deref(), shown.server.power_state) {
-            (Some("stopped"), _) | (_, Some(NOVA_SHUTDOWN)) => Some(PowerState::Off),
-            (_, Some(NOVA_RUNNING)) => Some(PowerState::On),
+        // An event changes `vm_state`, and Nova's comparison acts on that. The comparison copies
+        // only `power_state` from the machine (`compute/manager.py`, `_sync_instance_power_state`).
+        state: match (server.vm_state.as_deref(), server.power_state) {
+            (Some("stopped"), _) => Some(PowerState::Off),
+            (Some("active"), _) | (_, Some(NOVA_RUNNING)) => Some(PowerState::On),
+            (_, Some(NOVA_SHUTDOWN)) => Some(PowerState::Off),
             (_, Some(_) | None) => None,
         },
-        busy: shown.server.task_state.is_some(),
+        busy: server.task_state.is_some(),
+    })
+}
+
+/// What a server shows about its running stop.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Stop {
+    By(StopAuthor),
+    /// The server is active, and Nova's record has its machine as off. The comparison stops such a
+    /// server, and so can a tenant.
+    OfMachineThatWasOff,
+}
+
+fn parse<T: DeserializeOwned>(response: &HttpResponse) -> Option<T> {
+    let is_success = (200..300).contains(&response.status);
+    serde_json::from_slice(&response.body)
+        .ok()
+        .filter(|_| is_success)
+}
+
+/// Parses the response to `GET /servers/{id}`; `None` unless Nova is stopping the server. Nova lets
+/// no user stop a server that is stopped (`compute/api.py`, `stop` and `force_stop`).
+pub(crate) fn stop(response: &HttpResponse) -> Option<Stop> {
+    let ServerBody { server } = parse(response)?;
+    server.task_state.filter(|task| task == "powering-off")?;
+    Some(match (&*server.vm_state?, server.power_state) {
+        ("stopped", _) => Stop::By(StopAuthor::Comparison),
+        ("active", Some(NOVA_SHUTDOWN)) => Stop::OfMachineThatWasOff,
+        _ => Stop::By(StopAuthor::Tenant),
+    })
+}
+
+/// Parses the response to `GET /servers/{id}/os-instance-actions`, which begins with the newest
+/// action. A periodic task has no user.
+pub(crate) fn author_of_stop(response: &HttpResponse) -> Option<StopAuthor> {
+    let body: serde_json::Value = parse(response)?;
+    let mut actions = body["instanceActions"].as_array()?.iter();
+    let stop = actions.find(|one| one["action"] == "stop")?;
+    Some(match stop.get("user_id")?.is_null() {
+        true => StopAuthor::Comparison,
+        false => StopAuthor::Tenant,
     })
 }
 
@@ -226,6 +265,58 @@ mod tests {
         assert_eq!(shown(missed), known(Some(PowerState::Off), false));
         assert_eq!(shown(r#"{"server": {}}"#), known(None, false));
         assert_eq!(server(&response(404, "")).unwrap(), ServerPower::Gone);
+    }
+
+    #[test]
+    fn an_active_server_has_not_applied_a_power_off_whatever_its_power_state() {
+        let body = r#"{"server": {"OS-EXT-STS:power_state": 4, "OS-EXT-STS:vm_state": "active"}}"#;
+        let shown = server(&response(200, body)).unwrap();
+        assert!(shown.has_applied(PowerState::On) && !shown.has_applied(PowerState::Off));
+    }
+
+    #[test]
+    fn the_author_of_a_stop_is_known_only_while_nova_stops_the_server() {
+        use StopAuthor::{Comparison, Tenant};
+        for (state, power, task, expected) in [
+            (
+                "stopped",
+                1,
+                Some("powering-off"),
+                Some(Stop::By(Comparison)),
+            ),
+            ("active", 1, Some("powering-off"), Some(Stop::By(Tenant))),
+            ("active", 0, Some("powering-off"), Some(Stop::By(Tenant))),
+            ("error", 4, Some("powering-off"), Some(Stop::By(Tenant))),
+            (
+                "active",
+                4,
+                Some("powering-off"),
+                Some(Stop::OfMachineThatWasOff),
+            ),
+            ("stopped", 1, Some("rescuing"), None),
+            ("stopped", 1, None, None),
+        ] {
+            let body = serde_json::json!({"server": {
+                "OS-EXT-STS:vm_state": state, "OS-EXT-STS:power_state": power, "OS-EXT-STS:task_state": task,
+            }});
+            assert_eq!(stop(&response(200, &body.to_string())), expected, "{body}");
+            assert_eq!(stop(&response(403, &body.to_string())), None);
+        }
+        for (actions, expected) in [
+            (
+                r#"[{"action": "stop", "user_id": null}, {"action": "stop", "user_id": "u"}]"#,
+                Some(Comparison),
+            ),
+            (
+                r#"[{"action": "lock", "user_id": null}, {"action": "stop", "user_id": "u"}]"#,
+                Some(Tenant),
+            ),
+            (r#"[{"action": "stop"}]"#, None),
+            ("[]", None),
+        ] {
+            let body = format!(r#"{{"instanceActions": {actions}}}"#);
+            assert_eq!(author_of_stop(&response(200, &body)), expected, "{body}");
+        }
     }
 
     #[test]

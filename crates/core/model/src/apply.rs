@@ -181,6 +181,7 @@ impl Entry<'_> {
             Command::EmergencyOff(off) => self.emergency_off(off),
             Command::NodeImport(import) => self.import(&import),
             Command::EmergencyFailed(node) => self.emergency_failed(node),
+            Command::ComparisonStop(node) => self.comparison_stop(node),
             Command::Attributed((action, command)) => {
                 self.attributed(Some(action), |entry| entry.run(*command))
             }
@@ -549,7 +550,9 @@ impl Entry<'_> {
                 let reported = state.filter(|state| *state != PowerState::Error);
                 // An adoption does not change the power state, but it still needs a power event,
                 // because Nova has not been told the power state yet.
-                let needs_event = changed || cause == PowerCause::Adoption;
+                let needs_event = changed
+                    || cause == PowerCause::Adoption
+                    || cause == PowerCause::Compute && self.ends_hiding(record);
                 if let (true, true, Some(reported), Some(instance)) =
                     (needs_event, notify, reported, record.instance_uuid)
                 {

@@ -154,6 +154,9 @@ pub enum Command {
     /// Sets [`ClusterState::session_extension`](crate::state::ClusterState::session_extension).
     #[serde(serialize_with = "Since::<6>::variant")]
     SessionExtension(Duration),
+    /// Nova's comparison has requested a stop of this node's running machine, and baton sends none.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    ComparisonStop(NodeId),
     /// Simulates a command that a future version of baton adds, for upgrade tests.
     #[cfg(feature = "next-version")]
     #[serde(serialize_with = "Since::<NEXT>::variant")]
@@ -198,6 +201,7 @@ impl Command {
             Self::Rollout(_) => "rollout",
             Self::EmergencyOff(_) => "emergency-off",
             Self::EmergencyFailed(_) => "emergency-failed",
+            Self::ComparisonStop(_) => "comparison-stop",
             Self::Attributed((_, command)) => command.name(),
             #[cfg(feature = "next-version")]
             Self::NextVersion(_) => "next-version",
@@ -614,7 +618,7 @@ pub struct EventDone {
     pub in_doubt: bool,
 }
 
-/// The final outcome of delivering a power event.
+/// The outcome of delivering a power event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum EventOutcome {
     /// Nova was notified.
@@ -622,6 +626,9 @@ pub enum EventOutcome {
     /// Nova rejected the event permanently, with this status code. The event becomes a dead letter
     /// if the instance is still on the node.
     Rejected(u16),
+    /// Nova has accepted the event, which now waits for its read-back.
+    #[serde(serialize_with = "Since::<8>::unit_variant")]
+    Accepted,
 }
 
 /// See [`Command::EventsClaim`].

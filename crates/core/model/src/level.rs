@@ -273,6 +273,9 @@ features! {
         FailedParts,
         /// A change of the provision state ends the count of a machine's stops.
         StopsOfInstance,
+        /// A node stores whether a stop was requested, and a stop by Nova's comparison leads to a
+        /// power event. Hiding ends when Nova has accepted an event, or has requested the state.
+        ComparisonStops,
     }
 }
 

@@ -412,6 +412,11 @@ impl ClusterState {
         self.outbox.get(&instance)
     }
 
+    /// Returns the newest event of each instance.
+    pub fn events(&self) -> impl Iterator<Item = &OutboxEvent> {
+        self.outbox.values()
+    }
+
     /// Returns the events that baton has given up on, by instance.
     pub fn dead_letters(&self) -> impl Iterator<Item = &OutboxEvent> {
         let instances = self.dead_letters.keys();

@@ -6,15 +6,17 @@
 //! conductor *claims* the event: it proposes itself as the sender. A *read-back* asks Nova for a
 //! server's power state, to check that an accepted event took effect.
 
-use super::stage::{Pending, Stage, Stages};
+mod read_back;
+
+pub use read_back::{CHECK_MAX, ReadBack};
+
+use super::stage::{AFTER_STOP, Pending, Stage, Stages};
 use super::{EventDuty, EventView};
 use baton_model::command::{EventDone, EventOutcome};
 use baton_model::env::Mono;
-use baton_model::node::power::PowerState;
+use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::outbox::{Delivery, NAMED_MAX, OutboxSettings, OutboxStats};
-use baton_model::port::compute::{
-    ComputeError, ItemResult, PowerUpdate, ServerPower, UnavailableCause,
-};
+use baton_model::port::compute::{ComputeError, ItemResult, PowerUpdate, UnavailableCause};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use uuid::Uuid;
@@ -28,12 +30,6 @@ const UNKNOWN_TRIES_MAX: u32 = 5;
 /// events have succeeded since its previous failure. Twenty strikes take more than 15 minutes at
 /// the longest backoff.
 const STRIKES_MAX: u32 = 20;
-/// The number of inconclusive read-backs after which baton trusts the 200 with which Nova accepted
-/// the event. A read-back is inconclusive if Nova is running a task on the server, or does not
-/// respond. Twenty read-backs take 20 minutes at the longest backoff.
-const INCONCLUSIVE_CHECKS_MAX: u32 = 20;
-/// Limit of servers per read-back. Each needs its own GET request.
-const CHECK_MAX: usize = 20;
 /// Longest `Retry-After` that is obeyed, so that a wrong value cannot block a conductor's events
 /// for ever.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
@@ -51,14 +47,6 @@ pub struct Batch {
     pub id: u64,
     /// The events to send.
     pub events: Vec<PowerUpdate>,
-}
-
-/// A request to read the power states of servers back from Nova. Pass the result to
-/// [`Outbox::checked`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReadBack {
-    /// The servers.
-    pub servers: Vec<Uuid>,
 }
 
 #[derive(Clone, Debug)]
@@ -175,11 +163,17 @@ impl Outbox {
     /// has no waiting event for the instance.
     pub fn update(&mut self, now: Mono, instance: Uuid, seen: Option<EventView<'_>>) {
         let known = self.stages.get(instance).copied();
-        let Some(EventView { event, duty: part }) = seen else {
+        let Some(EventView {
+            event,
+            duty: part,
+            is_hiding,
+        }) = seen
+        else {
             if let Some(known) = known {
                 let settled = Pending {
                     duty: EventDuty::Elsewhere,
                     seq: NO_EVENT,
+                    is_hiding: false,
                     ..known
                 };
                 // If a request for the removed event is still in flight, keep tracking the
@@ -209,6 +203,9 @@ impl Outbox {
             seen_successes: None,
             repeats: 0,
             inconclusive_checks: 0,
+            follows_stop: event.cause == PowerCause::Comparison,
+            is_accepted: false,
+            is_hiding,
             stage: Stage::Ready,
         };
         let mine = matches!(part, EventDuty::Send | EventDuty::HandOver);
@@ -242,6 +239,7 @@ impl Outbox {
                 fresh.handover_deadline
             },
             stage: known.stage,
+            is_hiding,
             ..current
         };
         let settled = matches!(known.stage, Stage::Finished(_));
@@ -316,15 +314,20 @@ impl Outbox {
             && self.stages.finished.is_empty()
     }
 
-    /// Returns the finished events. The caller must propose to mark them as done, and retry that
-    /// proposal until [`Outbox::update`] removes them.
+    /// Returns the finished events, and those that can stop hiding. The caller must propose their
+    /// outcomes, and retry that proposal until [`Outbox::update`] shows its effect.
     #[must_use]
     pub fn done(&self) -> Vec<EventDone> {
-        let finished = self.stages.finished.iter().take(NAMED_MAX);
+        let finished = self
+            .stages
+            .finished
+            .union(&self.stages.hiding)
+            .take(NAMED_MAX);
         let done = |instance: &Uuid| {
             let pending = self.stages.get(*instance)?;
-            let Stage::Finished(outcome) = pending.stage else {
-                return None;
+            let outcome = match pending.stage {
+                Stage::Finished(outcome) => outcome,
+                _ => EventOutcome::Accepted,
             };
             Some(EventDone {
                 instance: *instance,
@@ -647,7 +650,9 @@ impl Outbox {
             404 | 422 => UNKNOWN_TRIES_MAX,
             _ => u32::MAX,
         };
-        pending.stage = match self.settings.read_back {
+        pending.is_accepted |= is_taken;
+        let read_back = self.settings.read_back;
+        pending.stage = match read_back.or(pending.follows_stop.then_some(AFTER_STOP)) {
             Some(delay) if is_taken => Stage::Check(now + delay),
             None if is_taken => Stage::Finished(EventOutcome::Delivered(Delivery::Accepted)),
             Some(_) | None if pending.attempts.saturating_add(1) >= tries_max => {
@@ -662,102 +667,6 @@ impl Outbox {
         };
         pending.seen_successes = None;
         self.stages.put(pending.or_leave(now));
-    }
-
-    // --- Read-back -------------------------------------------------------------------------------
-
-    /// Returns the next read-back, if one is due and none is running. Pass its result to
-    /// [`Outbox::checked`].
-    pub fn next_check(&mut self, now: Mono) -> Option<ReadBack> {
-        if self.checking.is_some() || now < self.pause_until {
-            return None;
-        }
-        let due = self.stages.checks.iter().take_while(|(at, _)| *at <= now);
-        let servers: Vec<Uuid> = due.take(CHECK_MAX).map(|(_, instance)| *instance).collect();
-        if servers.is_empty() {
-            return None;
-        }
-        let mut checked = Vec::with_capacity(servers.len());
-        for instance in &servers {
-            if let Some(pending) = self.stages.get(*instance).copied() {
-                checked.push((*instance, pending.seq));
-                self.stages.put(Pending {
-                    stage: Stage::Checking,
-                    ..pending
-                });
-            }
-        }
-        self.checking = Some(checked);
-        Some(ReadBack { servers })
-    }
-
-    /// Handles the result of a read-back.
-    pub fn checked(
-        &mut self,
-        now: Mono,
-        result: &Result<Vec<ServerPower>, ComputeError>,
-        jitter: u64,
-    ) {
-        let checked = self.checking.take().unwrap_or_default();
-        let responses = match result {
-            Ok(responses) if responses.len() == checked.len() => Some(responses),
-            Ok(_) => None,
-            Err(error) => {
-                self.stats.last_error = Some(error.to_string().into());
-                None
-            }
-        };
-        for (at, (instance, seq)) in checked.into_iter().enumerate() {
-            let Some(mut pending) = self.stages.get(instance).copied() else {
-                continue;
-            };
-            if pending.seq != seq || pending.duty != EventDuty::Send {
-                self.stages.put(pending.requeued(now));
-                continue;
-            }
-            let answer = responses.and_then(|answers| answers.get(at));
-            pending.stage = self.stage_after_check(now, &mut pending, answer, jitter);
-            self.stages.put(pending);
-        }
-    }
-
-    fn stage_after_check(
-        &mut self,
-        now: Mono,
-        pending: &mut Pending,
-        answer: Option<&ServerPower>,
-        jitter: u64,
-    ) -> Stage {
-        let delivered = |how| Stage::Finished(EventOutcome::Delivered(how));
-        match answer {
-            Some(ServerPower::Gone) => delivered(Delivery::Accepted),
-            Some(ServerPower::Known { state, .. }) if *state == Some(pending.update.state) => {
-                delivered(Delivery::Confirmed)
-            }
-            Some(ServerPower::Known { busy: false, .. })
-                if pending.repeats >= self.settings.repeats_max =>
-            {
-                delivered(Delivery::Unconfirmed)
-            }
-            Some(ServerPower::Known { busy: false, .. }) => {
-                pending.repeats += 1;
-                self.stats.repeated += 1;
-                Stage::Ready
-            }
-            // While Nova runs a task on the server, it would drop a resent event too. So check
-            // again later.
-            Some(ServerPower::Known { busy: true, .. }) | None => {
-                pending.inconclusive_checks += 1;
-                if pending.inconclusive_checks >= INCONCLUSIVE_CHECKS_MAX {
-                    return delivered(if answer.is_some() {
-                        Delivery::Unconfirmed
-                    } else {
-                        Delivery::Accepted
-                    });
-                }
-                Stage::Check(now + self.backoff(pending.inconclusive_checks, jitter))
-            }
-        }
     }
 
     // --- Time and statistics ---------------------------------------------------------------------

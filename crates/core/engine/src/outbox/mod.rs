@@ -13,7 +13,7 @@ mod core;
 mod stage;
 mod view;
 
-pub use self::core::{Batch, Outbox, ReadBack};
+pub use self::core::{Batch, CHECK_MAX, Outbox, ReadBack};
 pub use view::{EventDuty, EventView, event_view, may_send};
 
 #[cfg(test)]

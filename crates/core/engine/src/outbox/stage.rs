@@ -9,7 +9,12 @@ use baton_model::command::EventOutcome;
 use baton_model::env::Mono;
 use baton_model::port::compute::PowerUpdate;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use uuid::Uuid;
+
+/// The pause before each first read of a server whose event follows a stop. Nova needs about that
+/// long for a stop that switches nothing, and to apply an event.
+pub(super) const AFTER_STOP: Duration = Duration::from_secs(1);
 
 /// The delivery stage of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +35,7 @@ pub(super) enum Stage {
     Suspect,
     /// In a request that is in flight.
     Sent,
-    /// Nova has accepted the event. At this time, the server's power state is read back from Nova
-    /// to check that the event took effect.
+    /// At this time, the server is read from Nova, to check that the event took effect or can.
     Check(Mono),
     /// The server's state is being read back.
     Checking,
@@ -67,6 +71,13 @@ pub(super) struct Pending {
     pub(super) repeats: u32,
     /// How often reading the power state back from Nova gave no usable result.
     pub(super) inconclusive_checks: u32,
+    /// Whether the event follows a stop by Nova's comparison. Nova would drop it until that task
+    /// has ended, so the server is read before the event is sent, and also afterwards.
+    pub(super) follows_stop: bool,
+    /// Whether Nova has accepted the event at least once.
+    pub(super) is_accepted: bool,
+    /// See [`EventView::is_hiding`](super::EventView::is_hiding).
+    pub(super) is_hiding: bool,
     pub(super) stage: Stage,
 }
 
@@ -81,6 +92,8 @@ pub(super) struct Stages {
     pub(super) awaited: BTreeSet<(Mono, Uuid)>,
     pub(super) leaving: BTreeSet<Uuid>,
     pub(super) finished: BTreeSet<Uuid>,
+    /// The events that Nova has accepted, and that still hide the state of their machine.
+    pub(super) hiding: BTreeSet<Uuid>,
 }
 
 impl Stages {
@@ -115,6 +128,9 @@ impl Stages {
             }
         }
         let instance = pending.update.instance;
+        if pending.is_accepted && pending.is_hiding && pending.stage != Stage::Over {
+            set(&mut self.hiding, instance, add);
+        }
         match pending.stage {
             Stage::Ready => set(&mut self.ready, (pending.seq, instance), add),
             Stage::Later(at) => set(&mut self.later, (at, instance), add),
@@ -136,6 +152,9 @@ impl Pending {
             EventDuty::Await => Stage::Awaited(self.handover_deadline),
             EventDuty::HandOver => Stage::Leaving,
             EventDuty::Send if now < self.held_until => Stage::Later(self.held_until),
+            EventDuty::Send if self.follows_stop && !self.is_accepted => {
+                Stage::Check(now + AFTER_STOP)
+            }
             EventDuty::Send => Stage::Ready,
             EventDuty::Elsewhere => Stage::Over,
         };

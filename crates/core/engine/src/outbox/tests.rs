@@ -55,7 +55,15 @@ fn show(outbox: &mut Outbox, now: Mono, event: &OutboxEvent) {
     } else {
         EventDuty::Claim
     };
-    outbox.update(now, event.instance, Some(EventView { event, duty: part }));
+    outbox.update(
+        now,
+        event.instance,
+        Some(EventView {
+            event,
+            duty: part,
+            is_hiding: false,
+        }),
+    );
 }
 
 fn outbox_with(settings: OutboxSettings, events: &[OutboxEvent]) -> Outbox {
@@ -445,4 +453,38 @@ fn an_answer_for_another_number_of_events_is_a_failure() {
     outbox.handle_response(after(50), batch.id, &Ok(Vec::new()), 0);
     assert_eq!(outbox.done(), []);
     assert!(outbox.next_batch(after(5000)).is_some());
+}
+
+#[test]
+fn an_event_after_a_stop_waits_for_the_end_of_that_stop_and_hides_only_until_it_is_accepted() {
+    let event = OutboxEvent {
+        cause: PowerCause::Comparison,
+        ..event(1, 5, PowerState::On)
+    };
+    let view = |is_hiding| EventView {
+        event: &event,
+        duty: EventDuty::Send,
+        is_hiding,
+    };
+    let mut outbox = outbox(&[]);
+    outbox.update(START, event.instance, Some(view(true)));
+    let mut now = START;
+    let read = |outbox: &mut Outbox, now: &mut Mono, state, busy| {
+        *now = outbox.wake_at(*now).expect("a read is due");
+        assert_eq!(outbox.next_batch(*now), None);
+        outbox.next_check(*now).expect("due");
+        let state = Some(state);
+        outbox.checked(*now, &Ok(vec![ServerPower::Known { state, busy }]), 0);
+    };
+    read(&mut outbox, &mut now, PowerState::Off, true);
+    read(&mut outbox, &mut now, PowerState::Off, false);
+    assert_eq!(outbox.done(), []);
+    let batch = next(&mut outbox, &mut now);
+    outbox.handle_response(now, batch.id, &taken(&batch), 0);
+    assert_eq!(outbox.done()[0].outcome, EventOutcome::Accepted);
+    outbox.update(now, event.instance, Some(view(false)));
+    assert_eq!(outbox.done(), []);
+    read(&mut outbox, &mut now, PowerState::On, false);
+    let confirmed = EventOutcome::Delivered(Delivery::Confirmed);
+    assert_eq!(outbox.done()[0].outcome, confirmed);
 }

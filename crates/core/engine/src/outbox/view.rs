@@ -6,7 +6,8 @@
 //! as its *sender*. A conductor *owns* the nodes that it manages.
 
 use baton_model::command::Session;
-use baton_model::outbox::OutboxEvent;
+use baton_model::level::Feature;
+use baton_model::outbox::{OutboxEvent, state_shown_to_nova};
 use baton_model::port::compute::PowerUpdate;
 use baton_model::state::ClusterState;
 use uuid::Uuid;
@@ -18,6 +19,9 @@ pub struct EventView<'a> {
     pub event: &'a OutboxEvent,
     /// This conductor's duty for the event.
     pub duty: EventDuty,
+    /// Whether the event hides the machine's state, and the cluster can end that before the
+    /// read-back.
+    pub is_hiding: bool,
 }
 
 /// What one conductor has to do with an event.
@@ -51,7 +55,12 @@ pub fn event_view(state: &ClusterState, me: Session, instance: Uuid) -> Option<E
         // If the node has no owner, there is nobody to hand the event over to.
         Some(_) | None => EventDuty::Elsewhere,
     };
-    Some(EventView { event, duty: part })
+    Some(EventView {
+        event,
+        duty: part,
+        is_hiding: state.has(Feature::ComparisonStops)
+            && state_shown_to_nova(state, event).is_some(),
+    })
 }
 
 /// Whether the session `me` is live and still the sender of every event of the batch. A conductor

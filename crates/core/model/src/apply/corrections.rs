@@ -111,7 +111,12 @@ impl Entry<'_> {
                 }
             }),
             CorrectionsCommand::Accept(nodes) => {
-                self.decide_nodes(nodes, |_, record| protections::accept(record));
+                self.decide_nodes(nodes, |entry, record| {
+                    if entry.state.has(Feature::ComparisonStops) && record.held.is_some() {
+                        record.is_stop_requested = record.power_state == Some(PowerState::Off);
+                    }
+                    protections::accept(record);
+                });
             }
             CorrectionsCommand::Rebooted(exempt) => {
                 self.corrections().last_reboot = self.position.serial();

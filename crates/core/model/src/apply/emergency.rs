@@ -25,6 +25,9 @@ impl Entry<'_> {
         });
         if let Some(work) = &work {
             protections::follow_request(record, work);
+            if self.state.has(Feature::ComparisonStops) {
+                record.note_stop_request(work);
+            }
             if work.asks_for_start() && self.is_after_reboot(record, work, changes) {
                 self.end_possible_stop(record);
                 if matches!(work, IntentKind::Provision { .. }) {

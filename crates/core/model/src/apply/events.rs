@@ -9,12 +9,15 @@
 use super::Entry;
 use crate::command::{
     ClaimEvents, DecideDeadLetters, Decision, EventDone, EventOutcome, Refusal, ReleaseEvents,
-    Reply,
+    Reply, Session,
 };
-use crate::ids::NodeId;
+use crate::ids::{Incarnation, NodeId};
 use crate::level::Feature;
+use crate::node::power::{PowerCause, PowerState};
 use crate::node::record::NodeRecord;
-use crate::outbox::{DeadReason, EventStatus, OutboxEvent, WAITING_MAX, state_shown_to_nova};
+use crate::outbox::{
+    DeadReason, Delivery, EventStatus, OutboxEvent, WAITING_MAX, state_shown_to_nova,
+};
 use crate::state::Change;
 use uuid::Uuid;
 
@@ -25,7 +28,9 @@ impl Entry<'_> {
         let former = self.state.event_of(event.instance);
         // If Nova has not received the previous event, the two events are merged: `before` is set
         // to the power state that Nova still assumes.
-        if let Some(unheard) = former.and_then(|former| state_shown_to_nova(self.state, former)) {
+        if let Some(unheard) = former.and_then(|former| state_shown_to_nova(self.state, former))
+            && event.cause != PowerCause::Comparison
+        {
             event.before = Some(unheard);
         }
         if !self.state.has(Feature::PowerStateBeforeEvent) {
@@ -52,9 +57,61 @@ impl Entry<'_> {
         self.state.put_event(event);
     }
 
+    /// Whether a request of Nova has to replace an event that hides the machine's state. Nova would
+    /// otherwise store the hidden state as the result of its own request.
+    pub(super) fn ends_hiding(&self, record: &NodeRecord) -> bool {
+        let event = record.instance_uuid.and_then(|id| self.state.event_of(id));
+        self.state.has(Feature::ComparisonStops)
+            && event.is_some_and(|event| state_shown_to_nova(self.state, event).is_some())
+    }
+
+    /// If the machine should run, stores the event that makes its server active (ADR 73). Otherwise
+    /// only notes that Nova has not applied the last event.
+    pub(super) fn comparison_stop(&mut self, node: NodeId) -> Result<Reply, Refusal> {
+        let record = self.record(node)?;
+        let is_on = record.power_state == Some(PowerState::On);
+        let Some(instance) = record.instance_uuid.filter(|_| is_on) else {
+            return Ok(self.done());
+        };
+        if record.should_run() {
+            let event = OutboxEvent {
+                seq: self.position.serial(),
+                node,
+                instance,
+                state: PowerState::On,
+                cause: PowerCause::Comparison,
+                at: self.at,
+                // If the node has no owner, its next one claims the event.
+                sender: Session {
+                    conductor: self.by,
+                    incarnation: Incarnation(0),
+                },
+                status: EventStatus::Waiting,
+                in_doubt: false,
+                before: Some(PowerState::Off),
+            };
+            self.enqueue_event(event, &record);
+        } else if let Some(event) = self
+            .state
+            .event_of(instance)
+            .filter(|one| one.is_recorded())
+        {
+            let (at, how) = (self.at, Delivery::Unconfirmed);
+            self.put_event(OutboxEvent {
+                status: EventStatus::Delivered { at, how },
+                ..event.clone()
+            });
+        }
+        Ok(self.done())
+    }
+
     pub(super) fn events_done(&mut self, events: &[EventDone]) -> Reply {
         for done in events {
-            let Some(event) = self.state.outbox_of(done.instance) else {
+            let is_open = |event: &&OutboxEvent| {
+                event.is_waiting()
+                    || event.is_unconfirmed() && self.state.has(Feature::ComparisonStops)
+            };
+            let Some(event) = self.state.event_of(done.instance).filter(is_open) else {
                 continue;
             };
             if event.seq != done.seq {
@@ -66,6 +123,14 @@ impl Entry<'_> {
             }
             let at = self.at;
             let status = match done.outcome {
+                EventOutcome::Accepted => {
+                    let event = event.clone();
+                    self.put_event(OutboxEvent {
+                        before: None,
+                        ..event
+                    });
+                    continue;
+                }
                 EventOutcome::Delivered(how) => EventStatus::Delivered { at, how },
                 EventOutcome::Rejected(code) => EventStatus::Dead {
                     at,

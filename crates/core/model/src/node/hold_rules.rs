@@ -8,6 +8,7 @@
 use super::held::{Held, HoldReason};
 use super::intent::IntentKind;
 use super::power::{Caller, PowerState};
+use super::protection::ProtectionKind;
 use super::provision::ProvisionState::{Available, Manageable};
 use super::record::NodeRecord;
 use crate::compat::texts;
@@ -48,6 +49,37 @@ impl NodeRecord {
     pub fn can_resume(&self) -> bool {
         self.awaiting_decision()
             .is_some_and(|held| held.fault.is_none() && held.reason != HoldReason::Restore)
+    }
+
+    /// Whether the node is held, and its machine is expected to be in this state.
+    #[must_use]
+    pub fn is_held_expecting(&self, state: PowerState) -> bool {
+        self.held
+            .as_ref()
+            .is_some_and(|held| held.expected == state)
+    }
+
+    /// Whether nobody wants the machine off. Nova's comparison must not stop such a machine.
+    #[must_use]
+    pub fn should_run(&self) -> bool {
+        !self.is_stop_requested
+            && !self.must_stay_off()
+            && !self.is_protected_by(ProtectionKind::EmergencyStop)
+            && !self.is_held_expecting(PowerState::Off)
+    }
+
+    /// Updates `is_stop_requested` for an accepted request.
+    pub(crate) fn note_stop_request(&mut self, work: &IntentKind) {
+        match *work {
+            _ if work.asks_for_start() => self.is_stop_requested = false,
+            // It may come from Nova's comparison, which only follows the machine.
+            IntentKind::Power {
+                caller: Some(Caller::Compute),
+                ..
+            } if self.is_held_expecting(PowerState::On) => {}
+            IntentKind::Power { .. } => self.is_stop_requested = true,
+            _ => {}
+        }
     }
 
     /// Whether the node has a hold for this reason.

@@ -227,6 +227,9 @@ pub enum PowerCause {
     /// A request for the opposite power state failed or was interrupted. The BMC command of that
     /// request could still take effect later.
     Unmet,
+    /// Only in a power event: Nova's comparison has tried to stop a machine that should run.
+    #[serde(serialize_with = "Since::<8>::unit_variant")]
+    Comparison,
 }
 
 impl PowerCause {
@@ -242,6 +245,7 @@ impl PowerCause {
             Self::Compute => "a request of the compute service",
             Self::Adoption => "adoption",
             Self::Unmet => "a request for another power state, which failed",
+            Self::Comparison => "a start that Nova has missed",
         }
     }
 }

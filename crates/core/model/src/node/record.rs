@@ -249,6 +249,9 @@ pub struct NodeRecord {
     /// such as a data disk. Many BMCs do not show that part while the machine is off.
     #[serde(default, with = "Since::<8>")]
     pub has_failed_part: bool,
+    /// Whether the last accepted request for the machine's power was a stop, even a failed one.
+    #[serde(default, with = "Since::<8>")]
+    pub is_stop_requested: bool,
 
     /// `name`
     pub name: Option<Box<str>>,

@@ -1,13 +1,12 @@
 //! The race guard, which keeps Nova from undoing a power change before Nova has been notified of
 //! that change.
 //!
-//! Nova periodically compares its records with the machines and enforces the power state that it
-//! has recorded. If Nova did so between a power change and the delivery of the event that reports
-//! the change, it would undo the change. Two measures prevent that:
+//! Nova periodically compares its records with the machines, and stops the machine of a stopped
+//! server. baton asks Nova who is behind a stop (ADR 73). These two measures need no response:
 //!
-//! - Nova is shown the previous state until the event is delivered ([`state_shown_to_nova`]).
-//! - Every conductor notes on its own clock when it learned of an undelivered change. For a limited
-//!   time from then, the conductor refuses Nova's requests for the opposite state.
+//! - Nova is shown the previous state until it has accepted the event ([`state_shown_to_nova`]).
+//! - Every conductor notes on its own clock when it learned of an undelivered start. For a limited
+//!   time from then, the conductor refuses a stop whose author is unknown.
 //!
 //! Changes that Nova expects are not guarded ([`is_expected`]). For example, a user must be able to
 //! stop a server right after its deployment has powered it on.

@@ -48,7 +48,7 @@ pub struct OutboxEvent {
     /// Whether a request from `sender` to Nova could still be in flight for this instance, although
     /// the outcome of this event is known.
     pub in_doubt: bool,
-    /// The state that Nova had recorded before the change.
+    /// The state that Nova is shown until it has accepted the event.
     #[serde(with = "Since::<2>")]
     pub before: Option<PowerState>,
 }
@@ -133,6 +133,12 @@ impl OutboxEvent {
     #[must_use]
     pub fn is_recorded(&self) -> bool {
         matches!(self.status, EventStatus::Delivered { how, .. } if how != Delivery::Unconfirmed)
+    }
+
+    /// Whether Nova had another state for the server when baton last looked.
+    #[must_use]
+    pub fn is_unconfirmed(&self) -> bool {
+        matches!(self.status, EventStatus::Delivered { how, .. } if how == Delivery::Unconfirmed)
     }
 
     /// Whether an operator has to decide about it.

@@ -1,5 +1,5 @@
-//! The traits for sending power events to Nova and reading the power states of its servers. They
-//! are only called by the *notifier*, the actor that delivers power events.
+//! The traits for sending power events to Nova and reading its servers. They belong to the
+//! *notifier*, the actor that delivers power events.
 
 use super::BoxFuture;
 use crate::node::power::{PowerRequest, PowerState};
@@ -36,6 +36,15 @@ pub enum ServerPower {
     },
     /// Nova did not find the server.
     Gone,
+}
+
+/// Who is behind the stop that Nova is carrying out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StopAuthor {
+    /// A user of Nova.
+    Tenant,
+    /// Nova's periodic comparison of its servers with their machines.
+    Comparison,
 }
 
 /// The reason why Nova is unavailable.
@@ -105,6 +114,14 @@ pub enum ComputeError {
     Withheld,
 }
 
+impl ServerPower {
+    /// Whether the server is at rest in this state.
+    #[must_use]
+    pub fn has_applied(self, wanted: PowerState) -> bool {
+        matches!(self, Self::Known { state, busy: false } if state == Some(wanted))
+    }
+}
+
 impl ComputeError {
     /// Returns a short label for statistics.
     #[must_use]
@@ -137,10 +154,20 @@ pub trait Compute: Send + Sync {
         &'a self,
         servers: &'a [Uuid],
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>>;
+
+    /// Finds out who is behind the running stop of a server; `None` if Nova does not say.
+    fn stop_author(&self, _server: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
+        Box::pin(async { None })
+    }
 }
 
-/// Queries about the delivery of power events. The notifier answers them from memory.
+/// What the API asks about Nova.
 pub trait Notifier: Send + Sync {
+    /// Like [`Compute::stop_author`], but ends within seconds.
+    fn stop_author(&self, _instance: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
+        Box::pin(async { None })
+    }
+
     /// Returns the power change that Nova's `request` would undo, if Nova has not yet processed the
     /// event about that change.
     fn contradiction(&self, instance: Uuid, request: PowerRequest) -> Option<Contradiction>;

@@ -269,9 +269,9 @@ impl Caller {
             _ => node.to_string(),
         };
         let served = async {
-            let is_compute = self.user.is_some() && self.user == self.api.options().compute_user;
+            let compute_user = self.api.options().compute_user.clone();
             let access = naming_role(&self.identity, |one| self.api.access(one, &method, pattern))?
-                .of_compute(is_compute);
+                .of_compute(self.user.as_deref(), compute_user.as_deref());
             let mut call = Call::of_operation(
                 method.clone(),
                 access,

@@ -175,7 +175,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
             Vec::new()
         };
         let user = arrival.identity.user().or_else(|| forwarded_user(parts));
-        let is_compute = user.is_some() && user == arrival.options.compute_user;
+        let access = access.of_compute(user.as_deref(), arrival.options.compute_user.as_deref());
         Ok(Self {
             method: parts.method.clone(),
             version: arrival.version,
@@ -187,7 +187,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
             guard: None,
             user,
             is_metal3: is_metal3(parts),
-            access: access.of_compute(is_compute),
+            access,
             request_id: arrival.request_id,
             params,
         })

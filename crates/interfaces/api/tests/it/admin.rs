@@ -340,7 +340,7 @@ fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken)
         .register_metrics(&mut registry.lock().expect("fine"));
     baton_api::register_host_metrics(&mut registry.lock().expect("fine"), &Default::default());
     baton_api::NotificationMetrics::default().register(&mut registry.lock().expect("fine"));
-    let notifier = Arc::new(FakeNotifier(world.cluster.state.clone()));
+    let notifier = Arc::new(FakeNotifier(Arc::clone(&world.cluster)));
     baton_api::register_notifier_metrics(&mut registry.lock().expect("fine"), notifier.clone());
     let power = Arc::new(Reports(world.cluster.state.clone()));
     baton_api::register_power_metrics(

@@ -10,6 +10,7 @@ use baton_model::node::edit::NodeEdit;
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::outbox::Delivery;
+use baton_model::port::compute::StopAuthor::{self, Comparison, Tenant};
 use baton_model::port::node::{Caller, NodeRequest};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -276,4 +277,115 @@ async fn nova_stops_a_held_machine_only_after_it_has_recorded_the_start() {
         let response = world.raw(Method::PUT, path, &headers, body).await;
         assert_eq!(response.status, status, "{outcome:?}");
     }
+}
+
+/// A node of level 8 whose machine is in this state, and whose last event Nova has accepted.
+async fn known_to_nova(compute_user: Option<&str>, state: PowerState) -> (World, NodeId) {
+    let world = World::with(|options| options.compute_user = compute_user.map(Into::into));
+    world.cluster.apply(Command::RaiseLevel(8));
+    let (node, instance) = on_instance(&world).await;
+    world.cluster.act(node, change(state));
+    let seq = world
+        .cluster
+        .state
+        .read()
+        .outbox_of(instance)
+        .expect("waits")
+        .seq;
+    world.cluster.apply(Command::EventsDone(vec![EventDone {
+        instance,
+        seq,
+        outcome: EventOutcome::Delivered(Delivery::Accepted),
+        in_doubt: false,
+    }]));
+    (world, node)
+}
+
+/// Sends a stop as this user. Returns the status, and the caller if the conductor got the request.
+async fn stop(world: &World, user: &str, author: Option<StopAuthor>) -> (u16, Option<Caller>) {
+    *world.cluster.stop_author.lock().expect("fine") = author;
+    let headers = [
+        ("x-openstack-ironic-api-version", "1.115"),
+        ("x-user-name", user),
+    ];
+    let (path, body) = ("/v1/nodes/one/states/power", r#"{"target": "power off"}"#);
+    let status = world.raw(Method::PUT, path, &headers, body).await.status;
+    let caller = match world.owner.requests.lock().expect("fine").pop() {
+        Some((_, _, NodeRequest::Power { caller, .. })) => Some(caller),
+        _ => None,
+    };
+    (status.as_u16(), caller)
+}
+
+async fn shown_to(world: &World, user: &str) -> Value {
+    let headers = [
+        ("x-openstack-ironic-api-version", "1.115"),
+        ("x-user-name", user),
+    ];
+    let response = world.raw(Method::GET, "/v1/nodes/one", &headers, "").await;
+    json_of(&response.body)["power_state"].clone()
+}
+
+#[tokio::test]
+async fn a_stop_by_the_comparison_leaves_a_running_machine_on_and_leads_to_an_event() {
+    for (compute_user, user) in [(Some("compute"), "compute"), (None, "nova")] {
+        let (world, _) = known_to_nova(compute_user, PowerState::On).await;
+        assert_eq!(stop(&world, user, Some(Comparison)).await, (202, None));
+        let event = world
+            .cluster
+            .state
+            .read()
+            .outbox_of(Uuid::from_u128(77))
+            .cloned();
+        assert_eq!(event.map(|event| event.state), Some(PowerState::On));
+        assert_eq!(shown_to(&world, user).await, "power off");
+        assert_eq!(shown_to(&world, "admin").await, "power on");
+        // Nova repeats the stop, and its API has failed meanwhile.
+        assert_eq!(stop(&world, user, None).await, (202, None));
+        let operator = stop(&world, "admin", Some(Comparison)).await;
+        assert_eq!(operator, (202, Some(Caller::Operator)));
+    }
+}
+
+#[tokio::test]
+async fn a_stop_by_a_tenant_is_obeyed_although_an_event_waits() {
+    let (world, node) = known_to_nova(Some("nova"), PowerState::Off).await;
+    world.cluster.act(node, change(PowerState::On));
+    assert_eq!(stop(&world, "nova", None).await, (409, None));
+    let obeyed = stop(&world, "nova", Some(Tenant)).await;
+    assert_eq!(obeyed, (202, Some(Caller::Compute)));
+}
+
+#[tokio::test]
+async fn only_a_tenant_decides_about_a_held_node() {
+    let (on, off) = (PowerState::On, PowerState::Off);
+    for (found, expected, author, outcome) in [
+        (off, on, Comparison, (202, None)),
+        (off, on, Tenant, (202, Some(Caller::Program))),
+        (on, off, Comparison, (400, None)),
+        (on, off, Tenant, (202, Some(Caller::Compute))),
+    ] {
+        let (world, node) = known_to_nova(Some("nova"), found).await;
+        let held = Held::new(expected, HoldReason::Brake, WallMs(0));
+        world.cluster.act(node, vec![NodeChange::Hold(held.into())]);
+        let seen = stop(&world, "nova", Some(author)).await;
+        assert_eq!(seen, outcome, "{author:?} stops a machine that is {found}");
+    }
+}
+
+#[tokio::test]
+async fn a_change_by_nova_itself_ends_the_hiding() {
+    let (world, node) = known_to_nova(Some("nova"), PowerState::Off).await;
+    world.cluster.act(node, change(PowerState::On));
+    assert_eq!(shown_to(&world, "nova").await, "power off");
+    let (state, cause, notify) = (Some(PowerState::On), PowerCause::Compute, true);
+    world.cluster.act(
+        node,
+        vec![NodeChange::Power {
+            state,
+            cause,
+            notify,
+        }],
+    );
+    assert_eq!(shown_to(&world, "nova").await, "power on");
 }

@@ -26,7 +26,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::outbox::{Contradiction, OutboxStats};
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ChangeSink, ProposeError, Proposer};
-use baton_model::port::compute::Notifier;
+use baton_model::port::compute::{Notifier, StopAuthor};
 use baton_model::port::console::{ConsoleRequest, ConsoleResponse};
 use baton_model::port::node::{NodeError, NodeGateway, NodeLive, NodeRequest, NodeResponse};
 use baton_model::port::provision::Drives;
@@ -58,11 +58,15 @@ impl Drives for FakeDrives {
 }
 
 /// A fake of the notifier, which sends power events to Nova. The fake never delivers an event.
-pub(crate) struct FakeNotifier(pub(crate) StateView);
+pub(crate) struct FakeNotifier(pub(crate) Arc<Cluster>);
 
 impl Notifier for FakeNotifier {
+    fn stop_author(&self, _: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
+        Box::pin(async { *self.0.stop_author.lock().expect("not poisoned") })
+    }
+
     fn contradiction(&self, instance: Uuid, request: PowerRequest) -> Option<Contradiction> {
-        let state = self.0.read();
+        let state = self.0.state.read();
         let event = state.outbox_of(instance)?;
         let age = Duration::from_secs(7);
         (event.state != request.target()).then_some(Contradiction {
@@ -94,6 +98,8 @@ pub(crate) struct Cluster {
     index: Mutex<u64>,
     pub(crate) injected_error: Mutex<Option<ProposeError>>,
     pub(crate) barriers: AtomicU64,
+    /// What Nova says about a running stop.
+    pub(crate) stop_author: Mutex<Option<StopAuthor>>,
 }
 
 impl Cluster {
@@ -104,6 +110,7 @@ impl Cluster {
             index: Mutex::new(0),
             injected_error: Mutex::new(None),
             barriers: AtomicU64::new(0),
+            stop_author: Mutex::default(),
         });
         let up = cluster.apply(Command::ConductorUp(ConductorUp {
             session: ME,
@@ -434,7 +441,7 @@ impl World {
             nodes: Arc::clone(&owner) as Arc<dyn NodeGateway>,
             env: env(),
             changes: Arc::clone(&cluster.changes),
-            notifier: Arc::new(FakeNotifier(cluster.state.clone())),
+            notifier: Arc::new(FakeNotifier(Arc::clone(&cluster))),
             drives: Arc::new(FakeDrives),
             rules: &EngineRules,
             policy,

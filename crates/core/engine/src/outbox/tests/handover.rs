@@ -9,7 +9,15 @@ const NEXT: Session = Session {
 };
 
 fn see(outbox: &mut Outbox, now: Mono, event: &OutboxEvent, part: EventDuty) {
-    outbox.update(now, event.instance, Some(EventView { event, duty: part }));
+    outbox.update(
+        now,
+        event.instance,
+        Some(EventView {
+            event,
+            duty: part,
+            is_hiding: false,
+        }),
+    );
 }
 
 /// Returns the event with `sender` as its recorded sender.

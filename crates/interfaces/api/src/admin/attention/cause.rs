@@ -82,6 +82,7 @@ causes! {
         BmcUpdate "bmc_update",
         SilentBmc "silent_bmc",
         StalePower "stale_power",
+        NovaDiffers "nova_differs",
     }
 }
 

@@ -19,8 +19,11 @@ use axum::extract::State;
 use baton_admin_types::Problem;
 use baton_fleet::bulk;
 use baton_model::ids::{NodeId, WallMs};
+use baton_model::level::Feature;
+use baton_model::node::power::PowerCause;
 use baton_model::node::rack;
 use baton_model::node::record::NodeRecord;
+use baton_model::outbox::{OutboxEvent, is_expected};
 use baton_model::port::node::LAST_ACTIVITY;
 use baton_model::port::power::LiveProblem;
 use baton_model::state::ClusterState;
@@ -46,6 +49,8 @@ const RACKS_SELECTED_MAX: usize = 100;
 const TRIED_MAX: usize = 20;
 /// Number of characters of a node's last error that are compared and shown.
 const GIST_CHARS_MAX: usize = 500;
+/// Nova corrects a server within two of its comparisons, and baton sees that a minute later.
+const NOVA_DIFFERS_MS: u64 = 21 * 60_000;
 
 /// Nodes with the same problem.
 #[derive(Default)]
@@ -217,6 +222,30 @@ fn refused_events(state: &ClusterState) -> Option<Problem> {
     })
 }
 
+/// Reports machines whose power state Nova has lacked for long, as far as baton knows.
+fn unknown_to_nova(state: &ClusterState, now: WallMs) -> Option<Problem> {
+    let differs = |event: &&OutboxEvent| {
+        let is_open =
+            event.is_unconfirmed() || event.is_waiting() && event.cause != PowerCause::Compute;
+        is_open && now.0.saturating_sub(event.at.0) >= NOVA_DIFFERS_MS && !is_expected(state, event)
+    };
+    let found = Vec::from_iter(state.events().filter(differs).filter_map(|event| {
+        let node = state.node(event.node)?;
+        (node.instance_uuid == Some(event.instance)).then_some((event.at, node))
+    }));
+    // Below that level, nothing reads an unconfirmed server again.
+    let since = found.iter().map(|(at, _)| *at).min();
+    let since = since.filter(|_| state.has(Feature::ComparisonStops))?;
+    Some(Cause::NovaDiffers.label(Problem {
+        what: "power state differs in Nova".to_owned(),
+        count: found.len() as u64,
+        since: time(since),
+        names: found.iter().map(|(_, node)| node.label()).take(NAMES_MAX).collect(),
+        help: "`baton api /admin/v1/compute` shows whether Nova takes the events. If so, check nova-compute, or stop or start the server in Nova.".into(),
+        ..Problem::default()
+    }))
+}
+
 /// The problems that a scan of all nodes has found, the most important first.
 #[derive(Default)]
 pub(super) struct Scanned(Vec<Problem>);
@@ -261,6 +290,7 @@ fn scan(state: &ClusterState, reported: &Reported, now: WallMs) -> Scanned {
         stale(state, reported)
             .into_iter()
             .chain(refused_events(state))
+            .chain(unknown_to_nova(state, now))
             .chain(others),
     );
     for (number, problem) in all.iter_mut().take(PROBLEMS_MAX).enumerate() {
@@ -320,6 +350,50 @@ mod tests {
     use baton_model::json::Json;
     use baton_model::node::provision::ProvisionState;
     use uuid::Uuid;
+
+    #[test]
+    fn a_state_that_nova_lacks_is_reported_after_two_comparisons() {
+        use baton_model::outbox::{Delivery, EventStatus};
+        use baton_model::state::Stored;
+        let delivered = |how| EventStatus::Delivered { at: WallMs(0), how };
+        for (status, minutes, is_reported) in [
+            (EventStatus::Waiting, 21, true),
+            (delivered(Delivery::Unconfirmed), 21, true),
+            (delivered(Delivery::Unconfirmed), 20, false),
+            (delivered(Delivery::Accepted), 21, false),
+        ] {
+            let instance = Uuid::from_u128(2);
+            let mut node = NodeRecord::new(NodeId(Uuid::from_u128(1)), "ipmi".into(), WallMs(0));
+            node.instance_uuid = Some(instance);
+            let event = OutboxEvent {
+                seq: 1,
+                node: node.id,
+                instance,
+                state: baton_model::node::power::PowerState::On,
+                cause: PowerCause::User,
+                at: WallMs(0),
+                sender: baton_model::command::Session {
+                    conductor: baton_model::ids::ConductorId(1),
+                    incarnation: baton_model::ids::Incarnation(1),
+                },
+                status,
+                in_doubt: false,
+                before: None,
+            };
+            let records = [
+                Stored::Level(8),
+                Stored::Node(node.into()),
+                Stored::Outbox(event),
+            ];
+            let found = scan(
+                &ClusterState::restore(records),
+                &Reported::default(),
+                WallMs(minutes * 60_000),
+            );
+            let differs = |one: &Problem| one.cause.as_deref() == Some("nova_differs");
+            assert_eq!(found.0.iter().any(differs), is_reported, "{status:?}");
+        }
+    }
 
     #[test]
     fn a_larger_outage_keeps_its_racks_its_selector_and_its_beginning() {

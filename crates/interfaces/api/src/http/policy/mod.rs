@@ -115,6 +115,16 @@ impl ResourceOwnership {
     }
 }
 
+/// Why a caller counts as Nova.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ComputeUser {
+    /// The caller is `[notifier] compute_user`.
+    Configured,
+    /// That option is not set, and the caller is named `nova`. Only Nova's own word about a running
+    /// stop changes what baton does for this caller.
+    Usual,
+}
+
 /// The permissions of a request's caller.
 #[derive(Clone, Debug)]
 pub(crate) struct Access {
@@ -124,8 +134,7 @@ pub(crate) struct Access {
     is_limited: bool,
     /// Some fields may be hidden from the caller.
     has_hidden_fields: bool,
-    /// The caller is Nova.
-    is_compute: bool,
+    compute: Option<ComputeUser>,
     action: Action,
     /// A variant of `action` that is enough if the resource belongs to the caller's project.
     own_action: Option<Action>,
@@ -288,7 +297,7 @@ impl Access {
             person: Some((Arc::clone(&person), policy.clone())),
             is_limited,
             has_hidden_fields: !(may_always(ALL_FIELDS) && may_always(TARGETS)),
-            is_compute: false,
+            compute: None,
             action,
             own_action: or,
         };
@@ -321,20 +330,29 @@ impl Access {
             person: None,
             is_limited: false,
             has_hidden_fields: false,
-            is_compute: false,
+            compute: None,
             action,
             own_action: None,
         }
     }
 
-    /// Sets whether the caller is Nova.
-    pub(crate) fn of_compute(self, is_compute: bool) -> Self {
-        Self { is_compute, ..self }
+    /// Sets whether the caller, who is `user`, is Nova.
+    pub(crate) fn of_compute(self, user: Option<&str>, compute_user: Option<&str>) -> Self {
+        let compute = match compute_user {
+            Some(_) => (user == compute_user).then_some(ComputeUser::Configured),
+            None => (user == Some("nova")).then_some(ComputeUser::Usual),
+        };
+        Self { compute, ..self }
     }
 
-    /// Whether the caller is Nova.
-    pub(crate) const fn is_compute(&self) -> bool {
-        self.is_compute
+    /// Whether the caller is `[notifier] compute_user`.
+    pub(crate) fn is_compute(&self) -> bool {
+        self.compute == Some(ComputeUser::Configured)
+    }
+
+    /// Whether the caller has the user name of Nova, be it the configured or the usual one.
+    pub(crate) const fn has_name_of_compute(&self) -> bool {
+        self.compute.is_some()
     }
 
     /// Whether Keystone has given the caller the role of OpenStack's services.
@@ -350,7 +368,7 @@ impl Access {
 
     /// Whether some fields may be hidden or altered for the caller.
     pub(crate) const fn has_restricted_fields(&self) -> bool {
-        self.has_hidden_fields || self.is_compute
+        self.has_hidden_fields || self.has_name_of_compute()
     }
 
     /// Whether the caller may see all fields of a node.
@@ -400,7 +418,7 @@ impl Access {
     /// Returns the project whose share of the quota limits the caller; `None` for operators and
     /// services.
     pub(crate) fn tenant(&self) -> Option<&str> {
-        let is_tenant = self.is_limited && !self.is_compute && !self.is_service();
+        let is_tenant = self.is_limited && !self.is_compute() && !self.is_service();
         self.project_of_caller().filter(|_| is_tenant)
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod boot;
 pub(crate) mod children;
+mod compute_power;
 pub(crate) mod console;
 pub(crate) mod fields;
 mod filters;

@@ -15,7 +15,7 @@ use baton_model::hardware::{Interfaces, Slot, compose};
 use baton_model::ids::NodeId;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::kept::Kept;
-use baton_model::node::power::PowerState;
+use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::outbox::state_shown_to_nova;
@@ -33,7 +33,8 @@ pub(crate) struct Node {
     pub(crate) reservation: Option<Box<str>>,
     /// The power state to show to Nova in place of the recorded one. While the event that tells
     /// Nova of a power change is not delivered yet, Nova is shown the state from before the change.
-    compute_power_state: Option<PowerState>,
+    /// With the cause of that event.
+    compute_power_state: Option<(PowerState, PowerCause)>,
 }
 
 impl Deref for Node {
@@ -99,7 +100,7 @@ impl Item for Node {
             compute_power_state: record
                 .instance_uuid
                 .and_then(|instance| state.outbox_of(instance))
-                .and_then(|event| state_shown_to_nova(state, event)),
+                .and_then(|event| Some((state_shown_to_nova(state, event)?, event.cause))),
             record: Arc::clone(record),
         }
     }
@@ -142,8 +143,10 @@ impl Item for Node {
 
     fn withheld(&self, field: &str, access: &Access) -> Option<&'static str> {
         let (action, instead) = match field {
-            "power_state" if access.is_compute() => {
-                return self.compute_power_state.map(|state| match state {
+            "power_state" if access.has_name_of_compute() => {
+                let (state, cause) = self.compute_power_state?;
+                let is_hidden = access.is_compute() || cause == PowerCause::Comparison;
+                return is_hidden.then_some(match state {
                     PowerState::On => "\"power on\"",
                     PowerState::Off => "\"power off\"",
                     PowerState::Error => "\"error\"",

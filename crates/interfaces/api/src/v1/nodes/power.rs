@@ -1,7 +1,7 @@
 //! `PUT /v1/nodes/{node}/states/power` and `PUT …/management/inject_nmi`, which the node's
 //! conductor carries out.
 
-use super::states_location;
+use super::{compute_power, states_location};
 use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -9,9 +9,9 @@ use crate::http::reply::Reply;
 use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, PowerAction};
 use baton_model::node::edit::Refused;
-use baton_model::node::power::{PowerRequest, PowerState, show};
+use baton_model::node::power::{PowerRequest, show};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::{Action, Facts, Initiator};
+use baton_model::port::compute::StopAuthor;
 use baton_model::port::node::{Caller, NodeRequest};
 use serde_json::Value;
 
@@ -62,6 +62,18 @@ pub(crate) async fn change(
     timeout_s: Option<u32>,
     source: Source,
 ) -> Result<(), ApiError> {
+    let author = match source {
+        Source::Api => compute_power::author(cluster, call, node, request).await,
+        Source::Fleet(_) | Source::Emergency | Source::Fence => None,
+    };
+    // Nova can take seconds to respond.
+    let current = author.and_then(|_| cluster.state().node(node.id).cloned());
+    let node = current.as_deref().unwrap_or(node);
+    if author == Some(StopAuthor::Comparison)
+        && !compute_power::obeys_comparison(cluster, node).await?
+    {
+        return Ok(());
+    }
     let caller = if source == Source::Fence && cluster.state().has(Feature::FenceCaller) {
         Caller::Fence
     } else if matches!(source, Source::Emergency | Source::Fence)
@@ -71,17 +83,7 @@ pub(crate) async fn change(
     } else if call.access.is_compute()
         || node.held.is_some() && source == Source::Api && may_be_compute(call)
     {
-        if call.access.is_compute() || request.target() == PowerState::Off {
-            check_race(cluster, node, request)?;
-        }
-        let facts = Facts {
-            is_compute_stale: !is_known_to_compute(cluster, node),
-            ..Facts::default()
-        };
-        facts
-            .decide(node, Initiator::Compute, Action::Power(request))
-            .into_result()?;
-        Caller::Compute
+        compute_power::caller(cluster, node, request, author)?
     } else if (call.is_metal3 || source == Source::Api && may_be_compute(call))
         && cluster.state().has(Feature::Protections)
     {
@@ -129,36 +131,6 @@ pub(crate) async fn inject_nmi(cluster: Handle, call: Call) -> Result<Reply, Api
 /// in an unexpected power state and baton waits for an operator's decision.
 fn may_be_compute(call: &Call) -> bool {
     call.access.is_service() || call.user.as_deref() == Some("nova")
-}
-
-/// Whether Nova has recorded the node's power state.
-fn is_known_to_compute(cluster: &Cluster, node: &NodeRecord) -> bool {
-    let state = cluster.state();
-    let event = node
-        .instance_uuid
-        .and_then(|instance| state.event_of(instance));
-    event.is_some_and(|event| event.is_recorded() && Some(event.state) == node.power_state)
-}
-
-/// Refuses a power request from Nova that would undo a power change that Nova has not processed
-/// yet. Nova would otherwise force its outdated power state on the machine.
-fn check_race(cluster: &Cluster, node: &NodeRecord, request: PowerRequest) -> Result<(), ApiError> {
-    let found = node
-        .instance_uuid
-        .and_then(|instance| cluster.notifier.contradiction(instance, request));
-    let Some(found) = found else {
-        return Ok(());
-    };
-    Err(ApiError::conflict(format!(
-        "The request \"{request}\" of Nova for node {} contradicts a newer power change that Nova may not have processed yet: \
-         the power state changed to \"{}\" by {} {} s ago. Please retry in some seconds, when Nova has processed the power event for \
-         instance {}.",
-        node.id,
-        found.state,
-        found.cause.as_str(),
-        found.age.as_secs(),
-        node.instance_uuid.unwrap_or_default(),
-    )))
 }
 
 fn timeout(value: Option<&Value>) -> Result<Option<u32>, ApiError> {
