@@ -16,6 +16,7 @@
 //!   when all conductors support the new level. Newer rules apply only from a given level on, so
 //!   that old and new versions of baton compute the same state.
 
+use crate::authority::authors::MEDIUM_AUTHOR;
 use crate::command::{
     ActOnNode, BreakLock, Command, DeleteNode, DiscoveredNode, EditNode, FencingToken, NodeChange,
     Proposal, Refusal, Reply, Session, UserAction, by,
@@ -270,6 +271,10 @@ impl Entry<'_> {
             // Allow enabling the console during work, because the console is needed most while a
             // boot hangs.
             NodeEdit::ConsoleEnabled(_) => self.state.has(Feature::Consoles),
+            // A medium can be inserted while work waits.
+            NodeEdit::Keep(kept) => {
+                self.state.has(Feature::FormerProjectValues) && kept.names().eq([MEDIUM_AUTHOR])
+            }
             _ => false,
         };
         if !edit.edits.iter().all(is_flag) {
@@ -732,6 +737,9 @@ impl Entry<'_> {
 
     fn put(&mut self, mut record: NodeRecord) -> Reply {
         self.migrate_protections(&mut record);
+        if self.state.has(Feature::FormerProjectValues) {
+            self.forget_former_values(&mut record);
+        }
         self.forget_report(&record);
         for id in crate::object::volume::former_connectors(self.state, &record) {
             self.remove_object(Kind::VolumeConnector, id);

@@ -271,6 +271,8 @@ features! {
         IsoImages,
         /// A node stores whether its critical health comes from a part that it can run without.
         FailedParts,
+        /// A former project's kernel parameters, virtual medium and addresses are removed.
+        FormerProjectValues,
         /// A change of the provision state ends the count of a machine's stops.
         StopsOfInstance,
         /// A node stores whether a stop was requested, and a stop by Nova's comparison leads to a

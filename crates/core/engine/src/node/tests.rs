@@ -15,6 +15,7 @@ mod error_kinds;
 mod events;
 mod fencing;
 mod flash_guard;
+mod former_medium;
 mod handover;
 mod hardware_faults;
 mod health;

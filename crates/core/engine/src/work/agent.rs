@@ -7,6 +7,7 @@
 //! node's lock, and a *flow* is the work of a cleaning, a deployment or a service.
 
 use super::{Action, LockEntry, Next, NodeView, Rules, by, files};
+use baton_model::authority::authors::has_former_medium;
 use baton_model::command::NodeChange;
 use baton_model::hardware::{
     DeployInterface, ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
@@ -297,6 +298,12 @@ fn restart(
     persistent: bool,
 ) -> Vec<Action> {
     let mut all = stop(view);
+    if has_former_medium(view.node) {
+        // The clean-up has failed to eject it, or has not run yet.
+        all.push(Action::TrySend(BmcCommand::EjectMedia(Some(
+            "cd,dvd".into(),
+        ))));
+    }
     all.extend(settings);
     match medium {
         Some(url) if device == BootDevice::UefiHttp => {

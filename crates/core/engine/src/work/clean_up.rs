@@ -1,5 +1,6 @@
 //! The clean-up after an operation on a node has failed or was aborted. It first handles the
-//! machine's power and virtual medium, and then its networks and volumes.
+//! machine's power and virtual medium, and then its networks and volumes. It also ejects the medium
+//! of a project that has lost the node.
 //!
 //! The module `early_end` decides what has to be done. If the commands to the BMC fail, the
 //! clean-up does not come back to them: an unresponsive BMC is a common cause of the original
@@ -7,9 +8,12 @@
 //! and volumes is retried until it succeeds.
 
 use super::early_end::POWER_UNKNOWN;
-use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
+use super::{
+    Action, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind, agent, by,
+};
+use baton_model::authority::authors::{has_former_medium, record_medium_author};
 use baton_model::command::NodeChange;
-use baton_model::machine::{Call, CallResponse};
+use baton_model::machine::{BmcCommand, BmcError, Call, CallResponse};
 use baton_model::node::cleanup;
 use baton_model::node::edit::Refused;
 use baton_model::node::error_info::ErrorInfo;
@@ -34,6 +38,11 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct CleanUp;
 
+/// Whether the clean-up ejects the medium of a former project. An instance keeps its medium.
+fn ejects_former_medium(node: &NodeRecord) -> bool {
+    node.provision_state.is_vacant() && has_former_medium(node)
+}
+
 fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
     let node = view.node;
     let leaves_on = node.provision_state == ProvisionState::InspectFailed
@@ -43,6 +52,9 @@ fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
         Some(PowerCleanup::Stop) if !leaves_on => agent::shut_down(view, None),
         Some(PowerCleanup::Stop) | None => Vec::from_iter(agent::eject(node)),
     };
+    if ejects_former_medium(node) {
+        actions.push(Action::Send(BmcCommand::EjectMedia(Some("cd,dvd".into()))));
+    }
     actions.push(Action::call(Call::ReadPower));
     actions
 }
@@ -88,10 +100,23 @@ impl WorkKind for CleanUp {
             ..node.unfinished
         };
         let mut changes = vec![power, NodeChange::Unfinished(left)];
+        if ejects_former_medium(node) {
+            changes.extend(record_medium_author(node, None).map(NodeChange::Edit));
+        }
         if node.unfinished.power == Some(PowerCleanup::StartInstance) {
             changes.push(by(Verb::Abort));
         }
         Next::Save(changes)
+    }
+
+    /// A BMC without virtual drives has nothing to eject.
+    fn on_command_failure(&self, view: NodeView<'_>, failure: CommandFailure<'_>) -> Remedy {
+        match (failure.command, failure.error.bmc()) {
+            (BmcCommand::EjectMedia(_), Some(BmcError::Unsupported { .. })) => Remedy::Continue,
+            _ => failure
+                .for_one_boot(view)
+                .map_or(Remedy::None, Remedy::Instead),
+        }
     }
 
     fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
@@ -115,6 +140,7 @@ impl WorkKind for CleanUp {
         }
         let first = first.trim_end_matches('.');
         match node.unfinished.power {
+            None if first.is_empty() => format!("The virtual medium was not ejected: {error}"),
             None => format!("{first}. The virtual medium was not ejected: {error}"),
             Some(PowerCleanup::Stop) => format!("{first}. The machine was not stopped: {error}"),
             Some(PowerCleanup::StartInstance) => {

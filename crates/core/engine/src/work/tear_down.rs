@@ -5,6 +5,7 @@ use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
     agent, by,
 };
+use baton_model::authority::authors::record_medium_author;
 use baton_model::command::{LimitedWork, NodeChange};
 use baton_model::console;
 use baton_model::hardware::{PowerDriver, Slot, Validation, fake, validate};
@@ -27,6 +28,7 @@ fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
     Served::forget(&mut info);
     let mut changes = Vec::from_iter(end_lease(&mut info));
     changes.extend(agent::set_shutdown_pending(view, false));
+    changes.extend(record_medium_author(view.node, None).map(NodeChange::Edit));
     changes.extend([
         NodeChange::InternalInfo(Json::from_map(&info)),
         NodeChange::ForgetRamdisk,

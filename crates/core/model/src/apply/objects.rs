@@ -407,6 +407,26 @@ impl Entry<'_> {
         }
     }
 
+    /// Removes the values of former projects from `new`, names them in the history, and has the
+    /// clean-up eject a virtual medium of such a project.
+    pub(super) fn forget_former_values(&mut self, new: &mut NodeRecord) {
+        let Some(old) = self.state.node(new.id) else {
+            return;
+        };
+        if handover::leaves_medium(old, new) {
+            new.unfinished.eject = true;
+        }
+        let paths = handover::forget_values(old, new);
+        if !paths.is_empty() {
+            let text = format!(
+                "Removed what a former project had set: {}.",
+                paths.join(", ")
+            );
+            let host = self.state.host_of(self.by);
+            self.write_warnings(new, &host, &[text.into_boxed_str()]);
+        }
+    }
+
     fn found(&self, kind: Kind, id: Uuid) -> Result<&Arc<Object>, Refusal> {
         self.state.objects().get(kind, id).ok_or_else(|| {
             Refusal::Rule(Refused::new(

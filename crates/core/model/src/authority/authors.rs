@@ -11,6 +11,7 @@
 
 use crate::json::Json;
 use crate::machine::Tenant;
+use crate::nic;
 use crate::node::edit::NodeEdit;
 use crate::node::kept::Kept;
 use crate::node::record::NodeRecord;
@@ -26,12 +27,16 @@ const AUTHORS: &str = "authors";
 /// Whether a key of [`Kept`] belongs to this module, and is no field of the API.
 #[must_use]
 pub fn is_internal(key: &str) -> bool {
-    matches!(key, AUTHORS | INSPECTED_BY_PROJECT)
+    matches!(key, AUTHORS | INSPECTED_BY_PROJECT | MEDIUM_AUTHOR)
 }
 
 /// A key in `NodeRecord::kept`. It is present if the node's last inspection was started by a
 /// project and not by an operator.
 const INSPECTED_BY_PROJECT: &str = "inspected_by_project";
+
+/// A key in `NodeRecord::kept`: the project that has last inserted a virtual medium. It is absent
+/// if an operator has, or if an undeployment has ejected the medium since.
+pub(crate) const MEDIUM_AUTHOR: &str = "medium_author";
 
 const IMAGE: &str = "instance_info/image_source";
 const VOLUME: &str = "volume_id";
@@ -83,6 +88,22 @@ const INSTANCE_KEYS: [&str; 10] = [
     PULL_SECRET,
 ];
 
+/// The URL from which the BMC fetches the ramdisk.
+pub(super) const FILES_URL: &str = "driver_info/external_http_url";
+
+/// The values in `NodeRecord::kept` that configure the network of the next system. Only a lessee is
+/// stored as their author, because an owner's values describe the machine's place in the site. The
+/// parts of an address have their own authors, so that an edit of one does not claim the others.
+pub(super) const ADDRESSES: [&str; 7] = [
+    "extra/static_address/address",
+    "extra/static_address/gateway",
+    "extra/static_address/mac",
+    "extra/static_address/nameservers",
+    "extra/static_address/vlan",
+    "extra/primary_mac",
+    "network_data",
+];
+
 /// The *tracked* values of a record, which are those whose authors are stored. The key is the path
 /// of the value, such as `instance_info/image_source`.
 pub(super) type Values = BTreeMap<String, Value>;
@@ -96,7 +117,7 @@ fn values_in(field: &str, info: &Json, keys: &[&str]) -> Values {
 }
 
 pub(super) fn node_values(node: &NodeRecord) -> Values {
-    let others = ["cleaning_runbook", PULL_SECRET];
+    let others = ["cleaning_runbook", "external_http_url", PULL_SECRET];
     let keys = [&NETWORK_KEYS[..], &MACHINE_KEYS, &others].concat();
     let mut all = values_in("driver_info", &node.driver_info, &keys);
     all.extend(values_in(
@@ -105,6 +126,14 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
         &INSTANCE_KEYS,
     ));
     all.insert("driver".to_owned(), json!(node.driver));
+    let mut kept = json!({"extra": nic::extra(node)});
+    if let Some(text) = node.kept.get("network_data") {
+        kept["network_data"] = serde_json::from_str(text).unwrap_or_default();
+    }
+    all.extend(ADDRESSES.into_iter().filter_map(|path| {
+        let value = kept.pointer(&format!("/{path}"))?;
+        Some((path.to_owned(), value.clone()))
+    }));
     all
 }
 
@@ -294,6 +323,33 @@ pub(crate) fn is_of_former_project(node: &NodeRecord, connector: &Object) -> boo
     let authors = Authors::of_object(connector);
     let author = authors.get(&volume_values(connector), CONNECTOR);
     author.is_some_and(|by| tenant(node, by) == Tenant::nobody())
+}
+
+/// Returns the paths of the values whose author is no longer the node's owner or lessee.
+pub(super) fn of_former_projects(node: &NodeRecord) -> Vec<String> {
+    let (authors, values) = (Authors::of_node(node), node_values(node));
+    let is_former = |path: &&String| {
+        let author = authors.get(&values, path);
+        author.is_some_and(|by| tenant(node, by) == Tenant::nobody())
+    };
+    values.keys().filter(is_former).cloned().collect()
+}
+
+/// Returns the edit that records which project has inserted the virtual medium; `project` is `None`
+/// for an operator, or after an ejection. Returns `None` if the record says so already.
+#[must_use]
+pub fn record_medium_author(node: &NodeRecord, project: Option<&str>) -> Option<NodeEdit> {
+    (node.kept.text(MEDIUM_AUTHOR).as_deref() != project)
+        .then(|| NodeEdit::Keep(Kept::field(MEDIUM_AUTHOR, &json!(project))))
+}
+
+/// Whether the machine may have a virtual medium of a project that is no longer the node's owner or
+/// lessee.
+#[must_use]
+pub fn has_former_medium(node: &NodeRecord) -> bool {
+    let author = node.kept.text(MEDIUM_AUTHOR);
+    author.is_some()
+        && ![node.owner.as_deref(), node.lessee.as_deref()].contains(&author.as_deref())
 }
 
 /// Whether the `image_pull_secret` in `field` may be sent to the registry that `image_source`

@@ -1,11 +1,18 @@
-//! Removes a project's data from a node when an edit ends that project's role as the node's owner
-//! or lessee.
+//! Removes a project's data from a node when that project stops being the node's owner or lessee.
 
-use super::authors;
+use super::authors::{self, ADDRESSES, Authors, FILES_URL, node_values};
 use crate::json::Json;
+use crate::nic;
 use crate::node::edit::NodeEdit;
+use crate::node::kept::Kept;
 use crate::node::provision::ProvisionState;
+use crate::node::ramdisk;
 use crate::node::record::NodeRecord;
+use serde_json::Value;
+
+/// The values of `driver_info` that end with their author's tenure. The configuration has a
+/// default for each, so the node works without them.
+const BOOT_SETTINGS: [&str; 2] = ["driver_info/kernel_append_params", FILES_URL];
 
 fn has_left(project: Option<&str>, new: &NodeRecord) -> bool {
     project.is_some() && ![new.owner.as_deref(), new.lessee.as_deref()].contains(&project)
@@ -49,4 +56,84 @@ pub(super) fn forget_instance_info(old: &NodeRecord, new: &NodeRecord) -> Option
         before.get(key) != Some(&*value) || !forgets_all && key != "configdrive"
     });
     (info.len() < count).then(|| NodeEdit::InstanceInfo(Json::from_map(&info)))
+}
+
+/// Removes from `new` the values of former projects that the next ramdisk or system would use, and
+/// returns their paths. What an instance needs stays until the instance is gone.
+///
+/// This runs in `apply`, so a change of the result needs a new feature level.
+pub(crate) fn forget_values(old: &NodeRecord, new: &mut NodeRecord) -> Vec<String> {
+    let is_vacant = new.provision_state.is_vacant();
+    let is_vacated = is_vacant && !old.provision_state.is_vacant();
+    let is_released = is_vacant && old.instance_uuid.is_some() && new.instance_uuid.is_none();
+    if !loses_project(old, new) && !is_vacated && !is_released {
+        return Vec::new();
+    }
+    let mut paths = authors::of_former_projects(new);
+    paths.retain(|path| {
+        if BOOT_SETTINGS.contains(&path.as_str()) {
+            // A live instance uses these settings whenever it starts.
+            is_vacant || !ramdisk::is_live(new)
+        } else if ADDRESSES.contains(&path.as_str()) {
+            is_vacant
+        } else {
+            // `forget_instance_info` leaves these values if the node has an `instance_uuid`.
+            is_released && path.starts_with("instance_info/")
+        }
+    });
+    if !paths.is_empty() {
+        for path in &paths {
+            remove(new, path);
+        }
+        let left = node_values(new);
+        let authors = Authors::of_node(new).after(&left, &left, None);
+        authors.into_edit().apply(new);
+    }
+    paths
+}
+
+/// Removes the tracked value at `path`.
+fn remove(node: &mut NodeRecord, path: &str) {
+    match path.split_once('/') {
+        Some(("driver_info", key)) => {
+            let mut info = node.driver_info.to_map();
+            info.remove(key);
+            node.driver_info = Json::from_map(&info);
+        }
+        Some(("instance_info", key)) => {
+            // Without the config drive, the summary is the same on all conductors.
+            let mut info = node.instance_info.summary_map();
+            info.remove("configdrive");
+            info.remove(key);
+            node.instance_info = Json::from_map(&info).into();
+        }
+        Some(("extra", key)) => {
+            let Value::Object(mut extra) = nic::extra(node) else {
+                return;
+            };
+            let (key, part) = key.split_once('/').unwrap_or((key, ""));
+            let parts = extra.get_mut(key).and_then(Value::as_object_mut);
+            // Without `address`, the other parts of a static address would fail a deployment.
+            let has_address = parts.is_some_and(|parts| {
+                parts.remove(part);
+                !part.is_empty() && parts.contains_key("address")
+            });
+            if !has_address {
+                extra.remove(key);
+            }
+            node.kept
+                .update(Kept::field("extra", &Value::Object(extra)));
+        }
+        _ => node.kept.remove(path),
+    }
+}
+
+/// Whether the change from `old` to `new` leaves an idle machine without an instance, but with the
+/// virtual medium of a former project. This runs in `apply`.
+pub(crate) fn leaves_medium(old: &NodeRecord, new: &NodeRecord) -> bool {
+    let state = new.provision_state;
+    (loses_project(old, new) || state != old.provision_state)
+        && state.is_vacant()
+        && (state.is_stable() || state.is_failed())
+        && authors::has_former_medium(new)
 }

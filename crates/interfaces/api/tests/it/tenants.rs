@@ -4,6 +4,7 @@
 //! The name of a resource in another OpenStack service starts with the project that owns the
 //! resource, as in `blue-image`.
 
+mod former;
 mod properties;
 
 use crate::policies::{ADMIN, request_as, world_with_policy_and_options};

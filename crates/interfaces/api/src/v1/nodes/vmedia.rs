@@ -6,6 +6,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
+use baton_model::authority::authors::record_medium_author;
 use baton_model::hardware::ManagementInterface;
 use baton_model::level::Feature;
 use baton_model::machine::{self, BmcCommand, CallResponse};
@@ -40,14 +41,39 @@ fn check_insert(call: &Call, node: &NodeRecord) -> Result<(), ApiError> {
     )))
 }
 
+/// Inserts a medium and records its author. A project is recorded first, because a request that
+/// fails may still have inserted the medium. For the same reason, an operator is recorded last.
+async fn send_insert(
+    cluster: &Cluster,
+    call: &Call,
+    node: &NodeRecord,
+    command: BmcCommand,
+) -> Result<(), ApiError> {
+    let project = call.access.project()?;
+    let has_authors = cluster.state().has(Feature::FormerProjectValues);
+    let note = |node: &NodeRecord| Ok(Vec::from_iter(record_medium_author(node, project)));
+    if has_authors && project.is_some() {
+        cluster.edit(call, note).await?;
+    }
+    cluster.send(call, node, command).await?;
+    if has_authors && project.is_none() {
+        cluster.edit(call, note).await?;
+    }
+    Ok(())
+}
+
 /// Sends the command to insert or eject virtual media.
 async fn change(cluster: &Cluster, call: &Call, command: BmcCommand) -> Result<Reply, ApiError> {
     let node = cluster.node(call).await?;
-    if matches!(command, BmcCommand::InsertMedia(_)) {
+    let is_insert = matches!(command, BmcCommand::InsertMedia(_));
+    if is_insert {
         check_insert(call, &node)?;
     }
     match node.interfaces.management {
         ManagementInterface::Fake => {}
+        ManagementInterface::Redfish if is_insert => {
+            send_insert(cluster, call, &node, command).await?
+        }
         ManagementInterface::Redfish => drop(cluster.send(call, &node, command).await?),
         _ => return Err(unsupported(&node, "virtual media").into()),
     }

@@ -1,0 +1,131 @@
+//! Tests which values end with the tenure of the project that has written them.
+
+use super::{ADMIN, BLUE, Machine, RED, Site, TO_AVAILABLE};
+use baton_model::command::{Command, EditNode, NodeChange};
+use baton_model::level::{Feature, LEVEL};
+use baton_model::nic;
+use baton_model::node::edit::NodeEdit;
+use baton_model::node::provision::Verb;
+use serde_json::{Value, json};
+
+/// Returns an available machine that `red` owns and `blue` leases.
+async fn leased(site: &Site) -> Machine {
+    let node = site.machine(1, "owner", "red").await;
+    set(site, ADMIN, &node, "lessee", json!("blue")).await;
+    site.advance(&node, &TO_AVAILABLE);
+    node
+}
+
+async fn set(site: &Site, who: &str, node: &Machine, path: &str, value: Value) {
+    site.set(who, &node.path, path, value).await.expect(200);
+}
+
+fn address() -> Value {
+    json!({"address": "192.0.2.50/24", "gateway": "192.0.2.1"})
+}
+
+#[tokio::test]
+async fn only_the_address_of_a_lessee_ends() {
+    let before = Feature::FormerProjectValues.level() - 1;
+    for (level, author, stays) in [
+        (LEVEL, BLUE, false),
+        (LEVEL, RED, true),
+        (LEVEL, ADMIN, true),
+        (before, BLUE, true),
+    ] {
+        let site = Site::with("{}", level).await;
+        let node = leased(&site).await;
+        let extra = json!({"static_address": address(), "primary_mac": "none", "note": "a"});
+        set(&site, author, &node, "extra", extra.clone()).await;
+        set(&site, ADMIN, &node, "owner", json!("green")).await;
+        assert_eq!(nic::extra(&site.record(&node)), extra, "the lessee stays");
+        set(&site, ADMIN, &node, "lessee", json!("green")).await;
+        let expected = if stays { extra } else { json!({"note": "a"}) };
+        assert_eq!(nic::extra(&site.record(&node)), expected, "{author}");
+    }
+}
+
+#[tokio::test]
+async fn the_name_server_of_a_lessee_ends_with_the_instance_and_the_operators_address_stays() {
+    let site = Site::new().await;
+    let node = leased(&site).await;
+    set(&site, ADMIN, &node, "extra/static_address", address()).await;
+    site.advance(&node, &[Verb::Deploy, Verb::Done]);
+    let path = "extra/static_address/nameservers";
+    set(&site, BLUE, &node, path, json!(["192.0.2.67"])).await;
+    let stored = || nic::extra(&site.record(&node))["static_address"].clone();
+    // An undeployment ends an automatic lease with this change.
+    let end = NodeChange::Edit(NodeEdit::Lessee(None));
+    site.0.cluster.act(node.id, vec![end]);
+    assert_eq!(stored()["nameservers"], json!(["192.0.2.67"]));
+    site.advance(&node, &[Verb::Delete, Verb::Clean]);
+    assert_eq!(stored(), address());
+}
+
+#[tokio::test]
+async fn the_boot_settings_of_an_owner_end_and_its_disk_hints_stay() {
+    for (author, lessee, stays) in [
+        (RED, "blue", false),
+        (RED, "red", true),
+        (ADMIN, "blue", true),
+    ] {
+        let site = Site::new().await;
+        let node = leased(&site).await;
+        let keys = ["kernel_append_params", "external_http_url"];
+        for key in keys {
+            let path = format!("driver_info/{key}");
+            set(&site, author, &node, &path, json!("http://a.test")).await;
+        }
+        set(
+            &site,
+            author,
+            &node,
+            "properties/root_device",
+            json!({"serial": "a"}),
+        )
+        .await;
+        set(&site, ADMIN, &node, "lessee", json!(lessee)).await;
+        set(&site, ADMIN, &node, "owner", json!("green")).await;
+        let record = site.record(&node);
+        let info = record.driver_info.to_map();
+        assert_eq!(
+            keys.map(|key| info.contains_key(key)),
+            [stays; 2],
+            "{author} {lessee}"
+        );
+        assert!(info.contains_key("ipmi_address"));
+        assert!(record.properties.to_map().contains_key("root_device"));
+    }
+}
+
+#[tokio::test]
+async fn the_kernel_parameters_of_a_former_lessee_end_with_the_reservation() {
+    let site = Site::new().await;
+    let node = leased(&site).await;
+    set(
+        &site,
+        ADMIN,
+        &node,
+        "instance_info/image_source",
+        json!("a"),
+    )
+    .await;
+    set(
+        &site,
+        BLUE,
+        &node,
+        "instance_info/kernel_append_params",
+        json!("b"),
+    )
+    .await;
+    set(&site, ADMIN, &node, "instance_uuid", json!(node.id)).await;
+    set(&site, ADMIN, &node, "lessee", json!("green")).await;
+    let stored = || Value::Object(site.record(&node).instance_info.summary_map());
+    assert_eq!(stored()["kernel_append_params"], "b");
+    site.0.cluster.apply(Command::NodeEdit(EditNode {
+        node: node.id,
+        expect: None,
+        edits: vec![NodeEdit::InstanceUuid(None)],
+    }));
+    assert_eq!(stored(), json!({"image_source": "a"}));
+}
