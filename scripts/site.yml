@@ -198,3 +198,4 @@ nav:
           - docs/adr/0071-one-table-of-checks.md
           - docs/adr/0072-one-plan-for-each-machine.md
           - docs/adr/0073-ask-nova-who-stops.md
+          - docs/adr/0074-count-the-disks-of-an-erasure.md

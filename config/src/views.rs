@@ -10,8 +10,8 @@ use crate::sections::{
     NeutronSection, SwiftSection,
 };
 use baton_model::corrections::Limit;
+use baton_model::disks::CleaningSteps;
 use baton_model::endpoint::BlockPrefix;
-use baton_model::hardware::Erasure;
 use baton_model::hardware::{Enabled, Provided, Slot};
 use baton_model::machine::BootMode;
 use baton_model::outbox::OutboxSettings;
@@ -159,18 +159,14 @@ impl Config {
     pub fn provided(&self) -> Provided {
         let conductor = &self.conductor;
         let disallowed = &conductor.disallowed_deployment_boot_modes;
-        let priorities = self.clean_priorities();
-        let runs = |step: &str| priorities.get(step) != Some(&0);
         Provided {
             skips_cleaning: !conductor.automated_clean,
-            erasure: if self.cleaning_runbooks().is_some() {
-                Erasure::Runbook
-            } else if runs("deploy.erase_devices") {
-                Erasure::Data
-            } else if runs("deploy.erase_devices_metadata") {
-                Erasure::Metadata
-            } else {
-                Erasure::Nothing
+            cleaning: match self.cleaning_runbooks() {
+                Some(_) => CleaningSteps::RUNBOOK,
+                None => CleaningSteps::of(
+                    &self.clean_priorities(),
+                    self.deploy.enable_nvme_secure_erase,
+                ),
             },
             kernel: conductor.deploy_kernel.is_some()
                 || !conductor.deploy_kernel_by_arch.is_empty(),

@@ -74,7 +74,23 @@ fn a_machine_is_rescued_released_retired_and_removed() {
     assert_eq!(site.machine(0, "/disk")["writes"], 1);
 
     baton(&site, "release sim-00000 --yes", true);
-    baton(&site, "release sim-00002 --erase --yes", true);
+    let erased = baton(
+        &site,
+        "release sim-00002 --erase --yes --json 2>progress",
+        true,
+    );
+    let erasure = erased.parse::<Value>().expect("JSON")["erasures"][0].take();
+    assert_eq!(erasure["disks"][0]["result"], "erased", "{erasure}");
+    assert_eq!(
+        erasure["warnings"].as_array().map(Vec::len),
+        Some(0),
+        "{erasure}"
+    );
+    let serial = erasure["disks"][0]["serial_number"]
+        .as_str()
+        .expect("known");
+    assert!(site.succeeds("cat progress").contains(serial));
+    says(&site, "history sim-00002", true, serial);
     assert_eq!(
         (
             steps(0, "erase_devices_metadata"),
@@ -113,6 +129,7 @@ fn a_machine_is_rescued_released_retired_and_removed() {
         true,
     );
     assert_eq!(summary.parse::<Value>().expect("JSON")["done"], 2);
+    says(&site, "history sim-00002", true, serial);
     assert_eq!(baton(&site, "node list", true).lines().count(), 3);
 
     // The released commands still act without a terminal, unless the site demands otherwise.

@@ -270,7 +270,7 @@ with sync_playwright() as playwright:
     assert states()["n3"] == "manageable"
     observer.get_by_role("link", name="Rollout 2").click()
     observer.get_by_role("button", name="Resume").click()
-    expect(observer.locator("#ask-text")).to_contain_text("erased and deployed")
+    expect(observer.locator("#ask-text")).to_contain_text("destroys data on their disks")
     observer.locator("#ask-yes").click()
     expect(observer.locator(".rollout h2")).to_contain_text("finished1 of 2 done, 1 failed")
     expect(observer.locator("tr", has_text="Rollout 1")).to_contain_text("cancelled1 of 2 done, 1 not started")

@@ -18,6 +18,9 @@ use serde_json::json;
 /// The step that erases the data of a tenant.
 pub const ERASE_STEP: &str = "deploy.erase_devices";
 
+/// The step that takes software RAID apart. Without it, [`ERASE_STEP`] skips the RAID's disks.
+pub const DELETE_RAID_STEP: &str = "raid.delete_configuration";
+
 /// The steps that install an operating system.
 pub const INSTALL_STEPS: [&str; 3] = [
     "deploy.write_image",
@@ -26,7 +29,7 @@ pub const INSTALL_STEPS: [&str; 3] = [
 ];
 
 /// For each step of the agent: its name, its priority in cleaning, and whether it can be aborted.
-const STEPS: [(&str, u32, bool); 7] = [
+const STEPS: [(&str, u32, bool); 8] = [
     ("erase_devices_metadata", 99, true),
     ("erase_devices", 10, true),
     ("write_image", 0, true),
@@ -34,6 +37,7 @@ const STEPS: [(&str, u32, bool); 7] = [
     ("install_coreos", 0, true),
     ("burnin_cpu", 0, true),
     ("flash_controller", 0, false),
+    ("delete_configuration", 0, true),
 ];
 
 #[derive(Clone, Debug)]
@@ -67,6 +71,7 @@ impl Agent {
     fn run(&mut self, number: u32, step: &Json, end: Mono) -> Result<CallResponse, ProvisionError> {
         let number = usize::try_from(number).unwrap_or(usize::MAX);
         match self.ended.get(number) {
+            Some(true) if name_of(step) == ERASE_STEP => Ok(CallResponse::Erased(Box::default())),
             Some(true) => Ok(CallResponse::Done),
             Some(false) => Err(ProvisionError::permanent("the disk is broken")),
             None if number > self.ended.len() => {
@@ -83,13 +88,19 @@ impl Agent {
 fn steps(flow: Flow) -> AgentSteps {
     let describe = |(name, priority, abortable): (&str, u32, bool)| {
         let priority = if flow == Flow::Clean { priority } else { 0 };
-        let step = json!({"interface": "deploy", "step": name, "priority": priority, "abortable": abortable});
+        let interface = if DELETE_RAID_STEP.ends_with(name) {
+            "raid"
+        } else {
+            "deploy"
+        };
+        let step = json!({"interface": interface, "step": name, "priority": priority, "abortable": abortable});
         step.as_object().map_or(Json::EMPTY, Json::from_map)
     };
     AgentSteps {
         steps: STEPS.map(describe).into(),
         version: Json::EMPTY,
         port: None,
+        inventory: Json::EMPTY,
     }
 }
 

@@ -12,7 +12,7 @@ mod jobs;
 mod network;
 
 pub use account::Account;
-pub use agent::{ERASE_STEP, INSTALL_STEPS};
+pub use agent::{DELETE_RAID_STEP, ERASE_STEP, INSTALL_STEPS};
 pub use network::Connections;
 
 use agent::Agent;

@@ -8,6 +8,7 @@ mod booted_machine;
 mod connect;
 mod dhcp_hosts;
 mod document;
+mod erasure;
 mod file_requests;
 mod first_boot;
 mod image_check;

@@ -24,7 +24,8 @@ pub struct BulkPreview {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "DeployPreview")]
     pub deploy: Option<DeployPreview>,
-    /// What `release` does to the disks, with the nodes for which it holds. Since 0.4.0.
+    /// What the action does to the disks, with the nodes for which it holds. Since 0.4.0 for
+    /// `release`, and 0.8.0 for `erase` and `deploy`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<FailureCause>,
     /// The nodes for which the action would fail at once, by cause. Since 0.5.0.
@@ -342,6 +343,39 @@ pub struct BulkSummary {
     /// Only for a deployment. Since 0.7.0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stages: Vec<StageTime>,
+    /// Only for `release` and `erase`, and for up to 10,000 disks. Since 0.8.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub erasures: Vec<Erasure>,
+}
+
+/// The record of an erasure.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Erasure {
+    pub node: Box<str>,
+    /// Of the machine.
+    pub serial_number: Option<Box<str>>,
+    pub created_at: Option<String>,
+    /// Who has asked for it. Null if the request had no login.
+    pub user: Option<Box<str>>,
+    pub step: Box<str>,
+    /// The options of `[deploy]` that the agent was given.
+    pub options: serde_json::Map<String, Value>,
+    pub disks: Vec<ErasedDisk>,
+    /// Why data may be left.
+    pub warnings: Vec<Box<str>>,
+    /// All this as text, as in the history of the node.
+    pub event: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ErasedDisk {
+    pub name: Box<str>,
+    pub model: Option<Box<str>>,
+    pub serial_number: Option<Box<str>>,
+    /// In bytes.
+    pub size: u64,
+    /// `erased`, `kept` or `unknown`.
+    pub result: Box<str>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

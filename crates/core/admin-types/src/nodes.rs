@@ -236,4 +236,15 @@ pub struct Removal {
     pub created_at: Option<String>,
     /// As in the history of a node.
     pub event: String,
+    /// Missing if the machine has had an instance after its last erasure. Since 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "LastErasure")]
+    pub erasure: Option<LastErasure>,
+}
+
+/// The row that a deleted node's history had for its last erasure.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct LastErasure {
+    pub created_at: Option<String>,
+    pub event: Box<str>,
 }

@@ -7,10 +7,11 @@ use crate::kinds::Action;
 use crate::kinds::abort::Abort;
 use crate::kinds::adopt::Adopt;
 use crate::kinds::deploy::check_node;
-use crate::kinds::release::{self, Release};
+use crate::kinds::release::Release;
 use crate::kinds::rescue::Rescue;
 use crate::kinds::retire::{Retire, dropped_protections};
 use baton_admin_types::FailureCause;
+use baton_model::disks::Effect;
 use baton_model::hardware::Provided;
 use baton_model::ids::WallMs;
 use baton_model::node::record::NodeRecord;
@@ -75,18 +76,41 @@ impl Action {
         summary.line(nodes.len(), false).causes
     }
 
-    /// Groups nodes by what the action does to their disks or protections, if they differ.
+    /// Groups nodes by what the action does to their disks or protections.
     #[must_use]
-    pub fn effects(self, nodes: &[Arc<NodeRecord>], provided: Provided) -> Vec<FailureCause> {
-        let mut groups = BTreeMap::<_, Vec<_>>::new();
+    pub fn effects(
+        self,
+        state: &ClusterState,
+        nodes: &[Arc<NodeRecord>],
+        provided: Provided,
+    ) -> Vec<FailureCause> {
         let drops = self == Self::Remove && nodes.iter().any(|node| !node.protections().is_empty());
-        for node in nodes.iter().filter(|_| self == Self::Release || drops) {
-            let cause = match self {
-                Self::Release => release::effect(node, provided).to_owned(),
-                _ => dropped_protections(node)
-                    .unwrap_or_else(|| "the deletion drops no protection".to_owned()),
-            };
-            groups.entry(cause).or_default().push(node.label());
+        let overwrites = self == Self::Erase;
+        let effect = |node: &NodeRecord| match self {
+            Self::Release | Self::Erase => {
+                Some(Release { overwrites }.effect(state, node, provided))
+            }
+            Self::Deploy => {
+                let condition = if node.has_instance() {
+                    "if its instance is destroyed, "
+                } else {
+                    ""
+                };
+                Some(format!(
+                    "{condition}{}",
+                    Effect::of_deployment(node, provided)
+                ))
+            }
+            _ => drops.then(|| {
+                dropped_protections(node)
+                    .unwrap_or_else(|| "the deletion drops no protection".to_owned())
+            }),
+        };
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for node in nodes {
+            if let Some(cause) = effect(node) {
+                groups.entry(cause).or_default().push(node.label());
+            }
         }
         let effect = |(cause, nodes)| FailureCause { cause, nodes };
         groups.into_iter().map(effect).collect()

@@ -598,6 +598,8 @@ impl Entry<'_> {
             NodeChange::Layout(layout) => record.layout = Some(layout),
             NodeChange::LeakDetectors(found) => record.leak_detectors = Some(found),
             NodeChange::FailedPart(has) => record.has_failed_part = has,
+            NodeChange::KnownDisks(known) => record.edit_disks(|disks| disks.known = known),
+            NodeChange::Erased(erasure) => record.store_erasure(*erasure, self.at),
             NodeChange::RanAfterReboot(reboot) => {
                 record.cleared_reboot = reboot.max(record.cleared_reboot);
             }
@@ -765,6 +767,9 @@ impl Entry<'_> {
             }
             if self.state.has(Feature::IntactSystems) {
                 record.follow_erasure(old);
+            }
+            if self.state.has(Feature::ErasureRecords) {
+                record.follow_disks(old, self.user.as_deref());
             }
             protections::update_hold(old, &mut record);
             protections::forget_identity(self.state, old, &mut record);

@@ -539,6 +539,12 @@ pub enum NodeChange {
     /// Set `has_failed_part`.
     #[serde(serialize_with = "Since::<8>::variant")]
     FailedPart(bool),
+    /// Set the disks that an erasure has to find.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    KnownDisks(Box<[crate::disks::Disk]>),
+    /// Store the record of an erasure, and add it to the node's history.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    Erased(Box<crate::disks::ErasureRecord>),
 }
 
 impl NodeChange {

@@ -24,7 +24,7 @@ pub use interfaces::{
 };
 pub use power_driver::PowerDriver;
 pub use types::{HARDWARE_TYPES, HardwareType};
-pub use validate::{Erasure, Provided, Validation, check_instance_traits, validate};
+pub use validate::{Provided, Validation, check_instance_traits, validate};
 pub use vendors::{general_interface, general_type, known_interface};
 
 use crate::driver::{BmcTarget, DriverInfoError, ipmi, redfish};

@@ -46,6 +46,15 @@ impl AdminClient {
             return Ok(());
         }
         progress::print_stages(&summary.stages, print);
+        for one in &summary.erasures {
+            let at = one.created_at.as_deref().unwrap_or_default();
+            print(&display_text(&format!(
+                "{}: {:.19} UTC: {}",
+                one.node,
+                at.replace('T', " "),
+                one.event
+            )));
+        }
         let is_printed = |one: &wire::FailureCause| last.borrow().ends_with(&one.cause);
         if summary.failed > 1 || !summary.causes.iter().all(is_printed) {
             print_causes(&summary, print);

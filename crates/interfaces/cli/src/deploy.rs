@@ -192,13 +192,15 @@ fn question(preview: &wire::BulkPreview, overwrite: bool) -> String {
         text += &format!(" Running: {}.", preview.powered_on);
     }
     match (preview.active, overwrite) {
-        (0, _) => text + " Erase all their disks and deploy?",
-        (active, true) => format!("{text} Erase all their disks, DESTROYING {active} instances?"),
+        (0, _) => text + " Erase their disks as stated, and deploy?",
+        (active, true) => {
+            format!("{text} Erase their disks as stated, DESTROYING {active} instances?")
+        }
         (active, false) if active == selected => {
             text + " All have an instance, which is not overwritten. Continue?"
         }
         (active, false) => format!(
-            "{text} With an instance, which is not overwritten: {active}. Erase all disks of the others and deploy?"
+            "{text} With an instance, which is not overwritten: {active}. Erase the disks of the others as stated, and deploy?"
         ),
     }
 }
@@ -257,6 +259,9 @@ impl AdminClient {
         if let Some(deploy) = &preview.deploy {
             if is_terminal || args.dry_run {
                 print(&table(&deploy.machines, preview.matching, args.raid));
+            }
+            for effect in preview.effects.iter().filter(|_| !args.yes || args.dry_run) {
+                print(&describe(effect));
             }
             for warning in &deploy.warnings {
                 warn(describe(warning).trim_start());

@@ -409,7 +409,10 @@ impl AdminClient {
                 removals.ok().filter(|rows| !rows.is_empty()).ok_or(error)?
             }
         };
-        let lines = rows.iter().map(|row| {
+        let with_erasures = rows
+            .iter()
+            .flat_map(|row| row.get("erasure").into_iter().chain([row]));
+        let lines = with_erasures.map(|row| {
             let [at, event] = status::cells![row["created_at"], row["event"]];
             format!("{:.19}  {event}", at.replace('T', " "))
         });

@@ -243,9 +243,7 @@ impl LifecycleCommand {
                 machines,
                 erase: false,
             } => (machines, "release", "release", Always),
-            Self::Release { machines, .. } => {
-                (machines, "erase", "overwrite all disks and release", Always)
-            }
+            Self::Release { machines, .. } => (machines, "erase", "erase and release", Always),
             Self::Rescue {
                 machines,
                 end: true,

@@ -4,7 +4,9 @@
 
 use super::events::Event;
 use baton_fleet::kinds::Action;
-use baton_flows::machine::{ERASE_STEP, Edge, Event as Seen, INSTALL_STEPS, Machine};
+use baton_flows::machine::{
+    DELETE_RAID_STEP, ERASE_STEP, Edge, Event as Seen, INSTALL_STEPS, Machine,
+};
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::node::provision::{ProvisionState, Verb};
@@ -135,6 +137,8 @@ pub(super) struct Judge {
     has_lost_stop: bool,
     /// Whether a step that installs a system has begun before the erasure was accepted.
     has_older_installation: bool,
+    /// Whether the agent has taken software RAID apart. Each installed system may have made one.
+    has_no_raid: bool,
     /// After a restore: whether the backup shows the machine as off.
     restored_as_off: Option<bool>,
     /// Whether a command was on its way when the last protection was acknowledged.
@@ -357,12 +361,17 @@ impl Judge {
                 Ok(())
             }
             Seen::Step(step) if step.starts_with(ERASE_STEP) => {
-                if step == ERASE_STEP {
+                if step == ERASE_STEP && self.has_no_raid {
                     promises.erasure = Promise::None;
                 }
                 ensure(!self.is_in_use, Guarantee::SystemIsKept)
             }
+            Seen::Step(step) if step == DELETE_RAID_STEP => {
+                self.has_no_raid = true;
+                ensure(!self.is_in_use, Guarantee::SystemIsKept)
+            }
             Seen::Step(step) if INSTALL_STEPS.contains(&&**step) => {
+                self.has_no_raid = false;
                 ensure(!self.is_in_use, Guarantee::SystemIsKept)?;
                 let is_older = std::mem::take(&mut self.has_older_installation);
                 ensure(

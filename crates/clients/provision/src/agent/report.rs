@@ -160,6 +160,7 @@ impl CommandReport {
             steps,
             version,
             port: None,
+            inventory: Json::EMPTY,
         })
     }
 

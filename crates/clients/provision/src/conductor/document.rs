@@ -182,4 +182,60 @@ mod tests {
             "sda: random; nvme0n1: random; read-only: kept\n"
         );
     }
+
+    #[test]
+    #[ignore = "needs programs"]
+    fn the_real_agent_does_to_each_disk_what_the_preview_says() {
+        use baton_model::disks::{CleaningSteps, Effect};
+        use baton_model::hardware::Provided;
+        use std::process::{Command, Stdio};
+        let disks = [("/dev/sda", "A"), ("/dev/sdb", "B"), ("/dev/nvme0n1", "N")];
+        let steps = ["", "_metadata", "_express"].map(|end| format!("deploy.erase_devices{end}"));
+        let skipped = [
+            json!([]),
+            json!([{"serial": "B"}, {"name": "/dev/nvme0n1"}]),
+        ];
+        let (mut cases, mut expected) = (Vec::new(), Vec::new());
+        // Each step keeps its default, or is off, or on.
+        for case in 0..27 * 4_usize {
+            let priority = |(at, step): (u32, &String)| {
+                let priority = [None, Some(0), Some(50)][case / 3_usize.pow(at) % 3]?;
+                Some((step.as_str().into(), priority))
+            };
+            let priorities = (0..).zip(&steps).filter_map(priority).collect();
+            let deploy = DeploySection {
+                enable_nvme_secure_erase: case / 27 % 2 == 0,
+                ..DeploySection::default()
+            };
+            let mut node = NodeRecord::new(NodeId(Uuid::from_u128(7)), "ipmi".into(), WallMs(0));
+            let properties = json!({"skip_block_devices": skipped[case / 54]});
+            node.properties = Json::parse(&properties.to_string()).unwrap();
+            let provided = Provided {
+                cleaning: CleaningSteps::of(&priorities, deploy.enable_nvme_secure_erase),
+                ..Provided::default()
+            };
+            let effect = Effect::of_cleaning(&node, provided);
+            let fate = |(name, serial)| {
+                (
+                    name,
+                    effect.on(&json!({"name": name, "serial": serial})).as_str(),
+                )
+            };
+            expected.push(Value::from_iter(disks.map(fate)));
+            cases.push(json!([of(&node, &deploy).to_map(), priorities]));
+        }
+        let mut python = Command::new("python3")
+            .args(["-c", include_str!("../../tests/agent/clean.py")])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        serde_json::to_writer(python.stdin.take().unwrap(), &cases).unwrap();
+        let found: Vec<Value> =
+            serde_json::from_slice(&python.wait_with_output().unwrap().stdout).unwrap();
+        assert_eq!(found.len(), expected.len());
+        for (case, (found, expected)) in cases.iter().zip(found.iter().zip(&expected)) {
+            assert_eq!(found, expected, "{} {}", case[0]["properties"], case[1]);
+        }
+    }
 }

@@ -2,7 +2,7 @@
 //! that it has received, which shows the steps that it has started. baton reads that list first, so
 //! no step runs twice, even if another conductor takes over the node.
 
-use super::{Inner, agent};
+use super::{Inner, agent, erasure};
 use crate::agent::{
     Agent, Command, CommandFailure, CommandReport, CommandState, InstallContainer, NodeDocument,
     WriteImage,
@@ -11,6 +11,7 @@ use crate::image::{AgentImage, Image, ImageError, ImageRequest};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
+use baton_model::disks::ERASE_STEP;
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::large::Unreadable;
@@ -227,12 +228,16 @@ impl Inner {
         let (needs_port, mut found) = (needs_port(node, flow), None);
         // This comes first, because `StepDecision` expects the list to be the last command. A
         // virtual medium has the token of its node, and cannot boot another machine.
-        if needs_port || BootMethod::of(node) != Some(BootMethod::Media) {
+        let needs_check = needs_port || BootMethod::of(node) != Some(BootMethod::Media);
+        let needs_disks = self.records.state.read().has(Feature::ErasureRecords)
+            && (flow == Flow::Deploy || flow == Flow::Clean && node.disks.is_some());
+        if needs_check || needs_disks {
             found = self.inventory(node, &agent).await;
         }
-        if let Some(found) = &found {
+        if let Some(found) = found.as_ref().filter(|_| needs_check) {
             self.check_machine(node, found).await?;
         }
+        let inventory = found.as_ref().map_or(Json::EMPTY, erasure::excerpt);
         let port = needs_port.then(|| {
             let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
             nic::for_system(&self.records.state.copy(), node, &inventory, &agent.url)
@@ -243,11 +248,15 @@ impl Inner {
             document: self.records.document(node),
         };
         let report = self.client.run(&agent, &command).await?;
-        let steps = report.steps(flow).map(|steps| AgentSteps { port, ..steps });
+        let steps = report.steps(flow).map(|steps| AgentSteps {
+            port,
+            inventory,
+            ..steps
+        });
         steps.ok_or_else(|| ProvisionError::transient("the deploy agent sent no list of steps"))
     }
 
-    async fn inventory(&self, node: &NodeRecord, agent: &Agent) -> Option<Inventory> {
+    pub(super) async fn inventory(&self, node: &NodeRecord, agent: &Agent) -> Option<Inventory> {
         match self.client.run(agent, &Command::GetHardwareInfo).await {
             Ok(report) => report.inventory(),
             // If the agent is unreachable, the request for its steps fails too, and is retried.
@@ -304,7 +313,10 @@ impl Inner {
                             .map_err(|error| ProvisionError::permanent(error.to_string()))?;
                         step
                     }
-                    _ => step,
+                    _ => {
+                        erasure::add_raid_target(&mut document, &step);
+                        step
+                    }
                 };
                 let command = Command::ExecuteStep {
                     kind: flow,
@@ -327,6 +339,12 @@ impl Inner {
         match &report.state {
             CommandState::Running => Ok(is_running()),
             CommandState::Succeeded(result) => {
+                let has_erased = (flow, &*name) == (Flow::Clean, ERASE_STEP)
+                    && self.records.state.read().has(Feature::ErasureRecords);
+                let done = match has_erased {
+                    true => CallResponse::Erased(self.erasure(node, &agent, result).await),
+                    false => CallResponse::Done,
+                };
                 self.save_logs_at_the_end(node, flow, &agent).await;
                 match &*name {
                     "raid.delete_configuration" => Ok(CallResponse::Raid(Json::EMPTY)),
@@ -337,14 +355,17 @@ impl Inner {
                         })?;
                         Ok(CallResponse::Raid(Json::from_map(made)))
                     }
-                    _ => Ok(CallResponse::Done),
+                    _ => Ok(done),
                 }
             }
             CommandState::Failed(failure) => {
                 if self.records.options.collect != CollectLogs::Never {
                     self.save_logs(node, &agent).await;
                 }
-                Err(ProvisionError::permanent(failure.to_string()))
+                Err(ProvisionError::permanent(match &*name {
+                    ERASE_STEP => erasure::with_advice(failure),
+                    _ => failure.to_string(),
+                }))
             }
             CommandState::VersionMismatch => Err(ProvisionError::permanent(
                 "the hardware managers of the deploy agent change each time it lists its steps",

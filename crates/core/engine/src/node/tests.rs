@@ -11,6 +11,7 @@ mod credentials;
 mod deployment;
 mod drivers;
 mod emergency;
+mod erasure;
 mod error_kinds;
 mod events;
 mod fencing;

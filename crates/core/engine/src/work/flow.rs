@@ -4,12 +4,13 @@
 //! step does.
 
 use super::early_end::aborted;
-use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun};
+use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun, erasure};
 use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
     agent, by,
 };
 use baton_model::command::{LimitedWork, NodeChange};
+use baton_model::disks::ERASE_STEP;
 use baton_model::driver::python::is_truthy;
 use baton_model::hardware::root_device::choice::{hints_in, impossible};
 use baton_model::hardware::{DeployInterface, Slot};
@@ -78,7 +79,7 @@ impl FlowWork {
             return None;
         }
         let step = Progress::of(view.node, self.flow).running().map(name)?;
-        let has_erased = step == "deploy.erase_devices" && self.running(view).is_some();
+        let has_erased = step == ERASE_STEP && self.running(view).is_some();
         has_erased.then_some(NodeChange::Edit(NodeEdit::Lift(ProtectionKind::Erasure)))
     }
 
@@ -107,7 +108,10 @@ impl FlowWork {
             .transpose()
         {
             match runbook_steps {
-                Ok(steps) => Next::Save(Progress::of(node, Flow::Clean).begin_by_runbook(steps)),
+                Ok(mut steps) => {
+                    erasure::drop_repeat(view, &mut steps);
+                    Next::Save(Progress::of(node, Flow::Clean).begin_by_runbook(steps))
+                }
                 Err(reason) => Next::Fail(reason),
             }
         } else if node.interfaces.deploy == DeployInterface::Fake {
@@ -260,7 +264,15 @@ impl FlowWork {
         let node = view.node;
         let mut progress = Progress::of(node, self.flow);
         let priorities = &view.context.settings.clean_priorities;
-        let list = steps::with_offers(node, &progress, self.flow, &found.steps, priorities);
+        let mut list = steps::with_offers(node, &progress, self.flow, &found.steps, priorities);
+        let of_disks = match self.flow {
+            Flow::Clean => {
+                list = erasure::with_raid_steps(view, list, &found.steps);
+                erasure::warning(view, &list, &found.inventory)
+            }
+            Flow::Deploy => erasure::remember(view, &found.inventory),
+            Flow::Service => None,
+        };
         let to_do = list.get(progress.index().unwrap_or_default()..);
         let to_do = to_do.unwrap_or_default();
         if let Some(missing) = steps::unlisted(node, self.flow, to_do, &found.steps) {
@@ -272,7 +284,18 @@ impl FlowWork {
         if let Some(ramdisk) = Ramdisk::of(node) {
             ramdisk.record_list(progress.info(), self.flow, found.version.clone());
         }
+        // A step can have been added in front of the one that has booted the agent.
+        let now = progress
+            .running()
+            .and_then(|former| to_do.first().filter(|now| name(now) != name(former)));
+        let shown = now
+            .and_then(|step| step.as_object())
+            .map(|step| NodeChange::Step {
+                flow: self.flow,
+                step: Json::from_map(step),
+            });
         let mut changes = progress.list(list);
+        changes.extend(shown.into_iter().chain(of_disks));
         // An agent that was booted again may have written the config drive already.
         if self.flow == Flow::Deploy
             && node.system.is_none()

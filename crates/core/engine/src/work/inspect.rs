@@ -159,6 +159,9 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     if !findings.port_edits.is_empty() {
         changes.push(NodeChange::PortEdits(findings.port_edits));
     }
+    if node.interfaces.inspect == InspectInterface::Agent {
+        changes.extend(super::steps::erasure::remember(view, &found.document));
+    }
     let boots = BootState {
         mode: found.boot_mode,
         ..BootState::default()

@@ -10,7 +10,7 @@ use crate::backend::Backend;
 use crate::kind::Failure;
 use crate::places::{Widening, deployments_of_site};
 use crate::runner::{BACKLOG_MAX, Origin, Runner, send_progress, send_unless_behind};
-use baton_admin_types::{BulkLine, ImageProgress, MachineResult, StageTime};
+use baton_admin_types::{BulkLine, BulkSummary, ImageProgress, MachineResult};
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
@@ -89,8 +89,8 @@ pub struct Operation<T> {
     counts: watch::Sender<Counts>,
     /// Replaces `at_once` of `limits`. The function returns the node of an item.
     widening: Option<(Arc<Widening>, NodeOf<T>)>,
-    /// Called at the end, for the summary.
-    stage_times: Box<dyn FnOnce() -> Vec<StageTime> + Send + Sync>,
+    /// Called at the end.
+    complete_summary: Box<dyn FnOnce(&mut BulkSummary) + Send + Sync>,
 }
 
 type NodeOf<T> = fn(&T) -> NodeId;
@@ -128,7 +128,7 @@ impl<T> Operation<T> {
                 lines,
                 counts,
                 widening: None,
-                stage_times: Box::new(Vec::new),
+                complete_summary: Box::new(|_| ()),
             },
             receiver,
         )
@@ -168,12 +168,12 @@ impl<T> Operation<T> {
         })
     }
 
-    /// Sets what gives the summary its times.
-    pub fn set_stage_times(
+    /// Has `complete` add to the summary when the operation ends.
+    pub fn complete_summary(
         &mut self,
-        times: impl FnOnce() -> Vec<StageTime> + Send + Sync + 'static,
+        complete: impl FnOnce(&mut BulkSummary) + Send + Sync + 'static,
     ) {
-        self.stage_times = Box::new(times);
+        self.complete_summary = Box::new(complete);
     }
 
     /// Fails all machines for one cause.
@@ -271,7 +271,7 @@ impl<T> Operation<T> {
         let is_stopped = summary.counted > limits.failures;
         let mut line = summary.line(total, is_stopped);
         line.cancelled = self.backend.stop_reason().filter(|_| line.done < total);
-        line.stages = (self.stage_times)();
+        (self.complete_summary)(&mut line);
         drop(self.lines.try_send(BulkLine::Summary(line)));
     }
 }

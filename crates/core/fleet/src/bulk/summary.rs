@@ -63,6 +63,7 @@ impl Summary {
             rollout: None,
             cancelled: None,
             stages: Vec::new(),
+            erasures: Vec::new(),
         }
     }
 }

@@ -130,24 +130,14 @@ fn cause_of<'a>(causes: &'a Unbootable, node: &NodeRecord) -> Option<&'a str> {
     found.map(|(cause, _)| cause.as_str())
 }
 
-/// A warning leads to the stage `Busy`. After that, a node that has failed or needs a verification
-/// would get no further attempt.
-fn warns_in_first_step(state: &ClusterState, node: &NodeRecord) -> bool {
-    match node.provision_state {
-        State::Enroll => false,
-        State::Available => has_port(state, node),
-        other => !other.is_failed(),
-    }
-}
-
-/// Returns the warning about the image for a node whose deployment cannot report it.
+/// Returns the warning about a node that needs the image, and so was not in the preview.
 #[must_use]
-pub fn early_warning(
+pub fn image_warning(
     state: &ClusterState,
     node: &NodeRecord,
     wanted: &Deployment,
 ) -> Option<String> {
-    let plan = (!warns_in_first_step(state, node)).then(|| Plan::new(state, node, wanted));
+    let plan = (wanted.overwrite || !node.has_instance()).then(|| Plan::new(state, node, wanted));
     let plan = plan.filter(|plan| plan.refusal().is_none())?;
     plan.warning_after_preview(state, node)
 }
@@ -227,17 +217,15 @@ impl Kind for Deploy {
         if let Some(refusal) = plan.refusal() {
             return Err(refusal.to_string().into());
         }
-        let warning = || plan.warning_after_preview(view.state, node);
         if self.is_dry_run {
-            let lines = ["would be erased and deployed".to_owned()].into_iter();
-            let text = Vec::from_iter(lines.chain(warning())).join("; ");
+            let outcome = match self.provided.cleans(node) {
+                true => "would be erased and deployed",
+                false => "would be deployed without cleaning",
+            };
+            let lines = [outcome.to_owned()].into_iter();
+            let text = Vec::from_iter(lines.chain(plan.warning_after_preview(view.state, node)))
+                .join("; ");
             return Ok(Step::Report(text, Stage::Unchanged));
-        }
-        if last.is_none()
-            && warns_in_first_step(view.state, node)
-            && let Some(warning) = warning()
-        {
-            return Ok(Step::Report(warning, Stage::Deploy(Busy)));
         }
         let request = match verb {
             None => Request::SetInstance(self.patch(node)),

@@ -3,20 +3,21 @@
 use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
-use baton_model::hardware::{Erasure, Provided};
+use baton_model::disks::Effect;
+use baton_model::hardware::Provided;
 use baton_model::level::Feature;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{Action, Initiator, decide};
+use baton_model::state::ClusterState;
 use serde_json::json;
 
 pub(crate) struct Release {
-    /// Whether all disks are overwritten, whatever automated cleaning does.
+    /// Whether the disks are erased, whatever automated cleaning does.
     pub(crate) overwrites: bool,
 }
 
-const OVERWRITTEN: &str = "all disks are overwritten, which can take hours";
 const RETIRED: &str = "it is retired, so only --erase cleans it";
 
 /// What the last request has begun. Each is requested at most once, and in this order.
@@ -30,23 +31,25 @@ pub(crate) enum Stage {
     Ended,
 }
 
-/// Describes what a release does to the disks of a node, for a preview.
-pub(crate) fn effect(node: &NodeRecord, provided: Provided) -> &'static str {
-    match provided.erasure_of(node) {
-        _ if node.protected || node.maintenance => {
-            "it is protected or in maintenance, and is left alone"
+impl Release {
+    /// Describes what the release does to the disks of a node, for a preview.
+    pub(crate) fn effect(
+        &self,
+        state: &ClusterState,
+        node: &NodeRecord,
+        provided: Provided,
+    ) -> String {
+        if node.protected || node.maintenance {
+            "it is protected or in maintenance, and is left alone".to_owned()
+        } else if self.overwrites || node.is_protected_by(ProtectionKind::Erasure) {
+            Effect::of_erasure(state, node).to_string()
+        } else if node.retired && !node.has_instance() {
+            RETIRED.to_owned()
+        } else if node.provision_state == State::Available {
+            "it is available, and stays as it is".to_owned()
+        } else {
+            Effect::of_cleaning(node, provided).to_string()
         }
-        _ if node.is_protected_by(ProtectionKind::Erasure) => OVERWRITTEN,
-        _ if node.retired && !node.has_instance() => RETIRED,
-        _ if node.provision_state == State::Available => "it is available, and stays as it is",
-        Erasure::Nothing => {
-            "nothing is erased, because automated cleaning is off or has no such step"
-        }
-        Erasure::Metadata => {
-            "partition tables and file systems of all disks are removed; the data is not overwritten"
-        }
-        Erasure::Data => OVERWRITTEN,
-        Erasure::Runbook => "the runbook for automated cleaning decides what is erased",
     }
 }
 
@@ -74,7 +77,10 @@ impl Kind for Release {
             return Err(node.last_error.as_deref().unwrap_or(state.as_str()).into());
         }
         let is_owed = node.is_protected_by(ProtectionKind::Erasure);
-        let must_overwrite = (self.overwrites || is_owed) && last < Stage::Overwriting;
+        // The cleaning of the undeployment can have erased the disks, and ended the protection.
+        let may_be_erased = last != Stage::Nothing && view.state.has(Feature::ErasureRecords);
+        let must_overwrite =
+            (self.overwrites && !may_be_erased || is_owed) && last < Stage::Overwriting;
         let end = |text: &str| Ok(Step::Report(text.to_owned(), Stage::Ended));
         let (request, next) = match state {
             _ if can_undeploy => (Request::verb(Verb::Delete), Stage::Undeploying),

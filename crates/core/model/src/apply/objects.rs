@@ -136,7 +136,15 @@ impl Entry<'_> {
         let Some(old) = self.state.node(new.id) else {
             return;
         };
-        let serial = self.next_serial();
+        let old = Arc::clone(old);
+        if let Some(erasure) = new
+            .last_erasure()
+            .filter(|one| old.last_erasure() != Some(one))
+        {
+            let row = history::note(new, host, self.at, self.next_serial(), &erasure.to_string());
+            self.put_history(new.id, vec![row]);
+        }
+        let (old, serial) = (&*old, self.next_serial());
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
         if rows.is_empty() && self.state.has(Feature::MonitoringHistory) {
             let enforced = history::held(old, new, host, self.at, serial)
@@ -195,6 +203,9 @@ impl Entry<'_> {
             name: node.name.clone(),
             user: self.user.clone(),
             conductor: self.state.host_of(self.by),
+            erasure: node
+                .last_erasure()
+                .map(|one| (one.at, one.to_string().into())),
         };
         self.put_new(removal.object(node));
         let ids = || {

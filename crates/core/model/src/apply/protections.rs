@@ -14,9 +14,13 @@ use crate::state::ClusterState;
 
 impl Entry<'_> {
     /// Like [`apply_edit`]. A user who ends the protection `leak` says that the detector is wrong.
+    /// One who waives an erasure also waives the disks that it has to find.
     pub(super) fn apply_user_edit(&self, record: &mut NodeRecord, edit: NodeEdit) {
         let overrules = matches!(edit, NodeEdit::Lift(Kind::Leak))
             && (record.ignores_leak || record.is_protected_by(Kind::Leak));
+        if edit == NodeEdit::Lift(Kind::Erasure) {
+            record.edit_disks(|disks| (disks.known, disks.has_run_system) = ([].into(), false));
+        }
         apply_edit(record, edit);
         record.ignores_leak |= overrules && self.state.has(Feature::LeakChecks);
     }

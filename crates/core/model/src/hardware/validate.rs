@@ -45,32 +45,15 @@ pub struct Provided {
     pub disallows_uefi: bool,
     /// `[conductor] automated_clean` is off.
     pub skips_cleaning: bool,
-    /// What automated cleaning erases.
-    pub erasure: Erasure,
-}
-
-/// What automated cleaning does to the disks of a machine.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Erasure {
-    /// It leaves them alone.
-    Nothing,
-    /// It removes partition tables and the signatures of file systems.
-    Metadata,
-    /// It overwrites them.
-    #[default]
-    Data,
-    /// A runbook decides.
-    Runbook,
+    /// What automated cleaning does to the disks.
+    pub cleaning: crate::disks::CleaningSteps,
 }
 
 impl Provided {
-    /// Returns what automated cleaning erases on this node.
+    /// Whether the node has automated cleaning.
     #[must_use]
-    pub fn erasure_of(self, node: &NodeRecord) -> Erasure {
-        match node.automated_clean.unwrap_or(!self.skips_cleaning) {
-            true => self.erasure,
-            false => Erasure::Nothing,
-        }
+    pub fn cleans(self, node: &NodeRecord) -> bool {
+        node.automated_clean.unwrap_or(!self.skips_cleaning)
     }
 
     /// Checks that a deployment in the node's boot mode is allowed. Ironic checks only

@@ -83,6 +83,10 @@ pub struct AgentSteps {
     /// The network port for a system that `baton deploy` installs. It stays on this conductor.
     #[serde(skip)]
     pub port: Option<Box<SystemPort>>,
+    /// The key `disks` of the agent's inventory; empty if it was not read. It stays on this
+    /// conductor.
+    #[serde(skip)]
+    pub inventory: Json,
 }
 
 /// The network port that an installed system configures.

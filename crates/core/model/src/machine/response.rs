@@ -106,6 +106,9 @@ pub enum CallResponse {
     /// Response to `PrepareLive`: the files that were fetched or checked.
     #[serde(serialize_with = "Since::<7>::variant")]
     LiveSource(Box<crate::node::live::Source>),
+    /// Response to `RunStep` with `deploy.erase_devices`.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    Erased(Box<crate::disks::AgentErasure>),
 }
 
 impl CallResponse {

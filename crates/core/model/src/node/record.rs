@@ -252,6 +252,9 @@ pub struct NodeRecord {
     /// Whether the last accepted request for the machine's power was a stop, even a failed one.
     #[serde(default, with = "Since::<8>")]
     pub is_stop_requested: bool,
+    /// The disks that an erasure has to find, and the last erasure.
+    #[serde(default, with = "Since::<8>")]
+    pub disks: Option<Arc<crate::disks::DiskRecord>>,
 
     /// `name`
     pub name: Option<Box<str>>,

@@ -231,6 +231,10 @@ pub(crate) fn log_alarm(
     })
 }
 
+pub(crate) fn note(node: &NodeRecord, host: &str, at: WallMs, serial: u64, text: &str) -> Object {
+    row(node, node, host, at, serial, "INFO", text)
+}
+
 pub(crate) fn warning(
     node: &NodeRecord,
     host: &str,

@@ -1,4 +1,4 @@
-//! What stays of a deleted node: who has deleted it, and when.
+//! What stays of a deleted node: who has deleted it, when, and its last erasure.
 
 use super::{Kind, Object};
 use crate::ids::WallMs;
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
 
-/// The newest removals are kept: those of 25 racks, in 200 KiB.
+/// The newest removals are kept: those of 25 racks, in about 1 MiB.
 pub const KEPT_MAX: usize = 1000;
 
 /// The body of an object of [`Kind::Removal`], which has the id of its node.
@@ -21,6 +21,9 @@ pub struct Removal {
     pub user: Option<Box<str>>,
     /// The conductor that took the request.
     pub conductor: Box<str>,
+    /// The time and the record of the machine's last erasure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erasure: Option<(WallMs, Box<str>)>,
 }
 
 impl Removal {

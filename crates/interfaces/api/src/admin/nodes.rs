@@ -251,6 +251,10 @@ pub(super) async fn removals(
         name: one.name,
         user: one.user,
         conductor: one.conductor,
+        erasure: one.erasure.map(|(at, event)| wire::LastErasure {
+            created_at: time(at),
+            event,
+        }),
     });
     JsonReply::of(&rows.collect())
 }

@@ -2,6 +2,7 @@
 //! ramdisk to its shutdown.
 
 use super::*;
+use baton_model::disks::AgentErasure;
 use baton_model::machine::{
     AgentCall, AgentSteps, BootDevice, Flow, Inventory, Network, ProvisionCall, ProvisionError,
 };
@@ -21,6 +22,8 @@ pub(super) struct Agent {
     pub(super) done: Vec<String>,
     /// Steps that the agent offers besides the usual ones.
     pub(super) offers: Vec<serde_json::Value>,
+    /// The entries of its inventory. Without any, it reports nothing about disks.
+    pub(super) disks: Vec<serde_json::Value>,
     /// The version of the agent's list of steps.
     pub(super) version: u32,
     /// When the most recently started step ends.
@@ -39,6 +42,13 @@ pub(super) struct Agent {
 }
 
 impl Agent {
+    fn inventory(&self) -> Json {
+        match self.disks.is_empty() {
+            true => Json::EMPTY,
+            false => object(json!({"disks": self.disks})),
+        }
+    }
+
     fn list(&self, flow: Flow) -> AgentSteps {
         let step = |name: &str, priority: u32| {
             // These steps run by default only in cleaning.
@@ -60,6 +70,7 @@ impl Agent {
         ];
         AgentSteps {
             port: None,
+            inventory: self.inventory(),
             steps: usual
                 .into_iter()
                 .chain(self.offers.iter().cloned().map(object))
@@ -144,7 +155,16 @@ impl Agent {
                     let is_final = true;
                     return Err(CallError::Provision(ProvisionError { text, is_final }));
                 }
-                if name.starts_with("raid.") {
+                if name == "deploy.erase_devices" && !self.disks.is_empty() {
+                    let names = self.disks.iter().filter_map(|disk| disk["name"].as_str());
+                    return Ok(CallResponse::Erased(Box::new(AgentErasure {
+                        handled: Some(names.map(Into::into).collect()),
+                        inventory: self.inventory(),
+                        ..AgentErasure::default()
+                    })));
+                } else if name == "raid.delete_configuration" && !self.disks.is_empty() {
+                    return Ok(CallResponse::Raid(Json::EMPTY));
+                } else if name.starts_with("raid.") {
                     let volume = json!({"size_gb": 99, "raid_level": "1", "is_root_volume": true});
                     return Ok(CallResponse::Raid(object(
                         json!({"logical_disks": [volume]}),

@@ -3,6 +3,7 @@
 
 pub(crate) mod catalog;
 mod dry_run;
+pub(super) mod erasure;
 mod interruption;
 mod job;
 mod list;

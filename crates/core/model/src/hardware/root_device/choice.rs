@@ -118,7 +118,7 @@ pub fn choose<'a>(disks: &'a [Value], hints: Option<&Hints>, skipped: &Value) ->
 }
 
 /// Whether a disk matches all hints; `None` if that is unknown.
-fn matches(disk: &Value, hints: &Hints) -> Option<bool> {
+pub(crate) fn matches(disk: &Value, hints: &Hints) -> Option<bool> {
     let results = Vec::from_iter(results(disk, hints));
     if results.contains(&Some(false)) {
         return Some(false);

@@ -29,6 +29,13 @@ pub const LESSEE: &str = "lessee";
 /// instance.
 pub const LESSEE_IS_AUTOMATIC: &str = "automatic_lessee";
 
+/// The key of a step that baton has added to a cleaning for the deploy agent. The BMC never runs
+/// such a step, although it may have one of that name.
+pub const IN_BAND: &str = "baton_in_band";
+
+/// The key of an [`IN_BAND`] step whose value the agent gets as `target_raid_config`.
+pub const RAID_TARGET: &str = "baton_raid_target";
+
 impl Flow {
     /// Returns the flow that a working, waiting or hold state belongs to.
     #[must_use]

@@ -157,8 +157,9 @@ impl Checked {
         if !self.is_dry_run {
             let check = times.image_checked(began, self.nodes.len());
             let nodes = self.nodes.iter().map(|node| node.id).collect();
-            operation
-                .set_stage_times(move || [vec![check], times.summary(&nodes, began..)].concat());
+            operation.complete_summary(move |summary| {
+                summary.stages = [vec![check], times.summary(&nodes, began..)].concat()
+            });
         }
         for (cause, ids) in &image.doubtful {
             for node in self.nodes.iter().filter(|node| ids.contains(&node.id)) {
@@ -178,11 +179,13 @@ impl Checked {
         self.wanted.unbootable = deploy::twins(&state, machines, &self.nodes).await;
         self.wanted.unbootable.extend(image.unbootable);
         let wanted = Arc::new(self.wanted);
-        for node in self.nodes.iter().filter(|_| !self.is_dry_run) {
-            if let Some(warning) = deploy::early_warning(&state, node, &wanted) {
-                operation.report(node, &warning);
+        blocking(|| {
+            for node in self.nodes.iter().filter(|_| !self.is_dry_run) {
+                if let Some(warning) = deploy::image_warning(&state, node, &wanted) {
+                    operation.report(node, &warning);
+                }
             }
-        }
+        });
         let Some((mut settings, machines)) = self.rollout else {
             let mut kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);
             if let Some(widening) = self.widening {

@@ -5,6 +5,7 @@
 //! only an emergency power-off and fencing continue.
 
 pub(super) mod deploy;
+mod erasures;
 pub(super) mod passwords;
 mod without_majority;
 
@@ -212,7 +213,7 @@ fn describe(
             let conductors = ConductorHosts::of(&admin.ports.cluster.report());
             kinds::deploy::preview(records, &conductors, &plan.nodes, limit.min(PLANS_MAX))
         }),
-        effects: action.effects(&plan.nodes, provided),
+        effects: action.effects(records, &plan.nodes, provided),
         refusals: Some(action.refusals(records, &plan.nodes)),
         warning: plan.warning,
         as_of: records
@@ -305,6 +306,12 @@ pub(super) async fn run(
     });
     let (mut operation, response) =
         operations::begin(&caller, &word, plan.confirmed, limits, items)?;
+    if matches!(action, Action::Release | Action::Erase) {
+        let (state, before) = (admin.ports.state.clone(), plan.nodes.clone());
+        operation.complete_summary(move |summary| {
+            summary.erasures = erasures::since(&state.copy(), &before);
+        });
+    }
     let ids = plan.nodes.iter().map(|node| node.id);
     let is_for_reboot = query.reboot && records.has(Feature::RebootFences);
     let may_act_alone = request.without_majority.then(|| ids.collect());

@@ -174,7 +174,7 @@ const form = (plan) => {
       obstacle
         ? el('p', { class: 'check' }, `${obstacle} ${IN_TAB}`)
         : checkBox(canary, 'Begin with one machine of each model, and stop at the first failure.', plan.matching > 1),
-      el('p', { class: 'warning' }, 'The disks of these machines are erased.'),
+      el('p', { class: 'warning' }, 'This destroys data on the disks of these machines.'),
       checkBox(overwrite, `Overwrite ${machines(plan.active)} in use. Without this, machines in use are left unchanged.`, plan.active > 0),
     ],
     async submit(send) {

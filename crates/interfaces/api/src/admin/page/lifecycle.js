@@ -72,7 +72,7 @@ export const LIFECYCLE = [
     title: 'Erase and release',
     destroys: true,
     role: 'member',
-    note: 'This ends any instance, and overwrites all disks, which can take hours.',
+    note: 'This ends any instance.',
   },
   { name: 'retire', title: 'Retire', role: 'member', note: 'A retired machine gets no further instance.', needsReason: true },
   { name: 'unretire', title: 'End retirement', role: 'member', note: 'A release then makes a machine available.' },

@@ -69,7 +69,7 @@ const buttons = (one) => {
     };
     return el('button', { type: 'button', onclick }, title);
   };
-  const effect = `The waiting machines are ${one.image ? 'erased and deployed' : 'changed and restarted'}.`;
+  const effect = `The waiting machines are ${one.image ? 'deployed, which destroys data on their disks' : 'changed and restarted'}.`;
   return [
     one.status === 'running' ? button('pause', 'Pause') : button('resume', 'Resume', effect),
     button('cancel', 'Cancel rollout', CANCELLED),

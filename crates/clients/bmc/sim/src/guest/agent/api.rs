@@ -282,6 +282,18 @@ impl Agent {
                 params["node"]["target_raid_config"].clone()
             }
             None if step["step"] == "apply_configuration" => step["args"]["raid_config"].clone(),
+            // The result has a key for each disk that is not skipped (`erase_devices`).
+            None if step["step"] == "erase_devices" => {
+                let disks = inventory(guest)["disks"].take();
+                let skipped = &params["node"]["properties"]["skip_block_devices"];
+                let disks = disks.as_array().into_iter().flatten();
+                let erased = disks.filter(|disk| {
+                    choose(std::slice::from_ref(*disk), None, skipped) != Choice::NoDisk
+                });
+                erased
+                    .map(|disk| (disk["name"].as_str().unwrap_or_default(), Value::Null))
+                    .collect()
+            }
             None => Value::Null,
         };
         if step_name().starts_with("erase_devices") {

@@ -1,14 +1,14 @@
 //! A step that the deploy agent runs inside the machine, such as `deploy.erase_devices`.
 
-use crate::work::steps::raid_config;
 use crate::work::steps::step::{Outcome, Step, StepResult, StepRun, perform};
+use crate::work::steps::{erasure, raid_config};
 use crate::work::{Next, NodeView, agent};
 use baton_model::command::{NodeChange, by};
 use baton_model::json::Json;
 use baton_model::machine::{AgentCall, CallResponse};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::Ramdisk;
-use baton_model::node::steps::Progress;
+use baton_model::node::steps::{IN_BAND, Progress};
 
 /// Moves the node to its waiting provision state (such as `clean wait`), and then polls the agent
 /// until the call is done.
@@ -53,6 +53,14 @@ impl Step for AgentStep {
 
     fn finish(&self, run: StepRun<'_>, last: Option<CallResponse>) -> StepResult {
         let changes = match last {
+            // The volumes of a controller stay, and so does the choice of the root disk.
+            Some(CallResponse::Raid(found)) if run.step[IN_BAND] == true => {
+                match found.is_empty() {
+                    true => Vec::new(),
+                    false => vec![NodeChange::RaidConfig(found)],
+                }
+            }
+            Some(CallResponse::Erased(found)) => erasure::finish(run.view, &found)?,
             Some(CallResponse::Raid(found)) => raid_config::changed(run.view.node, found),
             Some(CallResponse::Container) => return Ok(install_container_instead(run)),
             _ => Vec::new(),

@@ -1,0 +1,64 @@
+//! What the deploy agent is told and asked around an erasure.
+
+use super::Inner;
+use crate::agent::{Agent, CommandFailure, NodeDocument};
+use baton_model::disks::{self, AgentErasure};
+use baton_model::json::Json;
+use baton_model::machine::Inventory;
+use baton_model::nic::stored_inventory;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::RAID_TARGET;
+use serde_json::{Value, json};
+
+/// Returns the parts of an inventory that the record of an erasure needs.
+pub(super) fn excerpt(found: &Inventory) -> Json {
+    let mut parts = found.document.to_map();
+    parts.retain(|key, _| ["disks", "system_vendor"].contains(&key.as_str()));
+    Json::from_map(&parts)
+}
+
+/// Gives the agent the volumes of a step that creates a software RAID again.
+pub(super) fn add_raid_target(document: &mut NodeDocument, step: &Json) {
+    if let Some(target) = step.to_map().remove(RAID_TARGET) {
+        let mut fields = document.node.to_map();
+        fields.insert("target_raid_config".to_owned(), target);
+        document.node = Json::from_map(&fields);
+    }
+}
+
+/// The agent's error names neither a frozen nor a broken disk, so the advice is for all failures.
+pub(super) fn with_advice(failure: &CommandFailure) -> String {
+    format!(
+        "{}. The agent's log names the disk. If it is frozen or its secure erase fails, set `continue_if_disk_secure_erase_fails` in [deploy] to overwrite it instead. Replace a broken disk",
+        failure.to_string().trim_end_matches('.')
+    )
+}
+
+impl Inner {
+    /// Returns what the agent reports about the erasure that has ended with `result`.
+    pub(super) async fn erasure(
+        &self,
+        node: &NodeRecord,
+        agent: &Agent,
+        result: &Value,
+    ) -> Box<AgentErasure> {
+        let found = self.inventory(node, agent).await;
+        let inspected = stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
+        let names = result["clean_result"].as_object();
+        let deploy = &self.records.options.deploy;
+        let options = json!({
+            "enable_ata_secure_erase": deploy.enable_ata_secure_erase,
+            "enable_nvme_secure_erase": deploy.enable_nvme_secure_erase,
+            "continue_if_disk_secure_erase_fails": deploy.continue_if_disk_secure_erase_fails,
+            "shred_random_overwrite_iterations": deploy.shred_random_overwrite_iterations,
+            "shred_final_overwrite_with_zeros": deploy.shred_final_overwrite_with_zeros,
+            "erase_skip_read_only": deploy.erase_skip_read_only,
+        });
+        Box::new(AgentErasure {
+            handled: names.map(|names| names.keys().map(|name| name.as_str().into()).collect()),
+            inventory: found.as_ref().map_or(Json::EMPTY, excerpt),
+            inspected: disks::counted(node, &inspected),
+            options: options.as_object().map_or(Json::EMPTY, Json::from_map),
+        })
+    }
+}

@@ -1,0 +1,194 @@
+//! Tests of the steps around an erasure, and of the disks that it has to find.
+
+use super::deployment::object;
+use super::*;
+use baton_model::node::protection::ProtectionKind::Erasure;
+use baton_model::node::ramdisk::Ramdisk;
+use serde_json::json;
+
+const METADATA: &str = "deploy.erase_devices_metadata";
+const ERASE: &str = "deploy.erase_devices";
+const DELETE: &str = "raid.delete_configuration";
+const CREATE: &str = "raid.create_configuration";
+
+impl World {
+    /// Returns a machine with two disks that has been deployed. Its BMC has RAID steps too.
+    fn with_disks(edit: impl FnOnce(&mut NodeRecord)) -> Self {
+        let mut world = Self::deployable(|node| {
+            node.interfaces.raid = "redfish".into();
+            edit(node);
+        });
+        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
+        world.settings.automated_clean = true;
+        let disk = |name, serial| json!({"name": name, "serial": serial});
+        world.agent.disks = vec![disk("/dev/sda", "A"), disk("/dev/sdb", "B")];
+        world.agent.offers =
+            vec![json!({"interface": "raid", "step": "delete_configuration", "priority": 0})];
+        world.work(Verb::Deploy, None);
+        assert_eq!(
+            world.state(),
+            ProvisionState::Active,
+            "{}",
+            world.last_error()
+        );
+        world
+    }
+
+    /// Runs a verb to its end, and returns the agent's steps. Another conductor takes over at the
+    /// given second. `Clean` erases the disks.
+    fn work(&mut self, verb: Verb, takeover: Option<u32>) -> Vec<String> {
+        let arguments = match verb {
+            Verb::Clean => {
+                json!({"clean_steps": [{"interface": "deploy", "step": "erase_devices"}]})
+            }
+            _ => json!({}),
+        };
+        assert_eq!(
+            self.verb(verb, arguments),
+            Ok(NodeResponse::Accepted),
+            "{verb:?}"
+        );
+        for second in 0..300 {
+            self.advance(Duration::from_secs(1));
+            if takeover == Some(second) {
+                self.rebuild();
+            }
+            let is_silent = Ramdisk::of(self.record()).is_some_and(|one| one.url.is_none());
+            if is_silent && self.state().is_waiting() {
+                self.send_heartbeat();
+            }
+        }
+        std::mem::take(&mut self.agent.done)
+    }
+
+    fn owe_erasure(&mut self) {
+        self.edit(NodeEdit::Protect((Erasure, None)));
+    }
+
+    fn rows_with(&self, text: &str) -> usize {
+        self.history()
+            .iter()
+            .filter(|(_, event)| event.contains(text))
+            .count()
+    }
+}
+
+fn software_raid(node: &mut NodeRecord) {
+    let volume = json!({"size_gb": "MAX", "raid_level": "1", "controller": "software"});
+    node.raid_config = object(json!({"logical_disks": [volume]}));
+    node.properties = object(json!({"root_device": {"name": "/dev/md0"}}));
+}
+
+#[test]
+fn an_owed_erasure_takes_a_software_raid_apart_and_creates_it_again_despite_a_takeover() {
+    for takeover in (0..180).step_by(13) {
+        for is_automated in [true, false] {
+            let mut world = World::with_disks(|node| {
+                software_raid(node);
+                node.automated_clean = Some(is_automated);
+            });
+            world.owe_erasure();
+            let mut steps = world.work(Verb::Delete, Some(takeover));
+            if !is_automated {
+                steps = world.work(Verb::Clean, Some(takeover));
+            }
+            let expected = &[METADATA, DELETE, ERASE, CREATE][usize::from(!is_automated)..];
+            assert_eq!(steps, expected, "{takeover} s: {}", world.last_error());
+            let node = world.record();
+            assert!(!node.is_protected_by(Erasure) && !node.raid_config.is_empty());
+            assert_eq!(node.properties.to_map()["root_device"]["name"], "/dev/md0");
+            assert_eq!(world.rows_with("serial number B"), 1);
+            assert!(
+                !world
+                    .commands
+                    .iter()
+                    .any(|one| matches!(one, BmcCommand::Job(_)))
+            );
+        }
+    }
+}
+
+#[test]
+fn only_an_owed_erasure_without_skipped_disks_takes_a_raid_apart() {
+    let mut world = World::with_disks(software_raid);
+    assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
+    let mut world = World::with_disks(|node| {
+        node.properties = object(json!({"skip_block_devices": [{"serial": "B"}]}));
+    });
+    world.owe_erasure();
+    assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
+    assert_eq!(world.state(), ProvisionState::Available);
+    assert_eq!(world.rows_with("software RAID may keep its data"), 1);
+}
+
+#[test]
+fn a_raid_that_could_not_be_created_again_is_not_recorded() {
+    let mut world = World::with_disks(software_raid);
+    world.owe_erasure();
+    world.agent.fails = Some(CREATE);
+    world.work(Verb::Delete, None);
+    assert_eq!(world.state(), ProvisionState::CleanFailed);
+    assert!(world.record().raid_config.is_empty());
+}
+
+#[test]
+fn the_cleaning_after_an_erasure_does_not_erase_again_but_that_after_an_instance_does() {
+    let mut world = World::with_disks(|_| {});
+    world.work(Verb::Delete, None);
+    world.work(Verb::Manage, None);
+    world.owe_erasure();
+    assert_eq!(world.work(Verb::Clean, None), [DELETE, ERASE]);
+    assert_eq!(world.work(Verb::Provide, None), [METADATA]);
+    world.edit(NodeEdit::InstanceInfo(object(
+        json!({"image_source": "file:///a.raw"}),
+    )));
+    world.work(Verb::Deploy, None);
+    assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
+}
+
+#[test]
+fn a_missing_disk_fails_an_owed_erasure_until_an_operator_waives_it() {
+    let mut world = World::with_disks(|_| {});
+    world.agent.disks.pop();
+    world.owe_erasure();
+    world.work(Verb::Delete, None);
+    for is_waived in [false, true] {
+        assert_eq!(world.state(), ProvisionState::CleanFailed);
+        assert!(
+            world
+                .last_error()
+                .contains("1 of 2 disks, but not /dev/sdb (serial number B)")
+        );
+        assert!(world.record().is_protected_by(Erasure));
+        world.edit(NodeEdit::Maintenance {
+            on: false,
+            reason: None,
+        });
+        world.work(Verb::Manage, None);
+        if is_waived {
+            world.edit(NodeEdit::Lift(Erasure));
+            world.owe_erasure();
+        }
+        world.work(Verb::Clean, None);
+    }
+    assert_eq!(
+        world.state(),
+        ProvisionState::Manageable,
+        "{}",
+        world.last_error()
+    );
+    assert!(!world.record().is_protected_by(Erasure));
+}
+
+#[test]
+fn a_missing_disk_is_only_noted_in_an_ordinary_cleaning_which_lowers_no_count() {
+    for priority in [0, 10] {
+        let mut world = World::with_disks(|_| {});
+        world.settings.clean_priorities = [(ERASE.into(), priority)].into();
+        world.agent.disks.pop();
+        world.work(Verb::Delete, None);
+        assert_eq!(world.state(), ProvisionState::Available);
+        assert_eq!(world.rows_with("1 of 2 disks"), 1);
+        assert_eq!(world.record().disks.as_ref().expect("known").known.len(), 2);
+    }
+}

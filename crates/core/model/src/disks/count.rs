@@ -1,0 +1,98 @@
+//! Compares the disks that a ramdisk finds with those that the machine is known to have.
+
+use super::{DISKS_MAX, Disk, is_skipped, list, skip_hints};
+use crate::node::record::NodeRecord;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The transports of disks that are no part of the machine, as `lsblk` names them.
+const ATTACHED: [&str; 8] = ["usb", "iscsi", "fc", "fcoe", "tcp", "rdma", "srp", "aoe"];
+/// The names of arrays, multipath devices and network block devices.
+const COMPOSED: [&str; 5] = [
+    "/dev/md",
+    "/dev/dm-",
+    "/dev/mapper/",
+    "/dev/nbd",
+    "/dev/rbd",
+];
+
+pub(super) fn entries(inventory: &Value) -> impl Iterator<Item = &Value> {
+    let all = inventory["disks"].as_array().into_iter().flatten();
+    all.take(DISKS_MAX)
+}
+
+/// Returns the machine's own disks, each once although it may have several paths.
+fn own(inventory: &Value) -> impl Iterator<Item = &Value> {
+    let mut seen = BTreeSet::new();
+    entries(inventory).filter(move |entry| {
+        let text = |key: &str| entry[key].as_str().unwrap_or_default().to_owned();
+        let identity = ["wwn_with_extension", "wwn", "serial"].map(text);
+        text("name").starts_with("/dev/")
+            && !COMPOSED.iter().any(|kind| text("name").starts_with(kind))
+            && !ATTACHED.contains(&text("tran").as_str())
+            && (identity.iter().all(String::is_empty) || seen.insert(identity))
+    })
+}
+
+/// Returns the disks of an agent's inventory that an erasure has to find.
+#[must_use]
+pub fn counted(node: &NodeRecord, inventory: &Value) -> Box<[Disk]> {
+    let hints = skip_hints(node);
+    let is_erased = |entry: &&Value| is_skipped(&hints, entry) == Some(false);
+    own(inventory).filter(is_erased).map(Disk::of).collect()
+}
+
+/// Disks that a ramdisk has not found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Missing {
+    /// Names them.
+    pub text: String,
+    /// False if a new RAID volume or `skip_block_devices` can explain the difference.
+    pub is_certain: bool,
+}
+
+/// Returns what an agent's inventory lacks, compared with the `known` disks. A replaced disk is not
+/// missing.
+#[must_use]
+pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<Missing> {
+    let is_alike = |one: &Disk, other: &Disk| (&one.model, one.size) == (&other.model, other.size);
+    let (hints, mut lost, mut new) = (skip_hints(node), known.to_vec(), Vec::new());
+    for entry in own(inventory) {
+        let disk = Disk::of(entry);
+        let is_same = |one: &Disk| {
+            one.serial == disk.serial && (!disk.serial.is_empty() || is_alike(one, &disk))
+        };
+        match lost.iter().position(is_same) {
+            Some(at) => drop(lost.remove(at)),
+            None if is_skipped(&hints, entry) == Some(true) => {}
+            None => new.push(disk),
+        }
+    }
+    if lost.len() <= new.len() {
+        let has_run_system = node.disks.as_ref().is_some_and(|one| one.has_run_system);
+        let has_none = inventory["disks"].as_array().is_some_and(Vec::is_empty);
+        return (has_run_system && has_none).then(|| Missing {
+            text: "the ramdisk has found no disk, although the machine has run a system".to_owned(),
+            is_certain: true,
+        });
+    }
+    let volumes = node.raid_config.to_map().remove("logical_disks");
+    let volumes = volumes.as_ref().and_then(Value::as_array).into_iter();
+    let has_controller = volumes.flatten().any(|one| one["controller"] != "software");
+    let may_be_volume =
+        |disk: &Disk| has_controller || !known.iter().any(|one| is_alike(one, disk));
+    // Such an entry can have been added for a disk that is gone.
+    let names_no_disk = |hints| {
+        let hints = std::slice::from_ref(hints);
+        !entries(inventory).any(|entry| is_skipped(hints, entry) == Some(true))
+    };
+    Some(Missing {
+        text: format!(
+            "the ramdisk has found {} of {} disks, but not {}",
+            known.len() - lost.len() + new.len(),
+            known.len(),
+            list(&lost)
+        ),
+        is_certain: !new.iter().any(may_be_volume) && !hints.iter().any(names_no_disk),
+    })
+}

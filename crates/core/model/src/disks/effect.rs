@@ -1,0 +1,236 @@
+//! What a cleaning or a deployment does to each disk. Every preview prints an [`Effect`].
+//!
+//! Source: ironic-python-agent `hardware.py`, `GenericHardwareManager`.
+
+use super::{ERASE_STEP, TEXT_CHARS_MAX, is_skipped, skip_hints};
+use crate::hardware::Provided;
+use crate::hardware::root_device::choice::Hints;
+use crate::level::Feature;
+use crate::node::provision::ProvisionState;
+use crate::node::record::NodeRecord;
+use crate::state::ClusterState;
+use crate::text::one_line;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fmt;
+
+const METADATA_STEP: &str = "deploy.erase_devices_metadata";
+const EXPRESS_STEP: &str = "deploy.erase_devices_express";
+const RAID_STEP: &str = "raid.delete_configuration";
+
+/// The agent's steps that write to no disk.
+const HARMLESS: [&str; 6] = [
+    "deploy.erase_pstore",
+    "deploy.clean_uefi_nvram",
+    "deploy.burnin_cpu",
+    "deploy.burnin_gpu",
+    "deploy.burnin_memory",
+    "deploy.burnin_network",
+];
+
+/// What happens to a disk. Stored in the log: append variants only.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Fate {
+    /// Nothing is written.
+    Kept,
+    /// Its partition table and the signatures of its file systems are removed.
+    Tables,
+    /// It is overwritten, or erased by its firmware.
+    Erased,
+    /// baton cannot tell.
+    Unknown,
+}
+
+impl Fate {
+    /// Returns the word for users.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Kept => "kept",
+            Self::Tables => "tables removed",
+            Self::Erased => "erased",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// What the steps of a cleaning do to the disks that they may touch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CleaningSteps {
+    nvme: Fate,
+    others: Fate,
+    /// Whether software RAID is taken apart first. The agent skips each disk that has a member.
+    deletes_raid: bool,
+    /// Whether the options enable a step that baton does not know.
+    has_unknown_step: bool,
+}
+
+impl Default for CleaningSteps {
+    fn default() -> Self {
+        Self::of(&BTreeMap::new(), true)
+    }
+}
+
+impl CleaningSteps {
+    /// Those of a runbook.
+    pub const RUNBOOK: Self = Self::all(Fate::Unknown, false);
+
+    const fn all(fate: Fate, deletes_raid: bool) -> Self {
+        Self {
+            nvme: fate,
+            others: fate,
+            deletes_raid,
+            has_unknown_step: false,
+        }
+    }
+
+    /// Returns those of automated cleaning, if the options set these priorities of steps.
+    #[must_use]
+    pub fn of(priorities: &BTreeMap<Box<str>, u32>, may_format_nvme: bool) -> Self {
+        let priority = |step: &str| match (priorities.get(step), step) {
+            (Some(priority), _) => *priority,
+            (None, ERASE_STEP) => 10,
+            (None, METADATA_STEP) => 99,
+            (None, _) => 0,
+        };
+        let (last, others) = match [ERASE_STEP, METADATA_STEP, EXPRESS_STEP].map(priority) {
+            [0, 0, 0] => (u32::MAX, Fate::Kept),
+            [0, metadata, express] => (metadata.max(express), Fate::Tables),
+            [erase, ..] => (erase, Fate::Erased),
+        };
+        let formats = may_format_nvme && priority(EXPRESS_STEP) > 0;
+        let known = [ERASE_STEP, METADATA_STEP, EXPRESS_STEP];
+        let is_unknown = |step: &str| {
+            priority(step) > 0
+                && !known.contains(&step)
+                && !HARMLESS.contains(&step)
+                && (step != RAID_STEP || others == Fate::Kept)
+        };
+        Self {
+            nvme: if formats { Fate::Erased } else { others },
+            others,
+            // Among equal priorities, the steps of the interface `deploy` come first.
+            deletes_raid: priority(RAID_STEP) > last
+                && priority("raid.create_configuration") <= last,
+            has_unknown_step: priorities.keys().any(|step| is_unknown(step)),
+        }
+    }
+}
+
+/// What an operation does to the disks of one machine. Its text is a sentence without a full stop.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Effect {
+    /// `None` if the machine is not cleaned.
+    steps: Option<CleaningSteps>,
+    skip_hints: Vec<Hints>,
+    writes_image: bool,
+}
+
+impl Effect {
+    fn new(node: &NodeRecord, steps: Option<CleaningSteps>) -> Self {
+        Self {
+            steps,
+            skip_hints: skip_hints(node),
+            writes_image: false,
+        }
+    }
+
+    /// Returns the effect of automated cleaning.
+    #[must_use]
+    pub fn of_cleaning(node: &NodeRecord, provided: Provided) -> Self {
+        Self::new(node, provided.cleans(node).then_some(provided.cleaning))
+    }
+
+    /// Returns the effect of `baton release --erase`.
+    #[must_use]
+    pub fn of_erasure(state: &ClusterState, node: &NodeRecord) -> Self {
+        let deletes_raid = state.has(Feature::ErasureRecords) && !node.skips_disks();
+        Self::new(node, Some(CleaningSteps::all(Fate::Erased, deletes_raid)))
+    }
+
+    /// Returns the effect of `baton deploy`, which cleans a machine unless it is `available`.
+    #[must_use]
+    pub fn of_deployment(node: &NodeRecord, provided: Provided) -> Self {
+        let cleaning = match node.provision_state {
+            ProvisionState::Available => Self::new(node, None),
+            _ => Self::of_cleaning(node, provided),
+        };
+        Self {
+            writes_image: true,
+            ..cleaning
+        }
+    }
+
+    /// Returns what the cleaning does to a disk of the agent's inventory that has no member of a
+    /// software RAID.
+    #[must_use]
+    pub fn on(&self, disk: &Value) -> Fate {
+        let Some(steps) = self.steps else {
+            return Fate::Kept;
+        };
+        let is_nvme = disk["name"]
+            .as_str()
+            .is_some_and(|name| name.starts_with("/dev/nvme"));
+        let fate = if is_nvme { steps.nvme } else { steps.others };
+        match (is_skipped(&self.skip_hints, disk), fate) {
+            (Some(false), Fate::Erased) => Fate::Erased,
+            _ if steps.has_unknown_step || fate == Fate::Unknown => Fate::Unknown,
+            (Some(true), _) => Fate::Kept,
+            (Some(false), fate) => fate,
+            (None, _) => Fate::Unknown,
+        }
+    }
+
+    fn describe(&self, steps: CleaningSteps) -> Vec<String> {
+        const TABLES: &str = "partition tables and file systems";
+        let hint = |hints: &Hints| {
+            let pairs = hints.iter().map(|(key, value)| match value.as_str() {
+                Some(text) => format!("{key}={text}"),
+                None => format!("{key}={value}"),
+            });
+            one_line(&Vec::from_iter(pairs).join(" "), 2 * TEXT_CHARS_MAX)
+        };
+        let kept = Vec::from_iter(self.skip_hints.iter().map(hint)).join(", ");
+        let all = if kept.is_empty() { "all" } else { "all other" };
+        let main = match (steps.nvme, steps.others) {
+            (_, Fate::Unknown) => {
+                return vec![
+                    "the runbook for automated cleaning decides what is erased".to_owned(),
+                ];
+            }
+            (_, Fate::Kept) => {
+                let text = "automated cleaning has none of the usual steps that erase disks; its other steps may erase some";
+                return vec![text.to_owned()];
+            }
+            (_, Fate::Erased) => format!("{all} disks are overwritten, which can take hours"),
+            (Fate::Erased, _) => format!(
+                "{all} NVMe disks are formatted, which erases their data; the rest lose only their {TABLES}"
+            ),
+            _ => format!("{TABLES} of {all} disks are removed; the data is not overwritten"),
+        };
+        let may_erase_more = steps.has_unknown_step && steps.others != Fate::Erased;
+        let parts = [
+            (!kept.is_empty()).then(|| format!("skip_block_devices keeps {kept}")),
+            Some(main),
+            (!steps.deletes_raid).then(|| RAID_MEMBERS.to_owned()),
+            may_erase_more.then(|| "a step that baton does not know may erase more".to_owned()),
+        ];
+        parts.into_iter().flatten().collect()
+    }
+}
+
+/// The limit of a cleaning that takes no software RAID apart.
+pub(super) const RAID_MEMBERS: &str = "a disk with a member of a software RAID may keep its data";
+
+impl fmt::Display for Effect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cleaning = self.steps.map(|steps| self.describe(steps).join("; "));
+        match (cleaning, self.writes_image) {
+            (None, false) => f.write_str("nothing is erased, because automated cleaning is off"),
+            (None, true) => f.write_str("the image overwrites the root disk; no cleaning runs, so the other disks keep their data"),
+            (Some(cleaning), false) => f.write_str(&cleaning),
+            (Some(cleaning), true) => write!(f, "the image overwrites the root disk; before that, {cleaning}"),
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! The record of an erasure. It claims no more than the agent has shown.
+
+use super::count::entries;
+use super::effect::RAID_MEMBERS;
+use super::{DISKS_MAX, Disk, Fate, Missing, counted, is_skipped, list, missing, skip_hints, text};
+use crate::ids::WallMs;
+use crate::json::Json;
+use crate::node::protection::ProtectionKind;
+use crate::node::record::NodeRecord;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::fmt;
+
+/// The agent's step that erases disks.
+pub const ERASE_STEP: &str = "deploy.erase_devices";
+
+/// What the agent has reported at the end of [`ERASE_STEP`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgentErasure {
+    /// The names of the disks in the step's result. A site's own hardware manager may list none.
+    pub handled: Option<Vec<Box<str>>>,
+    /// The agent's inventory after the step; empty if the agent did not send one.
+    pub inventory: Json,
+    /// The disks in the node's stored inventory.
+    pub inspected: Box<[Disk]>,
+    /// The options that the agent was given, by their names in the configuration.
+    pub options: Json,
+}
+
+/// An erasure that has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasureRecord {
+    /// When it ended; 0 until its log entry is applied.
+    pub at: WallMs,
+    /// Who has asked for it; `None` without a login, and until its log entry is applied.
+    pub user: Option<Box<str>>,
+    /// Whether it has ended the protection `erasure`.
+    pub was_owed: bool,
+    /// The serial number of the machine; empty if unknown.
+    pub serial: Box<str>,
+    /// See [`AgentErasure::options`].
+    pub options: Json,
+    /// Each disk that the agent has seen.
+    pub disks: Vec<(Disk, Fate)>,
+    /// Why data may be left.
+    pub warnings: Vec<Box<str>>,
+}
+
+impl ErasureRecord {
+    /// Returns the record of an erasure, and the disks that it has missed. `has_deleted_raid` is
+    /// whether the agent has taken software RAID apart just before.
+    #[must_use]
+    pub fn of(
+        node: &NodeRecord,
+        found: &AgentErasure,
+        has_deleted_raid: bool,
+    ) -> (Self, Option<Missing>) {
+        let (mut inventory, hints) = (Value::Object(found.inventory.to_map()), skip_hints(node));
+        let has_inventory = inventory["disks"].is_array();
+        let handled = found.handled.as_deref();
+        let is_handled = |entry: &Value| Some(handled?.iter().any(|name| entry["name"] == **name));
+        let is_array = |entry: &Value| text(&entry["name"]).starts_with("/dev/md");
+        let is_unlisted = |name: &&str| !entries(&inventory).any(|entry| entry["name"] == *name);
+        let unlisted = handled
+            .into_iter()
+            .flatten()
+            .map(|name| &**name)
+            .filter(is_unlisted);
+        let unlisted = Vec::from_iter(unlisted.map(|name| json!({"name": name})));
+        let all = Vec::from_iter(entries(&inventory).chain(&unlisted).take(DISKS_MAX));
+        // The result lists a disk that was skipped as a RAID member like one that was erased.
+        let has_array = all.iter().any(|entry| is_array(entry));
+        let fate = |entry: &Value| match (is_handled(entry), is_skipped(&hints, entry)) {
+            (Some(false), _) | (None, Some(true)) => Fate::Kept,
+            (Some(true), _) if !has_array || is_array(entry) => Fate::Erased,
+            _ => Fate::Unknown,
+        };
+        let disks = Vec::from_iter(all.into_iter().map(|entry| (Disk::of(entry), fate(entry))));
+        let serial = text(&inventory["system_vendor"]["serial_number"]);
+
+        // A disk that has appeared since the step began does not count as found.
+        if let Some(all) = inventory["disks"].as_array_mut() {
+            all.retain(|entry| {
+                is_handled(entry) != Some(false) || is_skipped(&hints, entry) != Some(false)
+            });
+            all.extend(unlisted);
+        }
+        let stored = node
+            .disks
+            .as_ref()
+            .map(|disks| &*disks.known)
+            .unwrap_or_default();
+        // An inventory can be older than a deployment with fewer disks.
+        let by_inspection = || {
+            let found =
+                missing(node, &found.inspected, &inventory).filter(|_| stored.is_empty())?;
+            Some(Missing {
+                is_certain: false,
+                ..found
+            })
+        };
+        let missed = missing(node, stored, &inventory).or_else(by_inspection);
+        let missed = missed.filter(|_| has_inventory);
+        let skips_read_only =
+            found.options.to_map().get("erase_skip_read_only") == Some(&Value::Bool(true));
+        let warnings = [
+            missed.as_ref().map(|one| one.text.as_str()),
+            (!has_inventory).then_some("the agent has sent no inventory, so a disk may be missing"),
+            (!has_deleted_raid).then_some(RAID_MEMBERS),
+            skips_read_only
+                .then_some("the agent reports a read-only disk as erased, although it skips it"),
+        ];
+        let record = Self {
+            at: WallMs(0),
+            user: None,
+            was_owed: node.is_protected_by(ProtectionKind::Erasure),
+            serial,
+            options: found.options.clone(),
+            disks,
+            warnings: warnings.into_iter().flatten().map(Into::into).collect(),
+        };
+        (record, missed)
+    }
+}
+
+impl NodeRecord {
+    pub(crate) fn store_erasure(&mut self, erasure: ErasureRecord, at: WallMs) {
+        let protections = self.protections();
+        let owed = protections
+            .iter()
+            .find(|one| one.kind == ProtectionKind::Erasure);
+        let holder = owed.and_then(|one| one.holder.clone());
+        self.edit_disks(|disks| {
+            let user = holder.or_else(|| disks.requester.clone());
+            disks.erasure = Some(ErasureRecord {
+                at,
+                user,
+                ..erasure
+            });
+        });
+    }
+}
+
+impl AgentErasure {
+    /// Returns the disks that the next erasure has to find, unless those are fewer than before.
+    #[must_use]
+    pub fn known(&self, node: &NodeRecord) -> Option<Box<[Disk]>> {
+        let found = counted(node, &Value::Object(self.inventory.to_map()));
+        let before = node.disks.as_ref().map_or(0, |disks| disks.known.len());
+        (found.len() >= before.max(1)).then_some(found)
+    }
+}
+
+impl fmt::Display for ErasureRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let user = self.user.as_deref().unwrap_or("a caller without a login");
+        let serial = Some(&*self.serial).filter(|serial| !serial.is_empty());
+        write!(
+            f,
+            "The deploy agent has run {ERASE_STEP} for {user}. Serial number of the machine: {}.",
+            serial.unwrap_or("unknown")
+        )?;
+        if self.disks.is_empty() {
+            f.write_str(" It has reported no disk.")?;
+        }
+        for (fate, title) in [
+            (Fate::Erased, "Overwritten or erased by their firmware"),
+            (Fate::Kept, "Kept"),
+            (Fate::Unknown, "Perhaps not erased"),
+        ] {
+            let disks = list(
+                self.disks
+                    .iter()
+                    .filter(|one| one.1 == fate)
+                    .map(|one| &one.0),
+            );
+            if !disks.is_empty() {
+                write!(f, " {title}: {disks}.")?;
+            }
+        }
+        for warning in &self.warnings {
+            write!(f, " Warning: {warning}.")?;
+        }
+        let options = self.options.to_map();
+        let options = options
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"));
+        write!(f, " Options: {}.", Vec::from_iter(options).join(" "))
+    }
+}

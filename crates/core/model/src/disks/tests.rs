@@ -1,0 +1,238 @@
+//! Tests of what baton says about disks.
+
+use super::*;
+use crate::hardware::Provided;
+use crate::json::Json;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+fn disk(letter: char, serial: &str) -> Value {
+    json!({"name": format!("/dev/sd{letter}"), "serial": serial, "model": "M", "size": 480_000_000_000_u64})
+}
+
+fn with(mut disk: Value, key: &str, value: &str) -> Value {
+    disk[key] = value.into();
+    disk
+}
+
+fn object(value: &Value) -> Json {
+    Json::from_map(value.as_object().unwrap())
+}
+
+fn node_with(disks: &[Value]) -> NodeRecord {
+    let mut node = NodeRecord::default();
+    let known = counted(&node, &json!({"disks": disks}));
+    node.edit_disks(|disks| disks.known = known);
+    node
+}
+
+/// The report of an agent that has handled all its disks but `left`.
+fn report(disks: &[Value], left: &str) -> AgentErasure {
+    let names = disks.iter().map(|disk| disk["name"].as_str().unwrap());
+    AgentErasure {
+        handled: Some(names.filter(|name| *name != left).map(Into::into).collect()),
+        inventory: object(&json!({"disks": disks, "system_vendor": {"serial_number": "X1"}})),
+        ..AgentErasure::default()
+    }
+}
+
+/// Whether a missed disk is certain; `None` if none is missed.
+fn verdict(node: &NodeRecord, found: &[Value]) -> Option<bool> {
+    Some(
+        ErasureRecord::of(node, &report(found, ""), true)
+            .1?
+            .is_certain,
+    )
+}
+
+#[test]
+fn only_a_disk_that_is_gone_without_an_explanation_fails_an_erasure() {
+    let (a, b) = (disk('a', "A"), disk('b', "B"));
+    let volume = with(disk('a', "V"), "model", "PERC H755");
+    let nameless = |letter| disk(letter, "");
+    for (what, known, found, expected) in [
+        (
+            "the same",
+            vec![a.clone(), b.clone()],
+            vec![a.clone(), b.clone()],
+            None,
+        ),
+        (
+            "other names",
+            vec![a.clone(), b.clone()],
+            vec![disk('a', "B"), disk('b', "A")],
+            None,
+        ),
+        (
+            "replaced",
+            vec![a.clone(), b.clone()],
+            vec![a.clone(), disk('b', "C")],
+            None,
+        ),
+        ("added", vec![a.clone()], vec![a.clone(), b.clone()], None),
+        (
+            "a second path",
+            vec![a.clone(), disk('b', "A")],
+            vec![a.clone()],
+            None,
+        ),
+        (
+            "USB",
+            vec![a.clone(), with(b.clone(), "tran", "usb")],
+            vec![a.clone()],
+            None,
+        ),
+        (
+            "a LUN",
+            vec![a.clone(), with(b.clone(), "tran", "fc")],
+            vec![a.clone()],
+            None,
+        ),
+        (
+            "an array",
+            vec![a.clone(), with(b.clone(), "name", "/dev/md0")],
+            vec![a.clone()],
+            None,
+        ),
+        ("no disks", vec![], vec![], None),
+        (
+            "a volume",
+            vec![a.clone(), b.clone()],
+            vec![volume],
+            Some(false),
+        ),
+        (
+            "gone",
+            vec![a.clone(), b.clone()],
+            vec![a.clone()],
+            Some(true),
+        ),
+        ("all gone", vec![a.clone()], vec![], Some(true)),
+        (
+            "gone and replaced",
+            vec![a.clone(), b.clone()],
+            vec![disk('a', "C")],
+            Some(true),
+        ),
+        (
+            "gone, and a path",
+            vec![a.clone(), b.clone()],
+            vec![a.clone(), disk('b', "A")],
+            Some(true),
+        ),
+        (
+            "gone, and USB",
+            vec![a.clone(), b],
+            vec![a, with(disk('b', "U"), "tran", "usb")],
+            Some(true),
+        ),
+        (
+            "no serial numbers",
+            vec![nameless('a'), nameless('b')],
+            vec![nameless('a')],
+            Some(true),
+        ),
+    ] {
+        assert_eq!(verdict(&node_with(&known), &found), expected, "{what}");
+    }
+}
+
+#[test]
+fn a_machine_that_has_run_a_system_has_a_disk() {
+    let mut node = NodeRecord::default();
+    node.edit_disks(|disks| disks.has_run_system = true);
+    assert_eq!(verdict(&node, &[]), Some(true));
+    assert_eq!(verdict(&node, &[with(disk('a', "A"), "tran", "fc")]), None);
+}
+
+#[test]
+fn an_inventory_of_a_former_version_only_warns() {
+    let both = [disk('a', "A"), disk('b', "B")];
+    let node = NodeRecord::default();
+    let found = AgentErasure {
+        inspected: counted(&node, &json!({"disks": both})),
+        ..report(&both[..1], "")
+    };
+    let (record, missed) = ErasureRecord::of(&node, &found, true);
+    assert_eq!(missed.map(|one| one.is_certain), Some(false));
+    assert!(
+        record
+            .to_string()
+            .contains("but not /dev/sdb (M, serial number B, 480 GB)"),
+        "{record}"
+    );
+}
+
+#[test]
+fn a_record_claims_only_what_the_agent_has_shown() {
+    let (a, b) = (disk('a', "A"), disk('b', "B"));
+    let mut node = node_with(&[a.clone(), b.clone()]);
+    let fates = |node: &NodeRecord, found: &AgentErasure| {
+        let (record, missed) = ErasureRecord::of(node, found, true);
+        (
+            Vec::from_iter(record.disks.iter().map(|one| one.1)),
+            missed.is_some(),
+        )
+    };
+    let both = [a.clone(), b.clone()];
+    let late = report(&both, "/dev/sdb");
+    assert_eq!(fates(&node, &late), (vec![Fate::Erased, Fate::Kept], true));
+    let array = report(&[a, b, json!({"name": "/dev/md127"})], "");
+    assert_eq!(
+        fates(&node, &array).0,
+        [Fate::Unknown, Fate::Unknown, Fate::Erased]
+    );
+    let unlisted = AgentErasure {
+        handled: None,
+        ..report(&both, "")
+    };
+    assert_eq!(fates(&node, &unlisted), (vec![Fate::Unknown; 2], false));
+    let no_inventory = AgentErasure {
+        inventory: Json::EMPTY,
+        ..report(&both, "")
+    };
+    assert_eq!(fates(&node, &no_inventory), (vec![Fate::Erased; 2], false));
+
+    node.properties = object(&json!({"skip_block_devices": [{"serial": "B"}]}));
+    assert_eq!(fates(&node, &late), (vec![Fate::Erased, Fate::Kept], false));
+    assert_eq!(verdict(&node, &both[..1]), Some(false));
+    assert_eq!(verdict(&node, &both[1..]), Some(true));
+}
+
+#[test]
+fn a_preview_says_nothing_or_all_only_if_that_is_so() {
+    let text = |priorities: &[(&str, u32)], node: &NodeRecord| {
+        let priorities =
+            BTreeMap::from_iter(priorities.iter().map(|(step, n)| ((*step).into(), *n)));
+        let cleaning = CleaningSteps::of(&priorities, true);
+        Effect::of_cleaning(
+            node,
+            Provided {
+                cleaning,
+                ..Provided::default()
+            },
+        )
+        .to_string()
+    };
+    let mut node = NodeRecord::default();
+    let (erase, metadata) = ((ERASE_STEP, 0), ("deploy.erase_devices_metadata", 0));
+    for (priorities, part) in [
+        (&[][..], "software RAID may keep"),
+        (&[erase], "the data is not overwritten"),
+        (&[erase, metadata], "other steps may erase"),
+        (
+            &[erase, metadata, ("deploy.erase_devices_express", 95)],
+            "NVMe disks are formatted",
+        ),
+        (&[erase, ("deploy.burnin_disk", 5)], "may erase more"),
+    ] {
+        let text = text(priorities, &node);
+        assert!(text.contains(part) && !text.contains("nothing"), "{text}");
+    }
+    let with_raid = text(&[("raid.delete_configuration", 100)], &node);
+    assert_eq!(with_raid, "all disks are overwritten, which can take hours");
+    node.properties = object(&json!({"skip_block_devices": [{"serial": "B"}]}));
+    assert!(text(&[], &node).starts_with("skip_block_devices keeps serial=B; all other disks"));
+    node.automated_clean = Some(false);
+    assert!(text(&[], &node).starts_with("nothing is erased"));
+}
