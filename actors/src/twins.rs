@@ -13,8 +13,8 @@ use baton_model::state::ClusterState;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The pause after a comparison that has found no difference. A comparison can take two hundred
-/// requests, and an operator who has corrected a name waits no longer than this.
+/// The pause between two comparisons. A comparison can take two hundred requests, and an operator
+/// who has corrected a name waits no longer than this.
 const REPEAT_AFTER: Duration = Duration::from_secs(30);
 
 /// Returns the node that may have the machine of this read.
@@ -29,6 +29,8 @@ pub(crate) fn twin_in(
 /// The result of comparing the machines of two nodes.
 pub(crate) struct Comparison {
     pub(crate) differ: bool,
+    /// Whether the BMCs have reported different machines. A name can lead elsewhere tomorrow.
+    is_final: bool,
     /// The `driver_info` of both.
     of: [Json; 2],
     at: Mono,
@@ -41,8 +43,10 @@ impl Comparison {
             Some(ports) => names_lead_to_two_bmcs(&*ports.machines, node, twin).await,
             None => false,
         };
+        let is_final = !names_differ && reports_differ(shared, node, twin).await;
         Self {
-            differ: names_differ || reports_differ(shared, node, twin).await,
+            differ: names_differ || is_final,
+            is_final,
             of: [node, twin].map(|one| one.driver_info.clone()),
             at: shared.env.clock.now(),
         }
@@ -51,7 +55,7 @@ impl Comparison {
     /// Whether the result still holds. Two machines stay two, also if one BMC stops responding.
     pub(crate) fn holds(&self, node: &NodeRecord, twin: &NodeRecord, now: Mono) -> bool {
         self.of.iter().eq([&node.driver_info, &twin.driver_info])
-            && (self.differ || now.since(self.at) < REPEAT_AFTER)
+            && (self.is_final || now.since(self.at) < REPEAT_AFTER)
     }
 }
 

@@ -9,12 +9,13 @@ use baton_config::{BootFiles, Config};
 use baton_model::authority::authors;
 use baton_model::driver::python::flag;
 use baton_model::hardware::NetworkInterface;
+use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::machine::{Flow, Network, ProvisionError, Tenant};
 use baton_model::node::boot::{loads_ipxe_over_http, wanted_mode};
 use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::provision::ProvisionState;
-use baton_model::node::ramdisk::{BootMethod, instance_boots_from_network};
+use baton_model::node::ramdisk::{BootMethod, Ramdisk, instance_boots_from_network};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::vif::{ports_and_groups, vif_of};
 use baton_model::object::{Kind, Object};
@@ -187,7 +188,7 @@ impl Neutron {
         wanted: Network,
     ) -> Result<(), ProvisionError> {
         let connection = self.desired_connection(&state.read(), node, wanted);
-        let is_node = |id| state.read().node(id).is_some();
+        let is_node = |id| may_have_ports(&state.read(), id);
         self.service
             .connect(connection.map_err(ProvisionError::permanent)?, &is_node)
             .await
@@ -200,7 +201,7 @@ impl Neutron {
         node: &NodeRecord,
     ) -> Result<(), ProvisionError> {
         let connection = self.desired_connection(&state.read(), node, Network::Nothing);
-        let is_node = |id| state.read().node(id).is_some();
+        let is_node = |id| may_have_ports(&state.read(), id);
         self.service
             .reserve(connection.map_err(ProvisionError::permanent)?, &is_node)
             .await
@@ -339,4 +340,15 @@ impl Neutron {
             loader,
         }
     }
+}
+
+/// Whether a node with this UUID may need a port of Neutron. An idle node without VIFs needs none,
+/// although one that was detached while Neutron was down is still bound to it.
+fn may_have_ports(state: &ClusterState, id: NodeId) -> bool {
+    state.node(id).is_some_and(|node| {
+        !node.provision_state.reserves_vifs()
+            || node.is_locked()
+            || Ramdisk::of(node).is_some()
+            || ports_and_groups(state, id).any(|port| vif_of(port).is_some())
+    })
 }

@@ -22,9 +22,11 @@ use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_model::boot_report::has_port;
+use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse, Inventory, PowerReading};
+use baton_model::node::identity::names_lead_to_two_bmcs;
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
@@ -147,7 +149,14 @@ impl Planner {
             && let CallResponse::SystemUuid(Some(found)) = *response
         {
             let record = runner.record(node)?;
-            if self.state.read().twin_of(&record, found).is_some() {
+            let state = self.state.copy();
+            if let Some(twin) = state.twin_of(&record, found).and_then(|id| state.node(id)) {
+                // Over IPMI, only the names can differ, and a power read can lack a slow UUID.
+                if PowerDriver::of(&record) == PowerDriver::Ipmi
+                    && !names_lead_to_two_bmcs(&*self.detector.machines, &record, twin).await
+                {
+                    return Err(record.twin_error(twin.id, found).to_string().into());
+                }
                 // The conductor refuses this read unless the two nodes are two machines.
                 let read = Request::Ask(Call::ReadPower);
                 runner.request(node, read, Retries::RESTART).await?;

@@ -100,7 +100,7 @@ pub struct Connection {
     pub awaits_switch: bool,
 }
 
-/// Whether a node has this UUID.
+/// Whether a node has this UUID, and may need ports of the network service.
 pub type IsNode<'a> = &'a (dyn Fn(NodeId) -> bool + Send + Sync);
 
 /// A service that connects machines. Each call ends within a bounded time.

@@ -32,7 +32,7 @@ const NO_CREDENTIALS: &str = "the row has no user name or no password; add them 
 
 /// Detects the protocols of BMCs, for all enrollments of a conductor.
 pub struct Detector {
-    machines: Arc<dyn Machines>,
+    pub(super) machines: Arc<dyn Machines>,
     permits: Semaphore,
 }
 
