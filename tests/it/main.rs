@@ -48,6 +48,7 @@ mod neutron;
 mod night;
 mod nightly;
 mod notifications;
+mod nova_power;
 mod objects;
 mod observe;
 mod operators;
