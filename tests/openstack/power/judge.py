@@ -13,7 +13,6 @@ EXCUSES = {
     "overlap": "An operator acted while Nova had not finished a tenant's request, so either may win.",
     "unattributed-stop": "baton could not ask Nova who was behind a stop, so it had only `race_window` to go by.",
     "self-start": "baton accepts a start that happened while the BMC was dark, except after an emergency stop.",
-    "no-compute-user": "Without `compute_user`, baton promises only that the requests of tenants work.",
 }
 DEFAULT_RACE_WINDOW = 600
 SHOWN_AS = {"on": "active", "off": "stopped"}
@@ -58,8 +57,8 @@ class Verdict:
 class Judge:
     def __init__(self, sequence: Sequence, journal: list[dict[str, Any]]) -> None:
         options = sequence.changed_options()
-        self.race_window = float(options.get("race_window", DEFAULT_RACE_WINDOW))
-        self.has_compute_user = options.get("compute_user") != ""
+        has_window = options.get("compute_user") != ""
+        self.race_window = float(options.get("race_window", DEFAULT_RACE_WINDOW)) if has_window else 0
         self.edges = [entry for entry in journal if "edge" in entry]
         self.verdict = Verdict()
         self.wanted = "on"
@@ -95,9 +94,6 @@ class Judge:
             self.verdict.excuses.add(excuse)
         else:
             self.verdict.violations.append(violation)
-
-    def excuse_for_power(self) -> str | None:
-        return self.excuse if self.has_compute_user else "no-compute-user"
 
     def edges_between(self, before: State, after: State) -> list[dict[str, Any]]:
         return [edge for edge in self.edges if before.written < edge["seq"] <= after.written]
@@ -152,7 +148,7 @@ class Judge:
                 self.may_go_off = False
             elif power != self.wanted_before:
                 violation = f"switched {power} against the last request: during `{record.step}`"
-                self.report(violation, self.excuse_for_power())
+                self.report(violation, self.excuse)
 
     def check_request(self, request: Record, last: Record) -> None:
         """A stop that cannot work at the BMC must have its effect only at rest."""
@@ -166,6 +162,6 @@ class Judge:
 
     def check_rest(self, state: State) -> None:
         if state.power != self.wanted:
-            self.report(f"wrong power state at rest: {state}", self.excuse_for_power())
+            self.report(f"wrong power state at rest: {state}", self.excuse)
         if state.task_state or state.vm_state not in (SHOWN_AS[state.power], "deleted"):
-            self.report(f"Nova is wrong at rest: {state}", None if self.has_compute_user else "no-compute-user")
+            self.report(f"Nova is wrong at rest: {state}", None)

@@ -65,8 +65,10 @@ QUICK = [
     Sequence("off dark refresh compare bmc-back on"),
     Sequence("power-cut refresh compare bmc-back refresh compare refresh compare resume"),
     Sequence("power-cut refresh compare bmc-back stop resume"),
+    Sequence("power-cut compare+ lock wait wait stop"),
     # Nova judges both events by the state that the server had when they were queued.
     Sequence("compute-down off on compute-up"),
+    Sequence("compute-down off on compute-up", "compute_user="),
     Sequence("lock off on unlock"),
     Sequence("off events-late on emergency events-arrive"),
     Sequence("compute-down off on compute-up wait refresh compare+ emergency"),
