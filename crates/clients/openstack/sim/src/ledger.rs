@@ -1,6 +1,7 @@
 //! The power events that the simulated compute service received, and the resulting server states.
 
-use serde::Serialize;
+use crate::nova::{self, Record};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use uuid::Uuid;
 
@@ -25,13 +26,69 @@ pub struct ReceivedEvent {
 /// A server as the service records it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Server {
-    /// Whether it is on; unknown until the first event.
+    /// Whether it is active or stopped; unknown until the first event, and in other states.
     pub on: Option<bool>,
     /// The server's running task (Nova's `task_state`). While it is set, power events for the
     /// server have no effect.
     pub task: Option<Box<str>>,
     /// The number of accepted events.
     pub events: u64,
+    #[serde(skip)]
+    pub(super) model: nova::Server,
+    /// Whether a test or an event has given it a state.
+    #[serde(skip)]
+    is_known: bool,
+}
+
+impl Server {
+    /// Replaces its state. Without `on` and `vm_state`, it takes the state of its next event.
+    pub(super) fn register(&mut self, registration: Registration) {
+        let Registration {
+            on,
+            vm_state,
+            task,
+            user,
+            ..
+        } = registration;
+        let mut record = on.map(Record::at_rest).unwrap_or_default();
+        record.vm_state = vm_state.unwrap_or(record.vm_state);
+        self.is_known = on.is_some() || vm_state.is_some();
+        self.on = record.is_on().filter(|_| self.is_known);
+        let action = nova::Action::Stop;
+        if task.as_deref() == Some(action.task()) {
+            self.model.last_action = Some(nova::RecordedAction { action, user });
+        }
+        self.task.clone_from(&task);
+        self.model.record = Record { task, ..record };
+    }
+
+    fn handle_event(&mut self, is_on: bool) {
+        // `baton dev` builds no servers, so a new one is in the state in which its event counts.
+        if !self.is_known && self.task.is_none() {
+            (self.model.record, self.is_known) = (Record::at_rest(!is_on), true);
+        }
+        let event = self.model.accept_event(is_on);
+        self.model.handle_event(&event);
+        self.on = self.model.record.is_on().filter(|_| self.is_known);
+    }
+
+    /// Returns its `vm_state`; `None` while nothing is known about it.
+    pub(super) fn vm_state(&self) -> Option<nova::VmState> {
+        self.is_known.then_some(self.model.record.vm_state)
+    }
+}
+
+/// The body of `PUT /control/servers`.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Registration {
+    pub(super) id: Uuid,
+    /// Sets `power_state`, and is the default for `vm_state`.
+    pub(super) on: Option<bool>,
+    pub(super) vm_state: Option<nova::VmState>,
+    pub(super) task: Option<Box<str>>,
+    /// Who has requested the task `powering-off`; by default the comparison.
+    pub(super) user: Option<Box<str>>,
 }
 
 /// The received events, the server states and statistics.
@@ -88,8 +145,8 @@ impl Ledger {
             let on = tag == "POWER_ON";
             record.events += 1;
             self.repeats += u64::from(record.on == Some(on));
-            if effect && record.task.is_none() {
-                record.on = Some(on);
+            if effect {
+                record.handle_event(on);
             }
         }
         if self.received.len() == RECEIVED_MAX {

@@ -2,6 +2,7 @@
 //! under `/network/v2.0`, control under `/control`.
 
 use super::bindings::{Bindings, PortRequest};
+use super::ledger::Registration;
 use super::networks::Networks;
 use super::{Faults, Ledger};
 use bytes::Bytes;
@@ -143,8 +144,11 @@ impl Simulator {
     pub fn server(&self, id: Uuid, on: Option<bool>, task: Option<&str>) {
         let mut state = self.shared.state();
         let record = state.ledger.servers.entry(id).or_default();
-        record.on = on;
-        record.task = task.map(Box::from);
+        record.register(Registration {
+            on,
+            task: task.map(Box::from),
+            ..Registration::default()
+        });
     }
 
     /// Creates a network, and returns its id.
@@ -272,22 +276,31 @@ async fn handle(shared: &Shared, sender: IpAddr, request: Request<Incoming>) -> 
         return events(shared, request, latency).await;
     }
     tokio::time::sleep(latency).await;
-    let server = path
-        .strip_prefix("/servers/")
-        .and_then(|id| id.parse::<Uuid>().ok());
-    let state = shared.state();
-    let record = server.and_then(|id| Some((id, state.ledger.servers.get(&id)?)));
-    Ok(match record {
-        Some((id, record)) => reply(
-            200,
-            &json!({"server": {
-                "id": id,
-                "OS-EXT-STS:power_state": match record.on { Some(true) => 1, Some(false) => 4, None => 0 },
-                "OS-EXT-STS:task_state": record.task,
-            }}),
-        ),
+    let shown = show_server(&shared.state().ledger, path);
+    Ok(match shown {
+        Some(body) => reply(200, &body),
         None => fault(404, "Instance could not be found."),
     })
+}
+
+/// Returns the body for `/servers/{id}` or `/servers/{id}/os-instance-actions`.
+fn show_server(ledger: &Ledger, path: &str) -> Option<Value> {
+    let path = path.strip_prefix("/servers/")?;
+    let of_actions = path.strip_suffix("/os-instance-actions");
+    let id: Uuid = of_actions.unwrap_or(path).parse().ok()?;
+    let server = ledger.server(id)?;
+    if of_actions.is_some() {
+        let actions = server.model.last_action.iter().map(
+            |one| json!({"action": one.action.name(), "instance_uuid": id, "user_id": one.user}),
+        );
+        return Some(json!({"instanceActions": Vec::from_iter(actions)}));
+    }
+    Some(json!({"server": {
+        "id": id,
+        "OS-EXT-STS:vm_state": server.vm_state(),
+        "OS-EXT-STS:power_state": server.model.record.power_state as u8,
+        "OS-EXT-STS:task_state": server.task,
+    }}))
 }
 
 // --- Identity ------------------------------------------------------------------------------------
@@ -477,14 +490,6 @@ fn apply_event(state: &mut State, request: u64, event: &Event) -> u16 {
 
 // --- Control -------------------------------------------------------------------------------------
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Announced {
-    id: Uuid,
-    on: Option<bool>,
-    task: Option<Box<str>>,
-}
-
 async fn control(shared: &Shared, path: &str, request: Request<Incoming>) -> Reply {
     let method = request.method().clone();
     let Some(body) = body(request).await else {
@@ -524,11 +529,10 @@ async fn control(shared: &Shared, path: &str, request: Request<Incoming>) -> Rep
             }
             Err(error) => fault(400, &error.to_string()),
         },
-        ("PUT", "/servers") => match serde_json::from_slice::<Announced>(&body) {
-            Ok(announced) => {
-                let record = state.ledger.servers.entry(announced.id).or_default();
-                record.on = announced.on;
-                record.task = announced.task;
+        ("PUT", "/servers") => match serde_json::from_slice::<Registration>(&body) {
+            Ok(registration) => {
+                let record = state.ledger.servers.entry(registration.id).or_default();
+                record.register(registration);
                 reply(200, &json!({}))
             }
             Err(error) => fault(400, &error.to_string()),
@@ -561,5 +565,57 @@ async fn control(shared: &Shared, path: &str, request: Request<Incoming>) -> Rep
              PUT /control/faults, /control/servers, /control/hold; \
              POST /control/networks, /control/ports; DELETE /control/tokens, /control/hold",
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn register(ledger: &mut Ledger, mut body: Value) {
+        body["id"] = json!(Uuid::nil());
+        let server = ledger.servers.entry(Uuid::nil()).or_default();
+        server.register(serde_json::from_value(body).unwrap());
+    }
+
+    fn show(ledger: &Ledger, suffix: &str) -> Value {
+        show_server(ledger, &format!("/servers/{}{suffix}", Uuid::nil())).unwrap()
+    }
+
+    fn states(ledger: &Ledger) -> Value {
+        let server = &show(ledger, "")["server"];
+        json!([
+            server["OS-EXT-STS:vm_state"],
+            server["OS-EXT-STS:power_state"]
+        ])
+    }
+
+    #[test]
+    fn an_unknown_server_follows_its_events() {
+        let mut ledger = Ledger::default();
+        for (tag, expected) in [
+            ("POWER_OFF", json!(["stopped", 4])),
+            ("POWER_ON", json!(["active", 1])),
+        ] {
+            ledger.record_event(1, Uuid::nil(), tag, true);
+            assert_eq!(states(&ledger), expected);
+        }
+    }
+
+    #[test]
+    fn a_registered_server_ignores_events_as_nova_does_and_shows_who_stops_it() {
+        let mut ledger = Ledger::default();
+        register(&mut ledger, json!({"vm_state": "stopped"}));
+        ledger.record_event(1, Uuid::nil(), "POWER_ON", true);
+        assert_eq!(states(&ledger), json!(["stopped", 0]));
+        for user in [Value::Null, json!("tenant")] {
+            let body =
+                json!({"vm_state": "active", "on": false, "task": "powering-off", "user": user});
+            register(&mut ledger, body);
+            assert_eq!(states(&ledger), json!(["active", 4]));
+            let action = &show(&ledger, "/os-instance-actions")["instanceActions"][0];
+            assert_eq!(action["action"], "stop");
+            assert_eq!(action["user_id"], user);
+        }
     }
 }
