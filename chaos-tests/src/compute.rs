@@ -1,4 +1,5 @@
-//! The simulated Nova, which records the power events of each instance with their order and sender.
+//! The API of the simulated Nova, which records the power events of each instance with their order
+//! and sender. Its servers follow [`baton_openstack_sim::nova`].
 //!
 //! Requests and responses are delayed. While Nova is down, a request is lost or gets an error.
 //! While Nova is slow, it still receives the events, but its response can arrive after the client's
@@ -10,12 +11,15 @@ use crate::rng::Rng;
 use crate::settings;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
-use baton_model::node::power::PowerState;
+use crate::world::net::Host;
+use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::port::BoxFuture;
 use baton_model::port::compute::{
-    Compute, ComputeError, ItemResult, MaySend, PowerUpdate, ServerPower, UnavailableCause,
+    Compute, ComputeError, ItemResult, MaySend, PowerUpdate, ServerPower, StopAuthor,
+    UnavailableCause,
 };
 use baton_model::state::StateView;
+use baton_openstack_sim::nova::{Action, EventQueue, Record, Server};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
@@ -27,6 +31,9 @@ const DELAY_MS: (u64, u64) = (3, 60);
 /// The delay while the service is slow. A request always arrives within the client's timeout, but
 /// the response can be too late.
 const SLOW_MS: (u64, u64) = (200, 1900);
+
+/// The value that the manual gives for `[ironic] status_code_retries`.
+const STATUS_CODE_RETRIES: u8 = 8;
 
 /// A power event that the service has received.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,12 +49,18 @@ pub struct ReceivedEvent {
     pub from: ProcessId,
     /// Whether the response reached the sender before the sender timed out or died.
     pub is_acknowledged: bool,
+    /// Whether the sender checks its effect by reading the server.
+    is_read_back: bool,
+    /// Whether that check has found the server in another state, or the node has had another owner
+    /// meanwhile. The sender then has a reason to repeat the event.
+    pub is_unconfirmed: bool,
 }
 
 struct Item {
     instance: Uuid,
     seq: u64,
     state: PowerState,
+    is_read_back: bool,
 }
 
 enum Event {
@@ -61,9 +74,19 @@ enum Event {
         reply: oneshot::Sender<BatchResult>,
         received: Vec<(Uuid, usize)>,
     },
+    Read {
+        from: ProcessId,
+        servers: Vec<Uuid>,
+        reply: oneshot::Sender<ReadResult>,
+    },
+    ReadResponse {
+        servers: ReadResult,
+        reply: oneshot::Sender<ReadResult>,
+    },
 }
 
 type BatchResult = Result<usize, u16>;
+type ReadResult = Result<Vec<Option<Server>>, u16>;
 
 struct Inner {
     due: Timeline<Event>,
@@ -72,6 +95,9 @@ struct Inner {
     down: bool,
     slow: bool,
     received: BTreeMap<Uuid, Vec<ReceivedEvent>>,
+    servers: BTreeMap<Uuid, Server>,
+    queue: EventQueue,
+    is_compute_down: bool,
 }
 
 /// The simulated compute service. Clones share their state.
@@ -89,6 +115,9 @@ impl Nova {
             down: false,
             slow: false,
             received: BTreeMap::new(),
+            servers: BTreeMap::new(),
+            queue: EventQueue::default(),
+            is_compute_down: false,
         })))
     }
 
@@ -103,6 +132,44 @@ impl Nova {
         while let Some(event) = inner.due.take_due() {
             inner.arrive(event);
         }
+        let inner = &mut *inner;
+        if !inner.is_compute_down {
+            inner.queue.run(&mut inner.servers);
+        }
+    }
+
+    /// Calls the closure with all servers. A server exists from its first event on.
+    pub fn with_servers<R>(&self, call: impl FnOnce(&mut BTreeMap<Uuid, Server>) -> R) -> R {
+        call(&mut self.inner().servers)
+    }
+
+    /// Notes the conductor that now owns the node of an instance.
+    pub fn note_owner(&self, instance: Uuid, owner: Option<Host>) {
+        let received = &mut self.inner().received;
+        if let Some(event) = received.get_mut(&instance).and_then(|all| all.last_mut()) {
+            event.is_unconfirmed |= event.is_read_back && owner != Some(event.from.host);
+        }
+    }
+
+    /// Stops nova-compute, or starts it. The API keeps accepting events and actions.
+    pub fn set_compute_down(&self, down: bool) {
+        let mut inner = self.inner();
+        inner.is_compute_down = down;
+        let verb = if down { "stops" } else { "starts" };
+        inner.trace.log(format_args!("nova-compute {verb}"));
+    }
+
+    /// Whether nova-compute is stopped.
+    #[must_use]
+    pub fn is_compute_down(&self) -> bool {
+        self.inner().is_compute_down
+    }
+
+    /// Whether the API responds to every request in time.
+    #[must_use]
+    pub fn is_readable(&self) -> bool {
+        let inner = self.inner();
+        !inner.down && !inner.slow
     }
 
     /// Takes the service down, or brings it back.
@@ -135,8 +202,42 @@ impl Inner {
         self.due.send(delay, event);
     }
 
+    fn accept(&mut self, items: &[Item]) {
+        self.queue.push(items.iter().map(|item| {
+            let is_on = item.state == PowerState::On;
+            let server = self.servers.entry(item.instance).or_insert_with(|| {
+                let mut server = Server::new(Record::at_rest(is_on));
+                server.status_code_retries = STATUS_CODE_RETRIES;
+                server
+            });
+            (item.instance, server.accept_event(is_on))
+        }));
+    }
+
+    fn read(&mut self, from: ProcessId, id: Uuid) -> Option<Server> {
+        let server = self.servers.get(&id)?;
+        let last = self.received.get_mut(&id).and_then(|all| all.last_mut());
+        if let Some(event) = last.filter(|event| event.is_read_back && event.from == from) {
+            event.is_unconfirmed |= server.record.is_on() != Some(event.state == PowerState::On);
+        }
+        Some(server.clone())
+    }
+
     fn arrive(&mut self, event: Event) {
         match event {
+            Event::Read {
+                from,
+                servers,
+                reply,
+            } => {
+                let servers = if self.down {
+                    Err(503)
+                } else {
+                    Ok(servers.iter().map(|id| self.read(from, *id)).collect())
+                };
+                self.send(Event::ReadResponse { servers, reply });
+            }
+            Event::ReadResponse { servers, reply } => drop(reply.send(servers)),
             Event::Request { from, items, reply } => {
                 if self.down {
                     if self.randomness.chance(50) {
@@ -151,6 +252,7 @@ impl Inner {
                     return;
                 }
                 let code = Ok(items.len());
+                self.accept(&items);
                 let mut places = Vec::new();
                 for item in items {
                     let short: String = item.instance.to_string().chars().take(8).collect();
@@ -166,6 +268,8 @@ impl Inner {
                         state: item.state,
                         from,
                         is_acknowledged: false,
+                        is_read_back: item.is_read_back,
+                        is_unconfirmed: false,
                     });
                 }
                 let received = places;
@@ -198,6 +302,8 @@ pub struct NovaPort {
     me: ProcessId,
     state: StateView,
     plant: Plant,
+    /// Whether the conductor has the option `read_back_after`.
+    pub(crate) reads_back: bool,
     /// Counts the batches of events, for the deliberate bug `Plant::LoseEvents`.
     count: Mutex<u64>,
 }
@@ -214,6 +320,7 @@ impl NovaPort {
             me,
             state,
             plant,
+            reads_back: false,
             count: Mutex::new(0),
         }
     }
@@ -227,23 +334,54 @@ impl NovaPort {
     async fn send(&self, batch: &[PowerUpdate]) -> Result<Vec<ItemResult>, ComputeError> {
         let items = {
             let state = self.state.read();
-            let item = |update: &PowerUpdate| Item {
-                instance: update.instance,
-                seq: state
-                    .outbox_of(update.instance)
-                    .map_or(0, |event| event.seq),
-                state: update.state,
+            let item = |update: &PowerUpdate| {
+                let event = state.outbox_of(update.instance);
+                let follows_stop = event.is_some_and(|one| one.cause == PowerCause::Comparison);
+                Item {
+                    instance: update.instance,
+                    seq: event.map_or(0, |event| event.seq),
+                    state: update.state,
+                    is_read_back: self.reads_back || follows_stop,
+                }
             };
             batch.iter().map(item).collect()
         };
         let response = self.nova.post(self.me, items);
-        match tokio::time::timeout(settings::COMPUTE_LIMIT, response).await {
-            Ok(Ok(Ok(count))) => Ok(vec![ItemResult(200); count]),
-            Ok(Ok(Err(code))) => Err(unavailable(UnavailableCause::Status(code), "down")),
-            // A client cannot distinguish a lost request from a lost response.
-            Ok(Err(_)) | Err(_) => Err(unavailable(UnavailableCause::Timeout, "no answer")),
-        }
+        Ok(vec![ItemResult(200); receive(response).await?])
     }
+
+    async fn read(&self, servers: Vec<Uuid>) -> Result<Vec<Option<Server>>, ComputeError> {
+        let (reply, response) = oneshot::channel();
+        self.nova.inner().send(Event::Read {
+            from: self.me,
+            servers,
+            reply,
+        });
+        receive(response).await
+    }
+}
+
+async fn receive<T>(response: oneshot::Receiver<Result<T, u16>>) -> Result<T, ComputeError> {
+    match tokio::time::timeout(settings::COMPUTE_LIMIT, response).await {
+        Ok(Ok(Ok(body))) => Ok(body),
+        Ok(Ok(Err(code))) => Err(unavailable(UnavailableCause::Status(code), "down")),
+        // A client cannot distinguish a lost request from a lost response.
+        Ok(Err(_)) | Err(_) => Err(unavailable(UnavailableCause::Timeout, "no answer")),
+    }
+}
+
+fn power_of(server: Option<Server>) -> ServerPower {
+    let state = |is_on| {
+        if is_on {
+            PowerState::On
+        } else {
+            PowerState::Off
+        }
+    };
+    server.map_or(ServerPower::Gone, |server| ServerPower::Known {
+        state: server.record.is_on().map(state),
+        busy: server.record.task.is_some(),
+    })
 }
 
 fn unavailable(cause: UnavailableCause, reason: &str) -> ComputeError {
@@ -279,6 +417,22 @@ impl Compute for NovaPort {
         &'a self,
         servers: &'a [Uuid],
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>> {
-        Box::pin(async move { Ok(vec![ServerPower::Gone; servers.len()]) })
+        Box::pin(async move {
+            let servers = self.read(servers.to_vec()).await?;
+            Ok(servers.into_iter().map(power_of).collect())
+        })
+    }
+
+    fn stop_author(&self, server: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
+        Box::pin(async move {
+            let server = self.read(vec![server]).await.ok()?.pop()??;
+            let is_stopping = server.record.task.as_deref() == Some(Action::Stop.task());
+            let stop = server.last_action.filter(|_| is_stopping)?;
+            if stop.user.is_some() || self.plant == Plant::ObeyComparison {
+                Some(StopAuthor::Tenant)
+            } else {
+                Some(StopAuthor::Comparison)
+            }
+        })
     }
 }

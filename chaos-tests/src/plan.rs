@@ -39,6 +39,9 @@ pub enum BadDay {
     Operations,
     /// Disks, links or CPUs are slow, while clients request work and an operator stops machines.
     Slowness,
+    /// nova-compute compares servers and serves tenants under faults, while operators switch the
+    /// machines.
+    Nova,
 }
 
 /// The parameters of one simulation run.
@@ -115,6 +118,15 @@ impl Plan {
             conductors,
             machines: 1,
             ..Self::on(BadDay::Slowness, seed)
+        }
+    }
+
+    /// Returns a plan in which nova-compute runs.
+    #[must_use]
+    pub const fn with_nova(seed: u64) -> Self {
+        Self {
+            machines: 6,
+            ..Self::on(BadDay::Nova, seed)
         }
     }
 

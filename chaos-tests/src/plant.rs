@@ -51,6 +51,8 @@ pub enum Plant {
     GiveUpSessions,
     /// With slowness: an emergency stop always waits for the cluster.
     NeverAlone,
+    /// With nova-compute: every stop by Nova's comparison is obeyed like a tenant's.
+    ObeyComparison,
 }
 
 impl fmt::Display for Plant {

@@ -28,6 +28,12 @@ pub const SYNC_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a request to the compute service may take.
 pub const COMPUTE_LIMIT: Duration = Duration::from_secs(2);
 
+/// `race_window` in runs with nova-compute: the production default.
+pub(crate) const RACE_WINDOW: Duration = Duration::from_secs(600);
+
+/// `read_back_after` in half of the runs with nova-compute, as in `baton dev`.
+pub(crate) const READ_BACK_AFTER: Duration = Duration::from_secs(2);
+
 /// The timeout of each waiting provision state, such as `clean wait`. It is enough for several
 /// boots of the machine, even if another conductor takes over the node during each boot.
 pub const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);

@@ -4,6 +4,7 @@
 //! A script defines the events, the operator's actions, and the assertions in between. The
 //! [invariants](crate::invariants) are checked afterwards, as in every simulation run.
 
+mod nova;
 mod operations;
 mod power;
 mod restore;
@@ -34,6 +35,7 @@ pub(crate) fn run(world: &mut World, plan: Plan, day: BadDay) -> Result<Vec<Viol
         BadDay::DeadRack => route::dead_rack(script),
         BadDay::Rotation => rotation::run(script),
         BadDay::Operations => operations::run(script),
+        BadDay::Nova => nova::run(script),
         BadDay::Slowness => return slowness::run(script.world, plan),
     }?;
     Ok(Vec::new())

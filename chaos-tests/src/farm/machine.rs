@@ -5,7 +5,7 @@ use super::{Account, ProcessId};
 use crate::rng::Rng;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
-use baton_bmc_sim::journal::{JournalEvent, Origin, Via};
+use baton_bmc_sim::journal::{Edge, JournalEvent, Origin, Via};
 use baton_bmc_sim::machine::{self, Timing};
 use baton_model::env::Mono;
 use baton_model::ids::{Epoch, NodeId};
@@ -40,6 +40,17 @@ pub struct Received {
     pub action: PowerAction,
 }
 
+/// A change of a machine's power.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Switch {
+    /// When it happened.
+    pub at: u64,
+    /// Whether the machine is on afterwards.
+    pub is_on: bool,
+    /// Its cause; `None` for the power button.
+    pub command: Option<Received>,
+}
+
 /// A simulated machine with its BMC. The machine is only powered on and off, and is never
 /// provisioned.
 #[derive(Clone, Debug)]
@@ -48,6 +59,8 @@ pub struct Machine {
     pub node: NodeId,
     /// Every command, in the order of arrival.
     pub ledger: Vec<Received>,
+    /// The initial power state, and every change.
+    pub switches: Vec<Switch>,
     pub(super) health: Option<Health>,
     /// The account of its BMC.
     pub account: Account,
@@ -73,6 +86,11 @@ impl Machine {
         Self {
             node,
             ledger: Vec::new(),
+            switches: vec![Switch {
+                at: 0,
+                is_on: on,
+                command: None,
+            }],
             account: Account::default(),
             calls: Vec::new(),
             power: machine::Machine::new(on, Timing::INSTANT, JOURNAL),
@@ -132,10 +150,15 @@ impl Machine {
         let journal = self.power.journal(Mono(now));
         for entry in journal.after(self.traced) {
             if let JournalEvent::Edge(edge) = entry.event {
-                let cause = match entry.origin.via {
-                    Via::BehindTheBack => "by its button",
-                    Via::Ipmi | Via::Redfish | Via::Control => "as commanded",
+                let (cause, command) = match entry.origin.via {
+                    Via::BehindTheBack => ("by its button", None),
+                    Via::Ipmi | Via::Redfish | Via::Control => ("as commanded", self.ledger.last()),
                 };
+                self.switches.push(Switch {
+                    at: now,
+                    is_on: edge != Edge::Off,
+                    command: command.copied(),
+                });
                 trace.log(format_args!(
                     "machine {}: {edge:?}, {cause}",
                     short(self.node)

@@ -13,7 +13,7 @@ mod machine;
 mod port;
 
 pub use account::{Account, FIRST_PASSWORD};
-pub use machine::{Machine, Received};
+pub use machine::{Machine, Received, Switch};
 pub use port::FarmPort;
 pub(crate) use port::{address, password, silent};
 

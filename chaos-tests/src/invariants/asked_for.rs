@@ -32,7 +32,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
             .get(&machine.node)
             .map(Vec::as_slice)
             .unwrap_or_default();
-        wrong.extend(unfounded_intents(machine.node, versions, &calls));
+        wrong.extend(unfounded_intents(world, machine.node, versions, &calls));
         let unfounded = machine
             .ledger
             .iter()
@@ -57,6 +57,7 @@ fn intent_of(version: &Version) -> Option<&Intent> {
 
 /// Reports intents that neither match a client's request nor restore the recorded power state.
 fn unfounded_intents(
+    world: &World,
     node: NodeId,
     versions: &[Version],
     calls: &BTreeMap<RequestId, Call>,
@@ -72,9 +73,13 @@ fn unfounded_intents(
             continue;
         }
         let founded = match (&intent.request, &intent.kind) {
-            (Some(id), kind) => calls
-                .get(id)
-                .is_some_and(|call| call.node == node && requests_intent(&call.request, kind)),
+            (Some(id), kind) => match calls.get(id) {
+                Some(call) => call.node == node && requests_intent(&call.request, kind),
+                None => world
+                    .nova_compute
+                    .as_ref()
+                    .is_some_and(|nova| nova.request_of(node, intent, version.at).is_some()),
+            },
             (
                 None,
                 IntentKind::Power {

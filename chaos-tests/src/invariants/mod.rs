@@ -15,12 +15,14 @@ mod fresh;
 mod healed;
 mod instance_kept;
 mod notified;
+mod nova;
 mod one_commander;
 mod one_lease;
 mod stays_stopped;
 
 pub use flows::unsettled;
 pub use healed::unhealed;
+pub(crate) use nova::differences as differences_in_nova;
 
 use crate::trace::short;
 use crate::world::World;
@@ -53,6 +55,8 @@ const OF_CLUSTER: &[(&str, Check)] = &[
     ("paced", corrections::paced),
     ("acknowledged", acknowledged::check),
     ("notified", notified::check),
+    ("kept_on", nova::kept_on),
+    ("shown_in_nova", nova::differences),
     ("drained", drained::check),
     ("fresh", fresh::check),
     ("healed", healed::check),

@@ -1,5 +1,6 @@
 //! Nova receives every power change: the events of each instance arrive in order, a process never
-//! repeats an acknowledged event, and the last event has the recorded state.
+//! repeats an acknowledged event unless its read-back has failed or was interrupted, and the last
+//! event has the recorded state.
 
 use super::{moment, short};
 use crate::compute::ReceivedEvent;
@@ -46,7 +47,7 @@ fn follows(first: &ReceivedEvent, second: &ReceivedEvent) -> Result<(), String> 
         return Err(format!("after event {}, which is newer", first.seq));
     }
     let same = second.seq == first.seq && second.from == first.from;
-    if same && first.is_acknowledged {
+    if same && first.is_acknowledged && !first.is_unconfirmed {
         return Err("which this process had been told was taken".to_owned());
     }
     Ok(())

@@ -18,6 +18,7 @@ use baton_model::secret::Secret;
 use futures_util::FutureExt as _;
 use futures_util::future::{AbortHandle, abortable};
 use http_body_util::BodyExt as _;
+use hyper::http::request::Builder;
 use hyper::{Request, StatusCode};
 use serde_json::Value;
 use std::cell::RefCell;
@@ -27,6 +28,9 @@ use std::time::Duration;
 
 /// How long the download of an image takes: long enough for other requests to arrive meanwhile.
 const IMAGE_CHECK_TAKES: Duration = Duration::from_secs(1);
+
+/// The option `compute_user`.
+const COMPUTE_USER: &str = "nova";
 
 /// Accepts every image and config drive.
 pub(super) struct Files;
@@ -93,6 +97,7 @@ impl Endpoint {
             enabled: Enabled::everything(),
             provided,
             serves_files: true,
+            compute_user: Some(COMPUTE_USER.into()),
             ..ApiOptions::default()
         };
         let api = PublicApi::new(deps, options);
@@ -106,6 +111,7 @@ impl Endpoint {
 #[derive(Default, Debug)]
 struct Received {
     status: Option<StatusCode>,
+    request_id: Option<RequestId>,
     lines: Vec<(u64, Value)>,
 }
 
@@ -119,6 +125,11 @@ pub struct Response {
 impl Response {
     pub(crate) fn status(&self) -> Option<StatusCode> {
         self.received.borrow().status
+    }
+
+    /// Returns the id that the conductor has given to the request.
+    pub(super) fn request_id(&self) -> Option<RequestId> {
+        self.received.borrow().request_id.clone()
     }
 
     /// Whether a status of success has arrived.
@@ -158,16 +169,7 @@ impl World {
     /// Sends a request, such as `GET /v1/nodes`, to the admin endpoint of a host. If no conductor
     /// runs there, the response ends at once without a status.
     pub fn http(&self, host: Host, line: &str, body: &Value) -> Response {
-        let (method, path) = line.split_once(' ').unwrap_or_default();
-        let body = Some(body).filter(|body| !body.is_null());
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header("host", "localhost")
-            .header("content-type", "application/json")
-            .header("x-openstack-ironic-api-version", "latest")
-            .body(body.map(Value::to_string).unwrap_or_default())
-            .expect("the request line is valid");
+        let request = build_request(Request::builder(), line, body);
         let (trace, name) = (self.trace().clone(), format!("{line} at conductor {host}"));
         trace.log(format_args!("{name}: {}", request.body()));
         let process = self.processes.get(&host);
@@ -194,4 +196,46 @@ impl World {
         }
         Response { received, task }
     }
+
+    /// Sends a request to the Bare Metal API of a host as `compute_user`, and does not trace it.
+    pub(super) fn http_as_nova(&self, host: Host, line: &str, body: &Value) -> Response {
+        let request = Request::builder().header("x-user-name", COMPUTE_USER);
+        let request = build_request(request, line, body);
+        let process = self.processes.get(&host);
+        let endpoint = process.and_then(|process| process.conductor()?.endpoint);
+        let received = Rc::<RefCell<Received>>::default();
+        let (shared, trace) = (Rc::clone(&received), self.trace().clone());
+        let (exchange, task) = abortable(async move {
+            let endpoint = endpoint?;
+            let (head, body) = Box::pin(endpoint.api.handle(request)).await.into_parts();
+            let body = body.collect().await.ok()?.to_bytes();
+            let id = head.headers.get("x-openstack-request-id")?.to_str().ok()?;
+            shared.replace(Received {
+                status: Some(head.status),
+                request_id: Some(RequestId(id.into())),
+                lines: vec![(
+                    trace.now(),
+                    serde_json::from_slice(&body).unwrap_or_default(),
+                )],
+            });
+            Some(())
+        });
+        if let Some(process) = process {
+            process.spawn(exchange.map(drop));
+        }
+        Response { received, task }
+    }
+}
+
+fn build_request(request: Builder, line: &str, body: &Value) -> Request<String> {
+    let (method, path) = line.split_once(' ').unwrap_or_default();
+    let body = Some(body).filter(|body| !body.is_null());
+    request
+        .method(method)
+        .uri(path)
+        .header("host", "localhost")
+        .header("content-type", "application/json")
+        .header("x-openstack-ironic-api-version", "latest")
+        .body(body.map(Value::to_string).unwrap_or_default())
+        .expect("the request line is valid")
 }

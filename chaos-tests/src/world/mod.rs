@@ -14,6 +14,7 @@ mod hosts;
 pub mod leases;
 pub mod nemesis;
 pub mod net;
+pub mod nova_compute;
 mod operators;
 mod options;
 pub mod process;
@@ -34,9 +35,11 @@ use baton_model::ids::{ConductorId, NodeId};
 use leases::Leases;
 use nemesis::Nemesis;
 use net::{Host, Net};
+use nova_compute::NovaCompute;
 use process::{Conductor, Process, SharedParts};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// With `Plant::AckBeforeSync`, only one in this many syncs of a disk is real.
 const HONEST_SYNC_ONE_IN: u64 = 40;
@@ -67,6 +70,8 @@ pub struct World {
     pub workload: Workload,
     /// The users of the machines that run provisioning flows, such as cleaning and deployment.
     pub users: Users,
+    /// nova-compute, in the runs in which it calls the Bare Metal API.
+    pub nova_compute: Option<NovaCompute>,
     /// The fault injector.
     pub nemesis: Nemesis,
     /// Whether clients send requests.
@@ -114,6 +119,8 @@ impl World {
                 (host, state)
             })
             .collect();
+        let has_nova = plan.bad_day == Some(BadDay::Nova);
+        let has_api = matches!(plan.bad_day, Some(BadDay::Operations | BadDay::Slowness));
         let around = SharedParts {
             net: Net::new(chance.child("network")),
             farm,
@@ -123,8 +130,14 @@ impl World {
                 Some(BadDay::Slowness) => settings::LONG_CALLBACK_TIMEOUT,
                 _ => settings::CALLBACK_TIMEOUT,
             },
-            admin_files: matches!(plan.bad_day, Some(BadDay::Operations | BadDay::Slowness))
+            admin_files: (has_api || has_nova)
                 .then(|| Arc::new(tempfile::tempdir().expect("a temporary directory"))),
+            race_window: if has_nova {
+                settings::RACE_WINDOW
+            } else {
+                Duration::ZERO
+            },
+            read_back: (has_nova && seed.is_multiple_of(2)).then_some(settings::READ_BACK_AFTER),
             nova: Nova::new(chance.child("compute"), trace.clone()),
             oracle: Oracle::new(trace.clone()),
             trace: trace.clone(),
@@ -134,6 +147,7 @@ impl World {
         Self {
             now: 0,
             users: Users::new(chance.child("users"), trace.clone(), plan.flow_machines),
+            nova_compute: has_nova.then(|| NovaCompute::new(chance.child("nova-compute"))),
             nemesis: Nemesis::new(chance.child("nemesis"), trace),
             to_be_drained: BTreeSet::new(),
             operators: chance.child("operators"),
@@ -238,6 +252,10 @@ impl World {
         self.fleet().deliver(self.now, self.oracle(), self.farm());
         self.shared.nova.deliver(self.now);
         Nemesis::tick(self);
+        if let Some(mut nova_compute) = self.nova_compute.take() {
+            nova_compute.tick(self);
+            self.nova_compute = Some(nova_compute);
+        }
         self.manage_services();
         if self.now.is_multiple_of(OPERATORS_POLL_MS) {
             self.operate();

@@ -60,6 +60,10 @@ pub struct SharedParts {
     /// If set, conductors have an admin endpoint, and keep their pending emergency power-offs here.
     /// Other runs go without, because building the routes slows down every start.
     pub admin_files: Option<Arc<TempDir>>,
+    /// The option `race_window`.
+    pub race_window: Duration,
+    /// The option `read_back_after`.
+    pub read_back: Option<Duration>,
     /// The compute service.
     pub nova: Nova,
     /// The history of all commits.
@@ -290,12 +294,13 @@ async fn assemble(
         std::fs::create_dir_all(&config.cluster.data_dir).expect("a temporary directory");
         EmergencySetup::load(&config, &lease)
     });
-    let nova = NovaPort::new(
+    let mut nova = NovaPort::new(
         shared.nova.clone(),
         ProcessId { host, boot },
         state.clone(),
         shared.plant,
     );
+    nova.reads_back = shared.read_back.is_some();
     let parts = Parts {
         consoles: None,
         env,
@@ -315,18 +320,19 @@ async fn assemble(
         compute: Some(Arc::new(nova)),
         periods: settings::SESSIONS,
         prefix: BlockPrefix::default(),
-        race_window: Duration::ZERO,
+        race_window: shared.race_window,
         placement: Placement::Here,
         runtime: Handle::current(),
         bmc_runtime: Handle::current(),
     };
-    let settings = settings::conductor(
+    let mut settings = settings::conductor(
         &name,
         host,
         shared.plant,
         shared.fast_track,
         shared.callback_timeout,
     );
+    settings.outbox.read_back = shared.read_back;
     let provided = settings.nodes.provided;
     let actors = baton_actors::Conductor::start(parts, settings);
     actors.set_provisioner(machines.clone());

@@ -7,6 +7,7 @@ mod blackbox;
 mod checks;
 mod determinism;
 mod interference;
+mod nova;
 mod planted;
 mod seeds;
 mod slowness;
