@@ -52,7 +52,7 @@ impl Drop for Service {
 
 /// How the machine boots.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum BootMethod {
+pub(super) enum BootMethod {
     /// With a BIOS from virtual media; the machine's network is NATed by this host.
     Media,
     /// With UEFI over a network with a DHCP server.
@@ -63,11 +63,11 @@ enum BootMethod {
 const TAP: &str = "batontest";
 const NETWORK: &str = "192.168.77";
 
-struct Lab {
+pub(super) struct Lab {
     boots: BootMethod,
     tools: PathBuf,
-    dir: tempfile::TempDir,
-    port: u16,
+    pub(super) dir: tempfile::TempDir,
+    pub(super) port: u16,
     _running: Vec<Service>,
 }
 
@@ -98,6 +98,11 @@ fn build(tools: &Path, script: &str) {
 
 impl Lab {
     fn start(boots: BootMethod) -> Self {
+        Self::start_with(boots, &[])
+    }
+
+    /// `variables` are for `tests/machine/boot`.
+    pub(super) fn start_with(boots: BootMethod, variables: &[(&str, &str)]) -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let tools = build_tools();
         let namespace = Namespace::enter_new();
@@ -168,6 +173,7 @@ impl Lab {
             .args(["--control-port", &(port + 5).to_string()])
             .arg("--program")
             .arg(root.join("tests/machine/boot"))
+            .envs(variables.iter().copied())
             .env("TOOLS", &tools)
             .env("MACHINE", dir.path())
             .env("AGENT", agent.to_string())
@@ -188,8 +194,28 @@ impl Lab {
         }
     }
 
+    /// Boots the machine without its BMC, and runs a script of `tests/machine` in the ramdisk.
+    pub(super) fn run_script(&self, script: &str, variables: &[(&str, &str)]) {
+        until("the machine to be off", || {
+            get(self.port, "/v1/nodes/vm").filter(|node| node["power_state"] == "power off")
+        });
+        succeeds(
+            Command::new("timeout")
+                .arg(TIMEOUT.as_secs().to_string())
+                .args([BOOT, "1", "02:5a:00:00:00:01"])
+                .arg(Path::new(BOOT).with_file_name(script))
+                .envs(variables.iter().copied())
+                .env("TOOLS", &self.tools)
+                .env("MACHINE", self.dir.path())
+                .env("AGENT", (self.port + 6).to_string())
+                .env("WEB", (self.port + 7).to_string()),
+        );
+        let console = std::fs::read(self.dir.path().join("console")).unwrap();
+        assert!(String::from_utf8_lossy(&console).contains("the script has succeeded"));
+    }
+
     /// Requests a provision verb, and waits until the node reaches `state` or fails.
-    fn provision(&self, body: &Value, state: &str) {
+    pub(super) fn provision(&self, body: &Value, state: &str) {
         exchange(
             self.port,
             "PUT",
@@ -257,7 +283,7 @@ fn a_real_agent_cleans_and_deploys_a_uefi_machine_over_ipxe() {
 }
 
 /// Enrolls the machine and makes its node `manageable`. Returns the UUID.
-fn enroll(lab: &Lab) -> Value {
+pub(super) fn enroll(lab: &Lab) -> Value {
     let (interface, firmware) = match lab.boots {
         BootMethod::Media => ("redfish-virtual-media", "bios"),
         BootMethod::Network => ("ipxe", "uefi"),
