@@ -19,6 +19,8 @@ const PARSERS: &str = "crates/core/model/src/driver/";
 /// Strings that occur in functions that read `driver_info`, but are not keys of `driver_info`.
 const NOT_KEYS: &[&str] = &[
     "agent_secret_token",
+    "driver_info",
+    "instance_info",
     "ipmi_",
     "ramdisk_kernel_arguments",
     "redfish_",

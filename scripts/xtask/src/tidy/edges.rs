@@ -290,7 +290,7 @@ mod tests {
         assert_eq!(
             texts(manifest),
             [
-                "bmc/Cargo.toml:6: `baton-bmc` must not use `baton-api`; it may use baton-model, baton-config, baton-bmc-sim",
+                "bmc/Cargo.toml:6: `baton-bmc` must not use `baton-api`; it may use baton-model, baton-config, baton-http, baton-bmc-sim",
                 "bmc/Cargo.toml:8: `bytes`: versions stand in [workspace.dependencies] only",
                 "bmc/Cargo.toml:7: `sled` is confined to baton-cluster",
             ]

@@ -11,7 +11,6 @@
 
 use crate::json::Json;
 use crate::machine::Tenant;
-use crate::nic;
 use crate::node::edit::NodeEdit;
 use crate::node::kept::Kept;
 use crate::node::record::NodeRecord;
@@ -126,10 +125,13 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
         &INSTANCE_KEYS,
     ));
     all.insert("driver".to_owned(), json!(node.driver));
-    let mut kept = json!({"extra": nic::extra(node)});
-    if let Some(text) = node.kept.get("network_data") {
-        kept["network_data"] = serde_json::from_str(text).unwrap_or_default();
-    }
+    let parse = |field| {
+        Some((
+            field,
+            serde_json::from_str::<Value>(node.kept.get(field)?).ok()?,
+        ))
+    };
+    let kept = Value::from_iter(["extra", "network_data"].into_iter().filter_map(parse));
     all.extend(ADDRESSES.into_iter().filter_map(|path| {
         let value = kept.pointer(&format!("/{path}"))?;
         Some((path.to_owned(), value.clone()))

@@ -1,6 +1,7 @@
 //! Compares the disks that a ramdisk finds with those that the machine is known to have.
 
-use super::{DISKS_MAX, Disk, is_skipped, list, skip_hints};
+use super::node::{is_skipped, skip_hints};
+use super::record::{DISKS_MAX, Disk, list};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use std::collections::BTreeSet;

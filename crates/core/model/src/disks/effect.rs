@@ -1,8 +1,8 @@
 //! What a cleaning or a deployment does to each disk. Every preview prints an [`Effect`].
-//!
-//! Source: ironic-python-agent `hardware.py`, `GenericHardwareManager`.
 
-use super::{ERASE_STEP, TEXT_CHARS_MAX, is_skipped, skip_hints};
+use super::node::{is_skipped, skip_hints};
+use super::record::{Fate, TEXT_CHARS_MAX};
+use super::steps::CleaningSteps;
 use crate::hardware::Provided;
 use crate::hardware::root_device::choice::Hints;
 use crate::level::Feature;
@@ -10,113 +10,8 @@ use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::state::ClusterState;
 use crate::text::one_line;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::fmt;
-
-const METADATA_STEP: &str = "deploy.erase_devices_metadata";
-const EXPRESS_STEP: &str = "deploy.erase_devices_express";
-const RAID_STEP: &str = "raid.delete_configuration";
-
-/// The agent's steps that write to no disk.
-const HARMLESS: [&str; 6] = [
-    "deploy.erase_pstore",
-    "deploy.clean_uefi_nvram",
-    "deploy.burnin_cpu",
-    "deploy.burnin_gpu",
-    "deploy.burnin_memory",
-    "deploy.burnin_network",
-];
-
-/// What happens to a disk. Stored in the log: append variants only.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Fate {
-    /// Nothing is written.
-    Kept,
-    /// Its partition table and the signatures of its file systems are removed.
-    Tables,
-    /// It is overwritten, or erased by its firmware.
-    Erased,
-    /// baton cannot tell.
-    Unknown,
-}
-
-impl Fate {
-    /// Returns the word for users.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Kept => "kept",
-            Self::Tables => "tables removed",
-            Self::Erased => "erased",
-            Self::Unknown => "unknown",
-        }
-    }
-}
-
-/// What the steps of a cleaning do to the disks that they may touch.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CleaningSteps {
-    nvme: Fate,
-    others: Fate,
-    /// Whether software RAID is taken apart first. The agent skips each disk that has a member.
-    deletes_raid: bool,
-    /// Whether the options enable a step that baton does not know.
-    has_unknown_step: bool,
-}
-
-impl Default for CleaningSteps {
-    fn default() -> Self {
-        Self::of(&BTreeMap::new(), true)
-    }
-}
-
-impl CleaningSteps {
-    /// Those of a runbook.
-    pub const RUNBOOK: Self = Self::all(Fate::Unknown, false);
-
-    const fn all(fate: Fate, deletes_raid: bool) -> Self {
-        Self {
-            nvme: fate,
-            others: fate,
-            deletes_raid,
-            has_unknown_step: false,
-        }
-    }
-
-    /// Returns those of automated cleaning, if the options set these priorities of steps.
-    #[must_use]
-    pub fn of(priorities: &BTreeMap<Box<str>, u32>, may_format_nvme: bool) -> Self {
-        let priority = |step: &str| match (priorities.get(step), step) {
-            (Some(priority), _) => *priority,
-            (None, ERASE_STEP) => 10,
-            (None, METADATA_STEP) => 99,
-            (None, _) => 0,
-        };
-        let (last, others) = match [ERASE_STEP, METADATA_STEP, EXPRESS_STEP].map(priority) {
-            [0, 0, 0] => (u32::MAX, Fate::Kept),
-            [0, metadata, express] => (metadata.max(express), Fate::Tables),
-            [erase, ..] => (erase, Fate::Erased),
-        };
-        let formats = may_format_nvme && priority(EXPRESS_STEP) > 0;
-        let known = [ERASE_STEP, METADATA_STEP, EXPRESS_STEP];
-        let is_unknown = |step: &str| {
-            priority(step) > 0
-                && !known.contains(&step)
-                && !HARMLESS.contains(&step)
-                && (step != RAID_STEP || others == Fate::Kept)
-        };
-        Self {
-            nvme: if formats { Fate::Erased } else { others },
-            others,
-            // Among equal priorities, the steps of the interface `deploy` come first.
-            deletes_raid: priority(RAID_STEP) > last
-                && priority("raid.create_configuration") <= last,
-            has_unknown_step: priorities.keys().any(|step| is_unknown(step)),
-        }
-    }
-}
 
 /// What an operation does to the disks of one machine. Its text is a sentence without a full stop.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,50 +1,13 @@
-//! The record of an erasure. It claims no more than the agent has shown.
+//! Makes the record of an erasure, which claims no more than the agent has shown.
 
-use super::count::entries;
+use super::count::{Missing, counted, entries, missing};
 use super::effect::RAID_MEMBERS;
-use super::{DISKS_MAX, Disk, Fate, Missing, counted, is_skipped, list, missing, skip_hints, text};
+use super::node::{is_skipped, skip_hints};
+use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, text};
 use crate::ids::WallMs;
-use crate::json::Json;
 use crate::node::protection::ProtectionKind;
 use crate::node::record::NodeRecord;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::fmt;
-
-/// The agent's step that erases disks.
-pub const ERASE_STEP: &str = "deploy.erase_devices";
-
-/// What the agent has reported at the end of [`ERASE_STEP`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AgentErasure {
-    /// The names of the disks in the step's result. A site's own hardware manager may list none.
-    pub handled: Option<Vec<Box<str>>>,
-    /// The agent's inventory after the step; empty if the agent did not send one.
-    pub inventory: Json,
-    /// The disks in the node's stored inventory.
-    pub inspected: Box<[Disk]>,
-    /// The options that the agent was given, by their names in the configuration.
-    pub options: Json,
-}
-
-/// An erasure that has ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ErasureRecord {
-    /// When it ended; 0 until its log entry is applied.
-    pub at: WallMs,
-    /// Who has asked for it; `None` without a login, and until its log entry is applied.
-    pub user: Option<Box<str>>,
-    /// Whether it has ended the protection `erasure`.
-    pub was_owed: bool,
-    /// The serial number of the machine; empty if unknown.
-    pub serial: Box<str>,
-    /// See [`AgentErasure::options`].
-    pub options: Json,
-    /// Each disk that the agent has seen.
-    pub disks: Vec<(Disk, Fate)>,
-    /// Why data may be left.
-    pub warnings: Vec<Box<str>>,
-}
 
 impl ErasureRecord {
     /// Returns the record of an erasure, and the disks that it has missed. `has_deleted_raid` is
@@ -148,43 +111,5 @@ impl AgentErasure {
         let found = counted(node, &Value::Object(self.inventory.to_map()));
         let before = node.disks.as_ref().map_or(0, |disks| disks.known.len());
         (found.len() >= before.max(1)).then_some(found)
-    }
-}
-
-impl fmt::Display for ErasureRecord {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let user = self.user.as_deref().unwrap_or("a caller without a login");
-        let serial = Some(&*self.serial).filter(|serial| !serial.is_empty());
-        write!(
-            f,
-            "The deploy agent has run {ERASE_STEP} for {user}. Serial number of the machine: {}.",
-            serial.unwrap_or("unknown")
-        )?;
-        if self.disks.is_empty() {
-            f.write_str(" It has reported no disk.")?;
-        }
-        for (fate, title) in [
-            (Fate::Erased, "Overwritten or erased by their firmware"),
-            (Fate::Kept, "Kept"),
-            (Fate::Unknown, "Perhaps not erased"),
-        ] {
-            let disks = list(
-                self.disks
-                    .iter()
-                    .filter(|one| one.1 == fate)
-                    .map(|one| &one.0),
-            );
-            if !disks.is_empty() {
-                write!(f, " {title}: {disks}.")?;
-            }
-        }
-        for warning in &self.warnings {
-            write!(f, " Warning: {warning}.")?;
-        }
-        let options = self.options.to_map();
-        let options = options
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"));
-        write!(f, " Options: {}.", Vec::from_iter(options).join(" "))
     }
 }

@@ -3,7 +3,8 @@
 use super::*;
 use crate::hardware::Provided;
 use crate::json::Json;
-use serde_json::json;
+use crate::node::record::NodeRecord;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 fn disk(letter: char, serial: &str) -> Value {

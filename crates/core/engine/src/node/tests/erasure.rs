@@ -52,6 +52,7 @@ impl World {
             self.advance(Duration::from_secs(1));
             if takeover == Some(second) {
                 self.rebuild();
+                continue;
             }
             let is_silent = Ramdisk::of(self.record()).is_some_and(|one| one.url.is_none());
             if is_silent && self.state().is_waiting() {

@@ -1,5 +1,5 @@
-//! Decides about a power request of Nova. Nova starts a machine only for a tenant, but it also stops
-//! machines by itself, in its periodic comparison. So baton asks who is behind a stop (ADR 73).
+//! Decides about a power request of Nova. Nova starts a machine only for a tenant, but its periodic
+//! comparison stops machines by itself. So baton asks who is behind a stop (ADR 73).
 
 use crate::cluster::{Change, Cluster};
 use crate::http::call::Call;

@@ -1,0 +1,72 @@
+//! What a node says and stores about the disks of its machine.
+
+use super::record::{DiskRecord, ErasureRecord};
+use crate::hardware::DeployInterface;
+use crate::hardware::root_device::choice::{Hints, matches};
+use crate::node::provision::ProvisionState::{
+    Active, Adopting, CleanHold, CleanWait, Cleaning, Deleting, Deploying, Rescue,
+};
+use crate::node::ramdisk::is_live;
+use crate::node::record::NodeRecord;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// The entries of `skip_block_devices`.
+pub(super) fn skip_hints(node: &NodeRecord) -> Vec<Hints> {
+    let Some(Value::Array(all)) = node.properties.to_map().remove("skip_block_devices") else {
+        return Vec::new();
+    };
+    all.iter().filter_map(Value::as_object).cloned().collect()
+}
+
+/// Whether an entry of `skip_block_devices` keeps the disk; `None` if that is unknown. An entry
+/// with `volume_name` names a software RAID, whose disks an inventory does not show.
+pub(super) fn is_skipped(hints: &[Hints], entry: &Value) -> Option<bool> {
+    let result =
+        |hints: &Hints| matches(entry, hints).filter(|_| !hints.contains_key("volume_name"));
+    let results = Vec::from_iter(hints.iter().map(result));
+    match results.contains(&Some(true)) {
+        true => Some(true),
+        false => (!results.contains(&None)).then_some(false),
+    }
+}
+
+impl NodeRecord {
+    /// Returns the record of the last erasure, unless the machine has had an instance since.
+    #[must_use]
+    pub fn last_erasure(&self) -> Option<&ErasureRecord> {
+        self.disks.as_ref()?.erasure.as_ref()
+    }
+
+    /// Whether the node has `skip_block_devices`.
+    #[must_use]
+    pub fn skips_disks(&self) -> bool {
+        !skip_hints(self).is_empty()
+    }
+
+    pub(crate) fn edit_disks(&mut self, edit: impl FnOnce(&mut DiskRecord)) {
+        let mut disks = Arc::unwrap_or_clone(self.disks.take().unwrap_or_default());
+        edit(&mut disks);
+        self.disks = (disks != DiskRecord::default()).then(|| Arc::new(disks));
+    }
+
+    /// Updates `disks` after the record has changed from `old`, by a request of `user` if any.
+    /// `apply` runs this code, so a change of its rules needs a new feature level.
+    pub(crate) fn follow_disks(&mut self, old: &Self, user: Option<&str>) {
+        match (old.provision_state, self.provision_state) {
+            (from, to) if from == to => {}
+            (Deleting | Cleaning | CleanWait | CleanHold, Deleting | Cleaning) => {}
+            (from, Deleting | Cleaning) => self.edit_disks(|disks| {
+                let has_disk = old.interfaces.deploy != DeployInterface::Fake
+                    && !old.interfaces.has_volumes()
+                    && !is_live(old);
+                disks.has_run_system |= has_disk && matches!(from, Active | Rescue);
+                disks.requester = user.map(Into::into);
+            }),
+            (_, Deploying | Adopting) => {
+                self.edit_disks(|disks| (disks.requester, disks.erasure) = (None, None));
+            }
+            _ => {}
+        }
+    }
+}

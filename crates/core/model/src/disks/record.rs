@@ -1,0 +1,175 @@
+//! The stored types: a disk, and the record of an erasure.
+
+use crate::ids::WallMs;
+use crate::json::Json;
+use crate::text::one_line;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::fmt;
+
+/// The most disks of one machine that are stored. The largest storage servers have about 110.
+pub(super) const DISKS_MAX: usize = 128;
+/// The length of a text from the agent. Models and serial numbers have up to 40 characters.
+pub(super) const TEXT_CHARS_MAX: usize = 48;
+
+/// A disk, as the deploy agent reports it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    /// Such as `/dev/sda`. It can differ at the next boot.
+    pub name: Box<str>,
+    /// Empty if unknown.
+    pub model: Box<str>,
+    /// Empty if unknown.
+    pub serial: Box<str>,
+    /// In bytes.
+    pub size: u64,
+}
+
+pub(super) fn text(value: &Value) -> Box<str> {
+    one_line(value.as_str().unwrap_or_default(), TEXT_CHARS_MAX).into()
+}
+
+impl Disk {
+    /// Reads an entry of the agent's inventory.
+    pub(super) fn of(entry: &Value) -> Self {
+        Self {
+            name: text(&entry["name"]),
+            model: text(&entry["model"]),
+            serial: text(&entry["serial"]),
+            size: entry["size"].as_u64().unwrap_or_default(),
+        }
+    }
+}
+
+impl fmt::Display for Disk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let size = match self.size {
+            0 => String::new(),
+            size @ ..1_000_000_000 => format!("{} MB", size / 1_000_000),
+            size => format!("{} GB", size / 1_000_000_000),
+        };
+        let serial = (!self.serial.is_empty()).then(|| format!("serial number {}", self.serial));
+        let parts = [self.model.to_string(), serial.unwrap_or_default(), size];
+        let parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));
+        match parts.is_empty() {
+            true => f.write_str(&self.name),
+            false => write!(f, "{} ({})", self.name, parts.join(", ")),
+        }
+    }
+}
+
+pub(super) fn list<'a>(disks: impl IntoIterator<Item = &'a Disk>) -> String {
+    Vec::from_iter(disks.into_iter().map(Disk::to_string)).join(", ")
+}
+
+/// What a node stores about the disks of its machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskRecord {
+    /// The counted disks of the last inspection or deployment.
+    pub known: Box<[Disk]>,
+    /// Whether the machine has run a system from a disk, which need not be a known one.
+    pub has_run_system: bool,
+    /// The user whose request has begun the last cleaning.
+    pub requester: Option<Box<str>>,
+    /// The last erasure, until the next deployment or adoption.
+    pub erasure: Option<ErasureRecord>,
+}
+
+/// What happens to a disk. Stored in the log: append variants only.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Fate {
+    /// Nothing is written.
+    Kept,
+    /// Its partition table and the signatures of its file systems are removed.
+    Tables,
+    /// It is overwritten, or erased by its firmware.
+    Erased,
+    /// baton cannot tell.
+    Unknown,
+}
+
+impl Fate {
+    /// Returns the word for users.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Kept => "kept",
+            Self::Tables => "tables removed",
+            Self::Erased => "erased",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// The agent's step that erases disks.
+pub const ERASE_STEP: &str = "deploy.erase_devices";
+
+/// What the agent has reported at the end of [`ERASE_STEP`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgentErasure {
+    /// The names of the disks in the step's result. A site's own hardware manager may list none.
+    pub handled: Option<Vec<Box<str>>>,
+    /// The agent's inventory after the step; empty if the agent did not send one.
+    pub inventory: Json,
+    /// The disks in the node's stored inventory.
+    pub inspected: Box<[Disk]>,
+    /// The options that the agent was given, by their names in the configuration.
+    pub options: Json,
+}
+
+/// An erasure that has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasureRecord {
+    /// When it ended; 0 until its log entry is applied.
+    pub at: WallMs,
+    /// Who has asked for it; `None` without a login, and until its log entry is applied.
+    pub user: Option<Box<str>>,
+    /// Whether it has ended the protection `erasure`.
+    pub was_owed: bool,
+    /// The serial number of the machine; empty if unknown.
+    pub serial: Box<str>,
+    /// See [`AgentErasure::options`].
+    pub options: Json,
+    /// Each disk that the agent has seen.
+    pub disks: Vec<(Disk, Fate)>,
+    /// Why data may be left.
+    pub warnings: Vec<Box<str>>,
+}
+
+impl fmt::Display for ErasureRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let user = self.user.as_deref().unwrap_or("a caller without a login");
+        let serial = Some(&*self.serial).filter(|serial| !serial.is_empty());
+        write!(
+            f,
+            "The deploy agent has run {ERASE_STEP} for {user}. Serial number of the machine: {}.",
+            serial.unwrap_or("unknown")
+        )?;
+        if self.disks.is_empty() {
+            f.write_str(" It has reported no disk.")?;
+        }
+        for (fate, title) in [
+            (Fate::Erased, "Overwritten or erased by their firmware"),
+            (Fate::Kept, "Kept"),
+            (Fate::Unknown, "Perhaps not erased"),
+        ] {
+            let disks = list(
+                self.disks
+                    .iter()
+                    .filter(|one| one.1 == fate)
+                    .map(|one| &one.0),
+            );
+            if !disks.is_empty() {
+                write!(f, " {title}: {disks}.")?;
+            }
+        }
+        for warning in &self.warnings {
+            write!(f, " Warning: {warning}.")?;
+        }
+        let options = self.options.to_map();
+        let options = options
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"));
+        write!(f, " Options: {}.", Vec::from_iter(options).join(" "))
+    }
+}
