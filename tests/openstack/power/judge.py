@@ -116,7 +116,8 @@ class Judge:
             self.untold_start = None
         else:
             start = self.untold_start
-            if self.comparison:
+            # baton asks only when nova-compute carries the stop out.
+            if self.comparison and not record.faults & {"compute-down", "compare-then-down"}:
                 found = self.comparison.before
                 is_protected = start and record.after.seconds - start.before.seconds < self.race_window
                 # Nova stops an `active` server whose machine runs only if baton has misled it.

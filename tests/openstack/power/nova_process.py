@@ -63,6 +63,7 @@ ROUTES = (
     "/servers/{id}",
     "/servers/{id}/action",
     "/servers/{server_id}/os-instance-actions",
+    "/servers/{server_id}/os-instance-actions/{id}",
 )
 TENANT = {"user_id": "tenant", "project_id": "shop", "roles": ["member", "reader"]}
 BATON = {"user_id": "baton", "project_id": "service", "roles": ["admin", "service", "member", "reader"]}

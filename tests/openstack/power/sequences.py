@@ -73,6 +73,8 @@ QUICK = [
     Sequence("off events-late on emergency events-arrive"),
     Sequence("compute-down off on compute-up wait refresh compare+ emergency"),
     Sequence("compute-down off on compute-up wait refresh compare start stop"),
+    # Nova lists a power event as a stop by baton's user.
+    Sequence("power-cut refresh compare bmc-back refresh compare-then-down on off on compute-up"),
     # baton must not hide a start from a Nova that has requested one itself.
     Sequence("stop api-403 on wait start refresh compare api-up", "race_window=5"),
     Sequence("stop api-403 on refresh compare api-up", "race_window=5"),

@@ -112,3 +112,24 @@ async fn an_emergency_stop_without_a_majority_tells_them_apart_too() {
         .await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_name_that_is_changed_to_the_first_bmc_is_noticed() {
+    local(async {
+        let (world, conductor, node) = two_nodes(CASES[0].0).await;
+        conductor
+            .power_off_as(node, Caller::Operator)
+            .await
+            .unwrap();
+        eventually(|| !world.record(node).is_locked()).await;
+        world.machines.with(SECOND_BMC, |machine| {
+            machine.addresses = vec![FIRST.0.parse().unwrap()];
+        });
+        tokio::time::sleep(Duration::from_secs(31)).await;
+        let response = conductor.power_off_as(node, Caller::Operator).await;
+        eventually(|| !world.record(node).is_locked()).await;
+        let error = format!("{response:?} {:?}", world.record(node).last_error);
+        assert!(error.contains("already belongs"), "{error}");
+    })
+    .await;
+}

@@ -101,6 +101,7 @@ fn steps(flow: Flow) -> AgentSteps {
         version: Json::EMPTY,
         port: None,
         inventory: Json::EMPTY,
+        has_own_raid_steps: false,
     }
 }
 

@@ -25,8 +25,9 @@ use uuid::Uuid;
 /// The microversion that introduced `power-update` (Nova 20.0.0, Train).
 const MICROVERSION: &str = "2.76";
 
-/// How many actions of a server are read. Few others, such as a lock, can follow a running stop.
-const ACTIONS_MAX: u8 = 5;
+/// How many actions of a server are read. Only power events and a few others, such as a lock, can
+/// follow a running stop.
+const ACTIONS_MAX: u8 = 20;
 
 #[derive(Serialize)]
 struct Body<'a> {
@@ -154,8 +155,18 @@ impl Compute for NovaClient {
             match nova_response::stop(&self.get(&path).await.ok()?)? {
                 Stop::By(author) => Some(author),
                 Stop::OfMachineThatWasOff => {
-                    let path = format!("{path}/os-instance-actions?limit={ACTIONS_MAX}");
-                    nova_response::author_of_stop(&self.get(&path).await.ok()?)
+                    let path = format!("{path}/os-instance-actions");
+                    let actions = self.get(&format!("{path}?limit={ACTIONS_MAX}")).await;
+                    for stop in nova_response::stops(&actions.ok()?)? {
+                        let Some(request) = stop else {
+                            return Some(StopAuthor::Comparison);
+                        };
+                        let action = self.get(&format!("{path}/req-{request}")).await;
+                        if nova_response::is_real_stop(&action.ok()?)? {
+                            return Some(StopAuthor::Tenant);
+                        }
+                    }
+                    None
                 }
             }
         })

@@ -125,16 +125,33 @@ pub(crate) fn stop(response: &HttpResponse) -> Option<Stop> {
     })
 }
 
-/// Parses the response to `GET /servers/{id}/os-instance-actions`, which begins with the newest
-/// action. A periodic task has no user.
-pub(crate) fn author_of_stop(response: &HttpResponse) -> Option<StopAuthor> {
+/// Parses the response to `GET /servers/{id}/os-instance-actions`. Returns the stops, the newest
+/// first: the request id of one by a user, and `None` for one by a periodic task.
+pub(crate) fn stops(response: &HttpResponse) -> Option<Vec<Option<Uuid>>> {
     let body: serde_json::Value = parse(response)?;
-    let mut actions = body["instanceActions"].as_array()?.iter();
-    let stop = actions.find(|one| one["action"] == "stop")?;
-    Some(match stop.get("user_id")?.is_null() {
-        true => StopAuthor::Comparison,
-        false => StopAuthor::Tenant,
-    })
+    let actions = body["instanceActions"].as_array()?.iter();
+    let request = |stop: &serde_json::Value| match stop.get("user_id")?.is_null() {
+        true => Some(None),
+        false => stop["request_id"]
+            .as_str()?
+            .strip_prefix("req-")?
+            .parse()
+            .ok()
+            .map(Some),
+    };
+    actions
+        .filter(|one| one["action"] == "stop")
+        .map(request)
+        .collect()
+}
+
+/// Parses the response to `GET /servers/{id}/os-instance-actions/{request}`, and returns whether
+/// nova-compute has begun to stop the server for it. Nova also lists each `POWER_OFF` event as a
+/// stop, by baton's user (`compute/api.py`, `external_instance_event`).
+pub(crate) fn is_real_stop(response: &HttpResponse) -> Option<bool> {
+    let body: serde_json::Value = parse(response)?;
+    let mut events = body["instanceAction"]["events"].as_array()?.iter();
+    Some(events.any(|one| one["event"] == "compute_stop_instance"))
 }
 
 /// Classifies an error status as an error of the whole request.
@@ -302,20 +319,32 @@ mod tests {
             assert_eq!(stop(&response(200, &body.to_string())), expected, "{body}");
             assert_eq!(stop(&response(403, &body.to_string())), None);
         }
-        for (actions, expected) in [
-            (
-                r#"[{"action": "stop", "user_id": null}, {"action": "stop", "user_id": "u"}]"#,
-                Some(Comparison),
-            ),
-            (
-                r#"[{"action": "lock", "user_id": null}, {"action": "stop", "user_id": "u"}]"#,
-                Some(Tenant),
-            ),
-            (r#"[{"action": "stop"}]"#, None),
-            ("[]", None),
+        let id = Uuid::from_u128(7);
+        let actions = serde_json::json!({"instanceActions": [
+            {"action": "lock", "user_id": null},
+            {"action": "stop", "user_id": "u", "request_id": format!("req-{id}")},
+            {"action": "stop", "user_id": null},
+        ]});
+        assert_eq!(
+            stops(&response(200, &actions.to_string())),
+            Some(vec![Some(id), None])
+        );
+        assert_eq!(
+            stops(&response(
+                200,
+                r#"{"instanceActions": [{"action": "stop"}]}"#
+            )),
+            None
+        );
+        for (event, expected) in [
+            ("compute_stop_instance", true),
+            ("compute_power_update", false),
         ] {
-            let body = format!(r#"{{"instanceActions": {actions}}}"#);
-            assert_eq!(author_of_stop(&response(200, &body)), expected, "{body}");
+            let body = serde_json::json!({"instanceAction": {"events": [{"event": event}]}});
+            assert_eq!(
+                is_real_stop(&response(200, &body.to_string())),
+                Some(expected)
+            );
         }
     }
 

@@ -6,12 +6,11 @@ use crate::kind::{Failure, Kind, Step, View};
 use crate::kinds::Action;
 use crate::kinds::abort::Abort;
 use crate::kinds::adopt::Adopt;
-use crate::kinds::deploy::check_node;
+use crate::kinds::deploy::{self, check_node};
 use crate::kinds::release::Release;
 use crate::kinds::rescue::Rescue;
 use crate::kinds::retire::{Retire, dropped_protections};
 use baton_admin_types::FailureCause;
-use baton_model::disks::Effect;
 use baton_model::hardware::Provided;
 use baton_model::ids::WallMs;
 use baton_model::node::record::NodeRecord;
@@ -90,17 +89,7 @@ impl Action {
             Self::Release | Self::Erase => {
                 Some(Release { overwrites }.effect(state, node, provided))
             }
-            Self::Deploy => {
-                let condition = if node.has_instance() {
-                    "if its instance is destroyed, "
-                } else {
-                    ""
-                };
-                Some(format!(
-                    "{condition}{}",
-                    Effect::of_deployment(node, provided)
-                ))
-            }
+            Self::Deploy => Some(deploy::effect(node, provided)),
             _ => drops.then(|| {
                 dropped_protections(node)
                     .unwrap_or_else(|| "the deletion drops no protection".to_owned())

@@ -768,6 +768,9 @@ impl Entry<'_> {
             if self.state.has(Feature::IntactSystems) {
                 record.follow_erasure(old);
             }
+            if self.state.has(Feature::ComparisonStops) {
+                record.note_former_stop(old);
+            }
             if self.state.has(Feature::ErasureRecords) {
                 record.follow_disks(old, self.user.as_deref());
             }

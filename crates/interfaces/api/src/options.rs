@@ -84,6 +84,8 @@ pub struct ApiOptions {
     pub bios_bootloader: bool,
     /// `[notifier]compute_user`: the compute service's user, as `X-User-Name` names it.
     pub compute_user: Option<Box<str>>,
+    /// Whether power events are sent to Nova.
+    pub notifies_compute: bool,
     /// `[conductor]automatic_lessee_source`: the project that a node is leased to when it is
     /// deployed.
     pub lessee_source: LesseeSource,
@@ -117,6 +119,7 @@ impl Default for ApiOptions {
             admin_requires_login: false,
             bios_bootloader: false,
             compute_user: None,
+            notifies_compute: true,
             lessee_source: LesseeSource::Instance,
             disallowed_steps: Vec::new(),
         }
@@ -194,6 +197,7 @@ impl From<&Config> for ApiOptions {
             require_tls: config.agent.require_tls,
             serves_files: config.files_url().is_some(),
             bios_bootloader: config.agent.enable_bios_bootloader_install,
+            notifies_compute: config.notifies_compute(),
             // Requests from Nova's user need special handling only if baton notifies Nova of power
             // changes.
             compute_user: config

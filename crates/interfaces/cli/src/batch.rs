@@ -3,7 +3,7 @@
 use super::args::Output;
 use super::login::WHOAMI;
 use super::progress::{self, ImageBar};
-use super::status::display_text;
+use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
 use baton_admin_types as wire;
 use hyper::Method;
@@ -46,15 +46,10 @@ impl AdminClient {
             return Ok(());
         }
         progress::print_stages(&summary.stages, print);
-        for one in &summary.erasures {
-            let at = one.created_at.as_deref().unwrap_or_default();
-            print(&display_text(&format!(
-                "{}: {:.19} UTC: {}",
-                one.node,
-                at.replace('T', " "),
-                one.event
-            )));
-        }
+        summary
+            .erasures
+            .iter()
+            .for_each(|one| print(&describe_erasure(one)));
         let is_printed = |one: &wire::FailureCause| last.borrow().ends_with(&one.cause);
         if summary.failed > 1 || !summary.causes.iter().all(is_printed) {
             print_causes(&summary, print);
@@ -209,6 +204,31 @@ pub(super) fn describe(wire::FailureCause { cause, nodes }: &wire::FailureCause)
     }
     let (text, names) = (display_text(cause), names.join(" "));
     format!("{:>5}  {text}\n       {names}", nodes.len())
+}
+
+/// Returns the record of an erasure, with a line for each disk.
+fn describe_erasure(one: &wire::Erasure) -> String {
+    let at = display_text(&one.created_at).replace('T', " ");
+    let mut rows = vec![["DISK", "RESULT", "MODEL", "SERIAL", "GB"].map(str::to_owned)];
+    rows.extend(one.disks.iter().map(|disk| {
+        let gb = disk.size / 1_000_000_000;
+        cells![disk.name, disk.result, disk.model, disk.serial_number, gb]
+    }));
+    let options = one
+        .options
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"));
+    let warnings = one.warnings.iter().map(|text| format!("\nwarning: {text}"));
+    format!(
+        "{}: the agent's report of {}, at {at:.19} UTC; machine {}, requested by {}\n{}options: {}{}",
+        one.node,
+        one.step,
+        display_text(&one.serial_number),
+        display_text(&one.user),
+        columns(&rows),
+        Vec::from_iter(options).join(" "),
+        String::from_iter(warnings),
+    )
 }
 
 /// Describes the machines of a preview that would fail; empty if there are none.

@@ -89,15 +89,15 @@ pub enum LifecycleCommand {
   # Show what a release of the rack would erase, and change nothing.
   baton release rack=r12 --dry-run
 
-  # Destroy the instance of one machine, and overwrite all disks of the machine.
+  # Destroy the instance of one machine, and erase its disks.
   baton release r1-07 --erase")]
     #[command(alias = "undeploy")]
     Release {
         /// The machines.
         #[command(flatten)]
         machines: Selection,
-        /// Overwrite all disks, however automated cleaning is configured. Overwriting can take
-        /// hours.
+        /// Erase the disks, however automated cleaning is configured, except those of
+        /// `skip_block_devices`. That can take hours.
         #[arg(long)]
         erase: bool,
     },

@@ -20,7 +20,7 @@ pub struct QualifyArgs {
     /// Name, UUID, BMC address or MAC address of the node.
     #[arg(add = ArgValueCompleter::new(names), value_parser = NonEmptyStringValueParser::new())]
     node: String,
-    /// `erase` erases all disks of the machine, and includes `boot`. `boot` powers the machine on
+    /// `erase` erases the disks of the machine, and includes `boot`. `boot` powers the machine on
     /// and off and boots the deploy agent, and includes `read`. `read` does not change the machine.
     #[arg(long, default_value = "read", value_parser = ["read", "boot", "erase"])]
     level: String,
@@ -46,7 +46,7 @@ impl QualifyArgs {
             _ if self.yes => return Ok(()),
             "read" => return Ok(()),
             "boot" => format!("switches {name} off and on several times"),
-            _ => format!("switches {name} off and on, and ERASES ALL ITS DISKS"),
+            _ => format!("switches {name} off and on, and ERASES ITS DISKS"),
         };
         match operator.ask(&format!("This {effect}. Continue?")) {
             Some(true) => Ok(()),

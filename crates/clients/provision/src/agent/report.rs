@@ -156,7 +156,13 @@ impl CommandReport {
             .get("hardware_manager_version")
             .and_then(Value::as_object)
             .map_or(Json::EMPTY, Json::from_map);
+        let is_raid = |step: &Value| step["interface"] == "raid";
+        let own = managers
+            .iter()
+            .filter(|(name, _)| !name.starts_with("Generic"));
+        let mut own = own.filter_map(|(_, steps)| steps.as_array()).flatten();
         Some(AgentSteps {
+            has_own_raid_steps: own.any(is_raid),
             steps,
             version,
             port: None,

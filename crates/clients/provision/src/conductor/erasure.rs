@@ -1,11 +1,12 @@
 //! What the deploy agent is told and asked around an erasure.
 
 use super::Inner;
-use crate::agent::{Agent, CommandFailure, NodeDocument};
+use crate::agent::{Agent, Command, CommandFailure, NodeDocument};
 use baton_model::disks::{self, AgentErasure};
 use baton_model::json::Json;
-use baton_model::machine::Inventory;
+use baton_model::machine::{Inventory, ProvisionError};
 use baton_model::nic::stored_inventory;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::RAID_TARGET;
 use serde_json::{Value, json};
@@ -41,8 +42,15 @@ impl Inner {
         node: &NodeRecord,
         agent: &Agent,
         result: &Value,
-    ) -> Box<AgentErasure> {
-        let found = self.inventory(node, agent).await;
+    ) -> Result<Box<AgentErasure>, ProvisionError> {
+        let report = self.client.run(agent, &Command::GetHardwareInfo).await;
+        let found = match report.map_err(ProvisionError::from) {
+            // The call is retried, because an owed erasure has to count the disks.
+            Err(error) if !error.is_final && node.is_protected_by(ProtectionKind::Erasure) => {
+                return Err(error);
+            }
+            report => report.ok().and_then(|report| report.inventory()),
+        };
         let inspected = stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
         let names = result["clean_result"].as_object();
         let deploy = &self.records.options.deploy;
@@ -54,11 +62,11 @@ impl Inner {
             "shred_final_overwrite_with_zeros": deploy.shred_final_overwrite_with_zeros,
             "erase_skip_read_only": deploy.erase_skip_read_only,
         });
-        Box::new(AgentErasure {
+        Ok(Box::new(AgentErasure {
             handled: names.map(|names| names.keys().map(|name| name.as_str().into()).collect()),
             inventory: found.as_ref().map_or(Json::EMPTY, excerpt),
             inspected: disks::counted(node, &inspected),
             options: options.as_object().map_or(Json::EMPTY, Json::from_map),
-        })
+        }))
     }
 }

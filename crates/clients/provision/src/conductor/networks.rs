@@ -352,3 +352,23 @@ fn may_have_ports(state: &ClusterState, id: NodeId) -> bool {
             || ports_and_groups(state, id).any(|port| vif_of(port).is_some())
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::state::Stored;
+
+    #[test]
+    fn a_port_that_is_still_bound_to_an_idle_node_without_vifs_is_free() {
+        use ProvisionState::{Active, Available, CleanWait};
+        for (state, expected) in [(Available, false), (CleanWait, true), (Active, true)] {
+            let node = NodeRecord {
+                provision_state: state,
+                ..NodeRecord::default()
+            };
+            let id = node.id;
+            let records = ClusterState::restore([Stored::Node(node.into())]);
+            assert_eq!(may_have_ports(&records, id), expected, "{state}");
+        }
+    }
+}

@@ -256,7 +256,7 @@ impl Inner {
         steps.ok_or_else(|| ProvisionError::transient("the deploy agent sent no list of steps"))
     }
 
-    pub(super) async fn inventory(&self, node: &NodeRecord, agent: &Agent) -> Option<Inventory> {
+    async fn inventory(&self, node: &NodeRecord, agent: &Agent) -> Option<Inventory> {
         match self.client.run(agent, &Command::GetHardwareInfo).await {
             Ok(report) => report.inventory(),
             // If the agent is unreachable, the request for its steps fails too, and is retried.
@@ -342,7 +342,7 @@ impl Inner {
                 let has_erased = (flow, &*name) == (Flow::Clean, ERASE_STEP)
                     && self.records.state.read().has(Feature::ErasureRecords);
                 let done = match has_erased {
-                    true => CallResponse::Erased(self.erasure(node, &agent, result).await),
+                    true => CallResponse::Erased(self.erasure(node, &agent, result).await?),
                     false => CallResponse::Done,
                 };
                 self.save_logs_at_the_end(node, flow, &agent).await;

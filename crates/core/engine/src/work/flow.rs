@@ -10,7 +10,6 @@ use super::{
     agent, by,
 };
 use baton_model::command::{LimitedWork, NodeChange};
-use baton_model::disks::ERASE_STEP;
 use baton_model::driver::python::is_truthy;
 use baton_model::hardware::root_device::choice::{hints_in, impossible};
 use baton_model::hardware::{DeployInterface, Slot};
@@ -78,8 +77,7 @@ impl FlowWork {
         if self.flow != Flow::Clean || !view.node.is_protected_by(ProtectionKind::Erasure) {
             return None;
         }
-        let step = Progress::of(view.node, self.flow).running().map(name)?;
-        let has_erased = step == ERASE_STEP && self.running(view).is_some();
+        let has_erased = erasure::ends_with_running_step(view.node) && self.running(view).is_some();
         has_erased.then_some(NodeChange::Edit(NodeEdit::Lift(ProtectionKind::Erasure)))
     }
 
@@ -267,7 +265,7 @@ impl FlowWork {
         let mut list = steps::with_offers(node, &progress, self.flow, &found.steps, priorities);
         let of_disks = match self.flow {
             Flow::Clean => {
-                list = erasure::with_raid_steps(view, list, &found.steps);
+                list = erasure::with_raid_steps(view, list, found);
                 erasure::warning(view, &list, &found.inventory)
             }
             Flow::Deploy => erasure::remember(view, &found.inventory),

@@ -29,6 +29,7 @@ use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_admin_types::{DeployRequest, FirstBoot};
 use baton_model::boot_report::has_port;
+use baton_model::disks::Effect;
 use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
 use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
 use baton_model::ids::NodeId;
@@ -384,6 +385,21 @@ impl Deploy {
             added.map(|(key, value)| json!({"op": "add", "path": path(key), "value": value}));
         removed.chain(added).collect()
     }
+}
+
+/// Describes what a deployment does to the disks of a node, for a preview.
+pub(crate) fn effect(node: &NodeRecord, provided: Provided) -> String {
+    let condition = node
+        .has_instance()
+        .then_some("if its instance is destroyed, ");
+    let raid =
+        raid::wanted(node).map(|_| "; but --raid destroys the data of the disks that it uses");
+    let effect = Effect::of_deployment(node, provided);
+    format!(
+        "{}{effect}{}",
+        condition.unwrap_or_default(),
+        raid.unwrap_or_default()
+    )
 }
 
 /// Leaves a machine alone that no option lets a deployment take.

@@ -2,8 +2,9 @@
 
 use super::node::{is_skipped, skip_hints};
 use super::record::{DISKS_MAX, Disk, list};
+use crate::hardware::root_device::choice::{Hints, matches};
 use crate::node::record::NodeRecord;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The transports of disks that are no part of the machine, as `lsblk` names them.
@@ -71,10 +72,11 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
     }
     if lost.len() <= new.len() {
         let has_run_system = node.disks.as_ref().is_some_and(|one| one.has_run_system);
-        let has_none = inventory["disks"].as_array().is_some_and(Vec::is_empty);
-        return (has_run_system && has_none).then(|| Missing {
-            text: "the ramdisk has found no disk, although the machine has run a system".to_owned(),
-            is_certain: true,
+        // The system can have been on a remote disk.
+        return (has_run_system && own(inventory).next().is_none()).then(|| Missing {
+            text: "the ramdisk has found no disk in the machine, although it has run a system"
+                .to_owned(),
+            is_certain: entries(inventory).next().is_none(),
         });
     }
     let volumes = node.raid_config.to_map().remove("logical_disks");
@@ -82,10 +84,18 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
     let has_controller = volumes.flatten().any(|one| one["controller"] != "software");
     let may_be_volume =
         |disk: &Disk| has_controller || !known.iter().any(|one| is_alike(one, disk));
-    // Such an entry can have been added for a disk that is gone.
-    let names_no_disk = |hints| {
-        let hints = std::slice::from_ref(hints);
-        !entries(inventory).any(|entry| is_skipped(hints, entry) == Some(true))
+    // An entry that matches no disk can have been added for one that is gone.
+    let may_name_lost = |hints: &Hints| {
+        let mut stored = hints.clone();
+        stored.retain(|key, _| ["serial", "model"].contains(&key.as_str()));
+        let may_match = |disk: &Disk| {
+            matches(
+                &json!({"serial": disk.serial, "model": disk.model}),
+                &stored,
+            ) != Some(false)
+        };
+        lost.iter().any(may_match)
+            && !entries(inventory).any(|entry| matches(entry, hints) == Some(true))
     };
     Some(Missing {
         text: format!(
@@ -94,6 +104,6 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
             known.len(),
             list(&lost)
         ),
-        is_certain: !new.iter().any(may_be_volume) && !hints.iter().any(names_no_disk),
+        is_certain: !new.iter().any(may_be_volume) && !hints.iter().any(may_name_lost),
     })
 }

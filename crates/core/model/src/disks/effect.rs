@@ -116,7 +116,7 @@ impl Effect {
 }
 
 /// The limit of a cleaning that takes no software RAID apart.
-pub(super) const RAID_MEMBERS: &str = "a disk with a member of a software RAID may keep its data";
+const RAID_MEMBERS: &str = "a disk with a member of a software RAID may keep its data";
 
 impl fmt::Display for Effect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,7 +1,6 @@
 //! Makes the record of an erasure, which claims no more than the agent has shown.
 
 use super::count::{Missing, counted, entries, missing};
-use super::effect::RAID_MEMBERS;
 use super::node::{is_skipped, skip_hints};
 use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, text};
 use crate::ids::WallMs;
@@ -69,14 +68,13 @@ impl ErasureRecord {
         let warnings = [
             missed.as_ref().map(|one| one.text.as_str()),
             (!has_inventory).then_some("the agent has sent no inventory, so a disk may be missing"),
-            (!has_deleted_raid).then_some(RAID_MEMBERS),
+            (!has_deleted_raid).then_some("the agent reports a disk with a member of a software RAID as erased, although it skips it"),
             skips_read_only
                 .then_some("the agent reports a read-only disk as erased, although it skips it"),
         ];
         let record = Self {
             at: WallMs(0),
             user: None,
-            was_owed: node.is_protected_by(ProtectionKind::Erasure),
             serial,
             options: found.options.clone(),
             disks,
@@ -93,7 +91,9 @@ impl NodeRecord {
             .iter()
             .find(|one| one.kind == ProtectionKind::Erasure);
         let holder = owed.and_then(|one| one.holder.clone());
+        let is_owed = owed.is_some();
         self.edit_disks(|disks| {
+            disks.skips_next_erasure = is_owed;
             let user = holder.or_else(|| disks.requester.clone());
             disks.erasure = Some(ErasureRecord {
                 at,

@@ -4,7 +4,7 @@ use super::record::{DiskRecord, ErasureRecord};
 use crate::hardware::DeployInterface;
 use crate::hardware::root_device::choice::{Hints, matches};
 use crate::node::provision::ProvisionState::{
-    Active, Adopting, CleanHold, CleanWait, Cleaning, Deleting, Deploying, Rescue,
+    Active, Adopting, Available, CleanHold, CleanWait, Cleaning, Deleting, Deploying, Rescue,
 };
 use crate::node::ramdisk::is_live;
 use crate::node::record::NodeRecord;
@@ -66,6 +66,7 @@ impl NodeRecord {
             (_, Deploying | Adopting) => {
                 self.edit_disks(|disks| (disks.requester, disks.erasure) = (None, None));
             }
+            (_, Available) => self.edit_disks(|disks| disks.skips_next_erasure = false),
             _ => {}
         }
     }

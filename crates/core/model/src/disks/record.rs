@@ -73,6 +73,8 @@ pub struct DiskRecord {
     pub requester: Option<Box<str>>,
     /// The last erasure, until the next deployment or adoption.
     pub erasure: Option<ErasureRecord>,
+    /// Whether that erasure was owed, and the node has not been `available` since.
+    pub skips_next_erasure: bool,
 }
 
 /// What happens to a disk. Stored in the log: append variants only.
@@ -124,8 +126,6 @@ pub struct ErasureRecord {
     pub at: WallMs,
     /// Who has asked for it; `None` without a login, and until its log entry is applied.
     pub user: Option<Box<str>>,
-    /// Whether it has ended the protection `erasure`.
-    pub was_owed: bool,
     /// The serial number of the machine; empty if unknown.
     pub serial: Box<str>,
     /// See [`AgentErasure::options`].
@@ -149,7 +149,7 @@ impl fmt::Display for ErasureRecord {
             f.write_str(" It has reported no disk.")?;
         }
         for (fate, title) in [
-            (Fate::Erased, "Overwritten or erased by their firmware"),
+            (Fate::Erased, "Reported as erased"),
             (Fate::Kept, "Kept"),
             (Fate::Unknown, "Perhaps not erased"),
         ] {

@@ -143,7 +143,11 @@ fn a_machine_that_has_run_a_system_has_a_disk() {
     let mut node = NodeRecord::default();
     node.edit_disks(|disks| disks.has_run_system = true);
     assert_eq!(verdict(&node, &[]), Some(true));
-    assert_eq!(verdict(&node, &[with(disk('a', "A"), "tran", "fc")]), None);
+    assert_eq!(
+        verdict(&node, &[with(disk('a', "A"), "tran", "fc")]),
+        Some(false)
+    );
+    assert_eq!(verdict(&node, &[disk('a', "A")]), None);
 }
 
 #[test]
@@ -197,6 +201,8 @@ fn a_record_claims_only_what_the_agent_has_shown() {
     node.properties = object(&json!({"skip_block_devices": [{"serial": "B"}]}));
     assert_eq!(fates(&node, &late), (vec![Fate::Erased, Fate::Kept], false));
     assert_eq!(verdict(&node, &both[..1]), Some(false));
+    assert_eq!(verdict(&node, &both[1..]), Some(true));
+    node.properties = object(&json!({"skip_block_devices": [{"serial": "X9"}]}));
     assert_eq!(verdict(&node, &both[1..]), Some(true));
 }
 

@@ -87,6 +87,10 @@ pub struct AgentSteps {
     /// conductor.
     #[serde(skip)]
     pub inventory: Json,
+    /// Whether a site's own hardware manager has the RAID steps, which can then be for a
+    /// controller. It stays on this conductor.
+    #[serde(skip)]
+    pub has_own_raid_steps: bool,
 }
 
 /// The network port that an installed system configures.

@@ -7,7 +7,7 @@
 
 use super::held::{Held, HoldReason};
 use super::intent::IntentKind;
-use super::power::{Caller, PowerState};
+use super::power::{Caller, PowerCause, PowerState};
 use super::protection::ProtectionKind;
 use super::provision::ProvisionState::{Available, Manageable};
 use super::record::NodeRecord;
@@ -80,6 +80,16 @@ impl NodeRecord {
             IntentKind::Power { .. } => self.is_stop_requested = true,
             _ => {}
         }
+    }
+
+    /// Sets `is_stop_requested` for a stop from below feature level 8, before the power state that
+    /// shows that stop is lost.
+    pub(crate) fn note_former_stop(&mut self, old: &Self) {
+        let cause = old.power_source.map(|source| source.cause);
+        self.is_stop_requested |= (old.power_state, self.power_state)
+            == (Some(PowerState::Off), None)
+            && matches!(cause, Some(PowerCause::User | PowerCause::Compute))
+            && old.held.is_none();
     }
 
     /// Whether the node has a hold for this reason.

@@ -269,9 +269,8 @@ impl Caller {
             _ => node.to_string(),
         };
         let served = async {
-            let compute_user = self.api.options().compute_user.clone();
             let access = naming_role(&self.identity, |one| self.api.access(one, &method, pattern))?
-                .of_compute(self.user.as_deref(), compute_user.as_deref());
+                .of_compute(self.user.as_deref(), &self.api.options());
             let mut call = Call::of_operation(
                 method.clone(),
                 access,

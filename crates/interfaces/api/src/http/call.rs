@@ -175,7 +175,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
             Vec::new()
         };
         let user = arrival.identity.user().or_else(|| forwarded_user(parts));
-        let access = access.of_compute(user.as_deref(), arrival.options.compute_user.as_deref());
+        let access = access.of_compute(user.as_deref(), &arrival.options);
         Ok(Self {
             method: parts.method.clone(),
             version: arrival.version,

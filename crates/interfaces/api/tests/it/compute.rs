@@ -389,3 +389,65 @@ async fn a_change_by_nova_itself_ends_the_hiding() {
     );
     assert_eq!(shown_to(&world, "nova").await, "power on");
 }
+
+#[tokio::test]
+async fn without_compute_user_a_start_after_a_stop_by_the_comparison_is_that_of_nova() {
+    let (world, _) = known_to_nova(None, PowerState::On).await;
+    assert_eq!(stop(&world, "nova", Some(Comparison)).await, (202, None));
+    let headers = [
+        ("x-openstack-ironic-api-version", "1.115"),
+        ("x-user-name", "nova"),
+    ];
+    let (path, body) = ("/v1/nodes/one/states/power", r#"{"target": "power on"}"#);
+    world
+        .raw(Method::PUT, path, &headers, body)
+        .await
+        .expect(202);
+    let asked = world.owner.requests.lock().expect("fine").pop();
+    assert!(matches!(
+        asked,
+        Some((
+            _,
+            _,
+            NodeRequest::Power {
+                caller: Caller::Compute,
+                ..
+            }
+        ))
+    ));
+}
+
+#[tokio::test]
+async fn without_notifications_nova_is_not_asked() {
+    let world = World::with(|options| options.notifies_compute = false);
+    world.cluster.apply(Command::RaiseLevel(8));
+    let (node, _) = on_instance(&world).await;
+    world.power(node, PowerState::On);
+    assert_eq!(
+        stop(&world, "nova", Some(Comparison)).await,
+        (202, Some(Caller::Program))
+    );
+}
+
+#[tokio::test]
+async fn a_stop_from_before_level_8_outlasts_a_silent_bmc() {
+    let world = World::with(|options| options.compute_user = Some("nova".into()));
+    let (node, _) = on_instance(&world).await;
+    world.cluster.act(node, change(PowerState::Off));
+    world.cluster.apply(Command::RaiseLevel(8));
+    for state in [None, Some(PowerState::On)] {
+        let (cause, notify) = (PowerCause::Sync, false);
+        world.cluster.act(
+            node,
+            vec![NodeChange::Power {
+                state,
+                cause,
+                notify,
+            }],
+        );
+    }
+    assert_eq!(
+        stop(&world, "nova", Some(Comparison)).await,
+        (202, Some(Caller::Compute))
+    );
+}

@@ -24,6 +24,7 @@ pub(super) struct Agent {
     pub(super) offers: Vec<serde_json::Value>,
     /// The entries of its inventory. Without any, it reports nothing about disks.
     pub(super) disks: Vec<serde_json::Value>,
+    pub(super) has_own_raid_steps: bool,
     /// The version of the agent's list of steps.
     pub(super) version: u32,
     /// When the most recently started step ends.
@@ -71,6 +72,7 @@ impl Agent {
         AgentSteps {
             port: None,
             inventory: self.inventory(),
+            has_own_raid_steps: self.has_own_raid_steps,
             steps: usual
                 .into_iter()
                 .chain(self.offers.iter().cloned().map(object))

@@ -113,38 +113,46 @@ fn an_owed_erasure_takes_a_software_raid_apart_and_creates_it_again_despite_a_ta
 fn only_an_owed_erasure_without_skipped_disks_takes_a_raid_apart() {
     let mut world = World::with_disks(software_raid);
     assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
+    let mut world = World::with_disks(software_raid);
+    world.agent.has_own_raid_steps = true;
+    world.owe_erasure();
+    assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
     let mut world = World::with_disks(|node| {
         node.properties = object(json!({"skip_block_devices": [{"serial": "B"}]}));
     });
     world.owe_erasure();
     assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
     assert_eq!(world.state(), ProvisionState::Available);
-    assert_eq!(world.rows_with("software RAID may keep its data"), 1);
+    assert_eq!(world.rows_with("member of a software RAID"), 1);
 }
 
 #[test]
-fn a_raid_that_could_not_be_created_again_is_not_recorded() {
+fn an_erasure_stays_owed_until_the_raid_is_there_again() {
     let mut world = World::with_disks(software_raid);
     world.owe_erasure();
     world.agent.fails = Some(CREATE);
     world.work(Verb::Delete, None);
     assert_eq!(world.state(), ProvisionState::CleanFailed);
-    assert!(world.record().raid_config.is_empty());
+    world.agent.fails = None;
+    world.edit(NodeEdit::Maintenance {
+        on: false,
+        reason: None,
+    });
+    world.work(Verb::Manage, None);
+    assert_eq!(world.work(Verb::Clean, None), [DELETE, ERASE, CREATE]);
+    assert!(!world.record().is_protected_by(Erasure));
 }
 
 #[test]
-fn the_cleaning_after_an_erasure_does_not_erase_again_but_that_after_an_instance_does() {
+fn the_cleaning_after_an_erasure_does_not_erase_again_but_the_next_one_does() {
     let mut world = World::with_disks(|_| {});
     world.work(Verb::Delete, None);
     world.work(Verb::Manage, None);
     world.owe_erasure();
     assert_eq!(world.work(Verb::Clean, None), [DELETE, ERASE]);
     assert_eq!(world.work(Verb::Provide, None), [METADATA]);
-    world.edit(NodeEdit::InstanceInfo(object(
-        json!({"image_source": "file:///a.raw"}),
-    )));
-    world.work(Verb::Deploy, None);
-    assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
+    world.work(Verb::Manage, None);
+    assert_eq!(world.work(Verb::Provide, None), [METADATA, ERASE]);
 }
 
 #[test]

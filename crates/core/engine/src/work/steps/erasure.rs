@@ -6,8 +6,9 @@ use baton_model::command::NodeChange;
 use baton_model::disks::{self, AgentErasure, ERASE_STEP, ErasureRecord};
 use baton_model::json::Json;
 use baton_model::level::Feature;
-use baton_model::machine::Flow;
+use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
+use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name, name_of};
 use serde_json::{Value, json};
 
@@ -32,20 +33,24 @@ fn is_raid(step: &Value) -> bool {
 
 /// Removes the erasure from steps of automated cleaning, if the machine has just been erased.
 pub(in crate::work) fn drop_repeat(view: NodeView<'_>, steps: &mut Vec<Value>) {
-    let is_fresh =
-        |one: &ErasureRecord| one.was_owed && view.context.wall.0.abs_diff(one.at.0) < FRESH_MS;
-    if view.node.last_erasure().is_some_and(is_fresh) && !is_owed(view) {
+    let disks = view.node.disks.as_ref();
+    let erasure = disks
+        .filter(|one| one.skips_next_erasure)
+        .and_then(|one| one.erasure.as_ref());
+    if erasure.is_some_and(|one| view.context.wall.0.abs_diff(one.at.0) < FRESH_MS)
+        && !is_owed(view)
+    {
         steps.retain(|step| name(step) != ERASE_STEP);
     }
 }
 
-/// Returns the steps of a cleaning after the agent has listed its `offers`, which it can do more
+/// Returns the steps of a cleaning after the agent has listed its own, which it can do more
 /// than once. The agent skips each disk that has a member of a software RAID, so an owed erasure
 /// takes that RAID apart first, and creates the recorded one again.
 pub(in crate::work) fn with_raid_steps(
     view: NodeView<'_>,
     mut steps: Vec<Value>,
-    offers: &[Json],
+    found: &AgentSteps,
 ) -> Vec<Value> {
     let (node, progress) = (view.node, Progress::of(view.node, Flow::Clean));
     let at = progress.index().unwrap_or_default().min(steps.len());
@@ -55,14 +60,17 @@ pub(in crate::work) fn with_raid_steps(
         drop_repeat(view, &mut rest);
     }
     let added = |wanted: &str, priority: &Value| {
-        let offer = offers.iter().find(|offer| name_of(offer) == wanted)?;
+        let offer = found.steps.iter().find(|offer| name_of(offer) == wanted)?;
         let mut step = Value::Object(offer.to_map());
         (step[IN_BAND], step["priority"]) = (true.into(), priority.clone());
         Some(step)
     };
-    // The agent would also wipe the arrays on skipped disks.
-    let may_delete =
-        is_owed(view) && view.context.has(Feature::ErasureRecords) && !node.skips_disks();
+    // The agent would also wipe the arrays on skipped disks. A site's own step could delete the
+    // volumes of a controller, which nobody would erase then.
+    let may_delete = is_owed(view)
+        && view.context.has(Feature::ErasureRecords)
+        && !node.skips_disks()
+        && !found.has_own_raid_steps;
     match rest.iter().position(|step| name(step) == ERASE_STEP) {
         Some(erase) if may_delete => {
             let priority = rest[erase]
@@ -102,6 +110,18 @@ pub(in crate::work) fn with_raid_steps(
     }
     steps.extend(rest);
     steps
+}
+
+/// Whether the running step is the last one of an erasure. If the RAID cannot be created again, the
+/// erasure stays owed, so that the next attempt creates it.
+pub(in crate::work) fn ends_with_running_step(node: &NodeRecord) -> bool {
+    let progress = Progress::of(node, Flow::Clean);
+    progress
+        .running()
+        .is_some_and(|step| match name(step).as_str() {
+            ERASE_STEP => !progress.next().is_some_and(|(_, next)| is_added(next)),
+            name => name == CREATE_RAID && is_added(step),
+        })
 }
 
 fn software_raid(config: &Json) -> Option<Value> {
@@ -153,7 +173,7 @@ pub(super) fn finish(view: NodeView<'_>, found: &AgentErasure) -> Result<Vec<Nod
         return Ok(Vec::new());
     }
     let (node, progress) = (view.node, Progress::of(view.node, Flow::Clean));
-    let (begun, later) = progress.split();
+    let begun = progress.split().0;
     let has_deleted_raid = begun
         .iter()
         .rfind(|step| is_raid(step))
@@ -167,9 +187,5 @@ pub(super) fn finish(view: NodeView<'_>, found: &AgentErasure) -> Result<Vec<Nod
     }
     let mut changes = vec![NodeChange::Erased(Box::new(record))];
     changes.extend(found.known(node).map(NodeChange::KnownDisks));
-    // If the RAID cannot be created again, the node must not show it.
-    if later.first().is_some_and(is_added) {
-        changes.push(NodeChange::RaidConfig(Json::EMPTY));
-    }
     Ok(changes)
 }

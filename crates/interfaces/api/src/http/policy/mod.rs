@@ -337,10 +337,16 @@ impl Access {
     }
 
     /// Sets whether the caller, who is `user`, is Nova.
-    pub(crate) fn of_compute(self, user: Option<&str>, compute_user: Option<&str>) -> Self {
-        let compute = match compute_user {
-            Some(_) => (user == compute_user).then_some(ComputeUser::Configured),
-            None => (user == Some("nova")).then_some(ComputeUser::Usual),
+    pub(crate) fn of_compute(
+        self,
+        user: Option<&str>,
+        options: &crate::options::ApiOptions,
+    ) -> Self {
+        let compute = match options.compute_user.as_deref() {
+            Some(name) => (user == Some(name)).then_some(ComputeUser::Configured),
+            None => {
+                (user == Some("nova") && options.notifies_compute).then_some(ComputeUser::Usual)
+            }
         };
         Self { compute, ..self }
     }

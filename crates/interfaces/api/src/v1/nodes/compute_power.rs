@@ -49,13 +49,19 @@ pub(super) async fn author(
     let is_stop = request.target() == PowerState::Off && call.access.has_name_of_compute();
     let instance = node.instance_uuid.filter(|_| is_stop)?;
     let named = cluster.notifier.stop_author(instance).await;
+    // No tenant can stop the server before Nova has the event, or the tenant has started it.
+    let author = named.or_else(|| corrects_server(cluster, node).then_some(StopAuthor::Comparison));
+    let knows_comparison = cluster.state().has(Feature::ComparisonStops);
+    author.filter(|author| *author == StopAuthor::Tenant || knows_comparison)
+}
+
+/// Whether Nova is shown "power off" after a stop by its comparison, until it has the event.
+pub(super) fn corrects_server(cluster: &Cluster, node: &NodeRecord) -> bool {
     let state = cluster.state();
-    // No tenant can stop the server before Nova has this event, or the tenant has started it.
-    let follows_comparison = state.outbox_of(instance).is_some_and(|event| {
+    let event = node.instance_uuid.and_then(|id| state.outbox_of(id));
+    event.is_some_and(|event| {
         event.cause == PowerCause::Comparison && state_shown_to_nova(&state, event).is_some()
-    });
-    let author = named.or(follows_comparison.then_some(StopAuthor::Comparison));
-    author.filter(|author| *author == StopAuthor::Tenant || state.has(Feature::ComparisonStops))
+    })
 }
 
 /// Whether a stop by the comparison is sent to the machine. It is only if it repeats a stop that

@@ -81,6 +81,7 @@ pub(crate) async fn change(
     {
         Caller::Emergency
     } else if call.access.is_compute()
+        || call.access.has_name_of_compute() && compute_power::corrects_server(cluster, node)
         || node.held.is_some() && source == Source::Api && may_be_compute(call)
     {
         compute_power::caller(cluster, node, request, author)?

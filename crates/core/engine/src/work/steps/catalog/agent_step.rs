@@ -53,13 +53,8 @@ impl Step for AgentStep {
 
     fn finish(&self, run: StepRun<'_>, last: Option<CallResponse>) -> StepResult {
         let changes = match last {
-            // The volumes of a controller stay, and so does the choice of the root disk.
-            Some(CallResponse::Raid(found)) if run.step[IN_BAND] == true => {
-                match found.is_empty() {
-                    true => Vec::new(),
-                    false => vec![NodeChange::RaidConfig(found)],
-                }
-            }
+            // After an erasure, the machine has the same volumes as before.
+            Some(CallResponse::Raid(_)) if run.step[IN_BAND] == true => Vec::new(),
             Some(CallResponse::Erased(found)) => erasure::finish(run.view, &found)?,
             Some(CallResponse::Raid(found)) => raid_config::changed(run.view.node, found),
             Some(CallResponse::Container) => return Ok(install_container_instead(run)),
