@@ -111,7 +111,9 @@ with sync_playwright() as playwright:
     page.get_by_label("Select n0").click()
     page.get_by_label("Select n2").click(modifiers=["Shift"])
     deploy.click()
-    expect(question).to_contain_text(re.compile("3 machines: n0, n1, n2.*disks of these machines are erased"))
+    expect(question).to_contain_text(
+        re.compile("3 machines: n0, n1, n2.*image overwrites the root disk.*destroys data")
+    )
     plans = question.locator("tbody tr")
     expect(plans).to_have_text([re.compile(one) for one in (r"^n0the smallest.*192\.0\.2\.7/24$", "^n1", "^n2.*DHCP$")])
     expect(plans.nth(1).locator("td")).to_have_text(["n1", f"model={MARKUP}: unknown", "the ramdisk finds it", "DHCP"])
