@@ -181,7 +181,7 @@ fn a_kernel_that_no_conductor_can_get_is_named_before_a_deployment() {
 
     dev.set(&name, "/driver_info/deploy_kernel", IN_ANOTHER_GLANCE);
     let after = dry_run();
-    for part in ["deploy_kernel", IN_ANOTHER_GLANCE, "would be erased"] {
+    for part in ["deploy_kernel", IN_ANOTHER_GLANCE, "would be deployed"] {
         assert!(after.contains(part), "{after}");
     }
     let detached = printed(&dev, &[&deploy[..], &["--yes", "--detach"]].concat());
