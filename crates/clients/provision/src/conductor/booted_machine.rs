@@ -75,8 +75,6 @@ fn may_have_booted(
         return false;
     }
     let mut owners = (found.ports.iter()).filter_map(|port| nic::node_of(state, &port.mac));
-    let targets = bmc_target(node).ok().zip(bmc_target(other).ok());
-    let is_forwarded = targets.is_some_and(|(own, theirs)| own.has_other_port(&theirs));
     let is_off = other.power_state == Some(PowerState::Off) && other.wants_power_sync();
     let rests = !other.is_locked()
         && match other.provision_state {
@@ -85,7 +83,7 @@ fn may_have_booted(
             ProvisionState::Available | ProvisionState::Manageable => is_off,
             _ => false,
         };
-    owners.any(|owner| owner.id == other.id) || !is_forwarded && !rests
+    owners.any(|owner| owner.id == other.id) || !rests
 }
 
 #[cfg(test)]
@@ -118,6 +116,7 @@ mod tests {
         for (port, state, power, maintenance, has_card, is_swap) in [
             // Both machines were started, each for the other's node.
             (623, CleanWait, On, false, false, true),
+            (6231, CleanWait, On, false, false, true),
             (623, CleanFailed, Off, false, false, true),
             (623, Available, On, false, false, true),
             // Nobody has read this power state lately.
@@ -125,11 +124,10 @@ mod tests {
             // The machine is in another network, in which its BMC has that address.
             (623, Active, On, false, false, false),
             (623, Available, Off, false, false, false),
-            (6231, CleanWait, On, false, false, false),
             (6231, Active, On, false, false, false),
             (6231, Available, Off, false, false, false),
             // A card of the other node outweighs all that.
-            (6231, CleanWait, On, false, true, true),
+            (6231, Available, Off, false, true, true),
             (623, Active, On, false, true, true),
         ] {
             let (own, mut other) = (node(1, port), node(2, 623));
