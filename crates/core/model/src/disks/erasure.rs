@@ -2,7 +2,7 @@
 
 use super::count::{Missing, counted, entries, missing};
 use super::node::{is_skipped, skip_hints};
-use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, text};
+use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, is_array, text};
 use crate::ids::WallMs;
 use crate::node::protection::ProtectionKind;
 use crate::node::record::NodeRecord;
@@ -21,7 +21,7 @@ impl ErasureRecord {
         let has_inventory = inventory["disks"].is_array();
         let handled = found.handled.as_deref();
         let is_handled = |entry: &Value| Some(handled?.iter().any(|name| entry["name"] == **name));
-        let is_array = |entry: &Value| text(&entry["name"]).starts_with("/dev/md");
+        let is_array = |entry: &Value| is_array(&text(&entry["name"]));
         let is_unlisted = |name: &&str| !entries(&inventory).any(|entry| entry["name"] == *name);
         let unlisted = handled
             .into_iter()

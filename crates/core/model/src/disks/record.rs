@@ -41,6 +41,10 @@ impl Disk {
     }
 }
 
+pub(super) fn is_array(name: &str) -> bool {
+    name.starts_with("/dev/md")
+}
+
 impl fmt::Display for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let size = match self.size {
@@ -134,6 +138,15 @@ pub struct ErasureRecord {
     pub disks: Vec<(Disk, Fate)>,
     /// Why data may be left.
     pub warnings: Vec<Box<str>>,
+}
+
+impl ErasureRecord {
+    /// Returns a software RAID that the agent has seen. It skips the disks of its members.
+    #[must_use]
+    pub fn array(&self) -> Option<&Disk> {
+        let mut disks = self.disks.iter().map(|(disk, _)| disk);
+        disks.find(|disk| is_array(&disk.name))
+    }
 }
 
 impl fmt::Display for ErasureRecord {

@@ -201,3 +201,25 @@ fn a_missing_disk_is_only_noted_in_an_ordinary_cleaning_which_lowers_no_count() 
         assert_eq!(world.record().disks.as_ref().expect("known").known.len(), 2);
     }
 }
+
+/// A site's own RAID steps are not run, and the agent's own ones can leave an array.
+#[test]
+fn an_erasure_stays_owed_if_a_software_raid_is_left() {
+    for (has_own_raid_steps, skips_disks) in [(true, false), (false, false), (false, true)] {
+        let mut world = World::with_disks(|node| {
+            software_raid(node);
+            if skips_disks {
+                node.properties = object(json!({"skip_block_devices": [{"serial": "B"}]}));
+            }
+        });
+        world.agent.has_own_raid_steps = has_own_raid_steps;
+        world.agent.disks.push(json!({"name": "/dev/md127"}));
+        world.owe_erasure();
+        world.work(Verb::Delete, None);
+        assert_eq!(world.record().is_protected_by(Erasure), !skips_disks);
+        let has_failed = world
+            .last_error()
+            .contains("/dev/md127 was not taken apart");
+        assert_eq!(has_failed, !skips_disks);
+    }
+}

@@ -185,6 +185,14 @@ pub(super) fn finish(view: NodeView<'_>, found: &AgentErasure) -> Result<Vec<Nod
             missed.text
         ));
     }
+    // With `skip_block_devices`, the preview has said that RAID members may keep data.
+    let needs_all = is_owed(view) && !node.skips_disks();
+    if let Some(array) = record.array().filter(|_| needs_all) {
+        return Err(format!(
+            "the software RAID {} was not taken apart, so the disks of its members may keep data. Delete the array, for example with the clean step {DELETE_RAID}, and release the machine again",
+            array.name
+        ));
+    }
     let mut changes = vec![NodeChange::Erased(Box::new(record))];
     changes.extend(found.known(node).map(NodeChange::KnownDisks));
     Ok(changes)
