@@ -7,11 +7,11 @@
 
 use crate::farm::ProcessId;
 use crate::plant::Plant;
-use crate::rng::Rng;
 use crate::settings;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
 use crate::world::net::Host;
+use baton_flows::rng::Rng;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::port::BoxFuture;
 use baton_model::port::compute::{

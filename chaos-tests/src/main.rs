@@ -2,11 +2,11 @@
 //! the trace.
 
 use anyhow::Context as _;
-use baton_chaos_tests::blackbox;
 use baton_chaos_tests::plant::Plant;
 use baton_chaos_tests::scenario::{self, BadDay, Plan, Report};
 use baton_chaos_tests::trace::first_difference;
 use baton_chaos_tests::world::nemesis::FaultMix;
+use baton_chaos_tests::{blackbox, seeds};
 use clap::{Parser, Subcommand, ValueEnum as _};
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -69,9 +69,11 @@ struct Arguments {
     log: Option<String>,
 }
 
-/// Alternatives to the simulation.
+/// Alternatives to a simulation with given parameters.
 #[derive(Subcommand, Debug)]
 enum Kind {
+    /// Run new seeds on all cores. Each seed chooses its own sizes, options, events and faults.
+    Seeds(seeds::Arguments),
     /// Test with real processes, disks and sockets. Each cluster member runs in its own network
     /// namespace.
     Blackbox(blackbox::Arguments),
@@ -79,8 +81,14 @@ enum Kind {
 
 fn main() -> anyhow::Result<ExitCode> {
     let arguments = Arguments::parse();
-    if let Some(Kind::Blackbox(arguments)) = &arguments.kind {
-        return blackbox::run(arguments);
+    match &arguments.kind {
+        Some(Kind::Blackbox(arguments)) => return blackbox::run(arguments),
+        Some(Kind::Seeds(arguments)) => {
+            let tally = seeds::run(arguments);
+            print(&tally.to_string())?;
+            return Ok(ExitCode::from(u8::from(!tally.failures.is_empty())));
+        }
+        None => {}
     }
     if let Some(filter) = &arguments.log {
         let filter: Targets = filter
@@ -95,7 +103,6 @@ fn main() -> anyhow::Result<ExitCode> {
     let mut broken = 0;
     for seed in arguments.seed..arguments.seed.saturating_add(arguments.runs) {
         let plan = Plan {
-            seed,
             conductors: arguments.conductors,
             machines: arguments.machines,
             flow_machines: arguments.flow_machines,
@@ -103,6 +110,7 @@ fn main() -> anyhow::Result<ExitCode> {
             fault_mix: arguments.temper,
             plant: arguments.plant,
             bad_day: arguments.bad_day,
+            ..Plan::of(seed)
         };
         let report = scenario::run(plan);
         print(&describe(&report, &arguments))?;

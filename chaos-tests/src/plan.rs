@@ -44,6 +44,43 @@ pub enum BadDay {
     Nova,
 }
 
+/// A subset of a list of up to 64 faults or events, by their positions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Subset {
+    chosen: u64,
+    /// Chosen members that are still drawn, and then skipped. So the rest of a run keeps its times.
+    left_out: u64,
+}
+
+impl Subset {
+    /// The whole list.
+    pub const ALL: Self = Self {
+        chosen: u64::MAX,
+        left_out: 0,
+    };
+
+    /// Returns the subset with these positions.
+    pub fn of(positions: impl IntoIterator<Item = usize>) -> Self {
+        let chosen = positions.into_iter().map(|at| 1 << at).sum();
+        Self {
+            chosen,
+            left_out: 0,
+        }
+    }
+
+    pub(crate) const fn is_chosen(self, at: usize) -> bool {
+        self.chosen >> at & 1 == 1
+    }
+
+    pub(crate) const fn has(self, at: usize) -> bool {
+        self.is_chosen(at) && self.left_out >> at & 1 == 0
+    }
+
+    pub(crate) const fn leave_out(&mut self, at: usize) {
+        self.left_out |= 1 << at;
+    }
+}
+
 /// The parameters of one simulation run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Plan {
@@ -55,6 +92,14 @@ pub struct Plan {
     pub machines: u64,
     /// Further machines, which run provisioning flows.
     pub flow_machines: u64,
+    /// Further machines, whose users stop, fence and start them.
+    pub protected_machines: u64,
+    /// What happens to those.
+    pub events: Subset,
+    /// The faults that can be injected.
+    pub faults: Subset,
+    /// The step of the simulated time. It must divide 10.
+    pub tick_ms: u64,
     /// How long faults are injected, in simulated milliseconds; zero for a run without faults.
     pub faults_ms: u64,
     /// The kinds of faults to inject.
@@ -74,6 +119,10 @@ impl Plan {
             conductors: 3,
             machines: 6,
             flow_machines: 0,
+            protected_machines: 0,
+            events: Subset::ALL,
+            faults: Subset::ALL,
+            tick_ms: 1,
             faults_ms: 20_000,
             fault_mix: FaultMix::Mixed,
             plant: Plant::None,

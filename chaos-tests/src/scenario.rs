@@ -5,9 +5,12 @@ use crate::bad_days;
 use crate::flows::FlowMachine;
 use crate::invariants::{self, Violation, unhealed, unsettled};
 pub use crate::plan::{BadDay, Plan};
+use crate::protections::Protections;
 use crate::workload::{Call, ClientRequest, ClientResult};
 use crate::world::World;
 use crate::world::nemesis::Nemesis;
+use baton_flows::judge::Excuses;
+use baton_flows::rng::Rng;
 use baton_model::node::provision::ProvisionState;
 use std::collections::BTreeMap;
 
@@ -62,6 +65,8 @@ pub struct Report {
     /// The number of requests for networks and volumes that arrived after the sending conductor had
     /// lost the node's lock.
     pub late_requests: usize,
+    /// The excuses that the judge of the guarantees has used.
+    pub excuses: Excuses,
 }
 
 /// Runs a plan.
@@ -69,7 +74,7 @@ pub struct Report {
 pub fn run(plan: Plan) -> Report {
     let mut world = World::new(plan);
     let mut violations = Vec::new();
-    if let Err(message) = prologue(&mut world) {
+    if let Err(message) = prologue(&mut world).and_then(|()| add_protections(&mut world, plan)) {
         violations.push(Violation {
             invariant: "healed",
             message,
@@ -151,6 +156,15 @@ pub fn prologue(world: &mut World) -> Result<(), String> {
     Ok(())
 }
 
+fn add_protections(world: &mut World, plan: Plan) -> Result<(), String> {
+    if plan.protected_machines > 0 {
+        let random = Rng::seeded(plan.seed).child("protections");
+        let users = Protections::new(world, plan.protected_machines, plan.events, random)?;
+        world.protections = Some(users);
+    }
+    Ok(())
+}
+
 /// Runs the clients while the nemesis injects faults, and then undoes the faults.
 fn run_with_faults(world: &mut World, plan: Plan) {
     let trouble_ms = plan.faults_ms;
@@ -167,7 +181,13 @@ fn run_with_faults(world: &mut World, plan: Plan) {
 /// Waits until everything has healed, and stays so.
 fn settle(world: &mut World) {
     let is_quiet = |world: &mut World| {
-        unhealed(world).is_empty() && world.users.are_idle() && unsettled(world).is_empty()
+        let is_enforced =
+            |one: &FlowMachine| one.violated_at.is_some() || one.final_verdict().is_ok();
+        unhealed(world).is_empty()
+            && world.users.are_idle()
+            && world.protections.as_ref().is_none_or(Protections::are_idle)
+            && !world.fleet().each(is_enforced).contains(&false)
+            && unsettled(world).is_empty()
     };
     let healed = world.wait(HEALING_LIMIT_MS, 100, |world| unhealed(world).is_empty());
     if healed {
@@ -195,6 +215,15 @@ fn report(world: &World, plan: Plan, violations: Vec<Violation>) -> Report {
         *counts.entry(outcome.kind.name()).or_default() += 1;
     }
     let machines = world.farm().machines();
+    let mut excuses = Excuses::new();
+    for (excuse, times) in world
+        .fleet()
+        .each(FlowMachine::excuses)
+        .into_iter()
+        .flatten()
+    {
+        *excuses.entry(excuse).or_default() += times;
+    }
     Report {
         plan,
         violations,
@@ -209,6 +238,7 @@ fn report(world: &World, plan: Plan, violations: Vec<Violation>) -> Report {
         ended_early,
         user_requests: world.users.done.clone(),
         late_requests: world.fleet().each(FlowMachine::late_requests).iter().sum(),
+        excuses,
     }
 }
 

@@ -221,7 +221,8 @@ impl Checker {
             Event::Step(step) if INSTALL_STEPS.contains(&step.as_str()) => {
                 (self.has_tenant_data, self.has_image) = (true, true);
             }
-            Event::Step(_) | Event::LeakReported | Event::LoginRefused | Event::PasswordSet => {}
+            Event::Step(_) | Event::Command(..) | Event::LoginRefused | Event::PasswordSet => {}
+            Event::Wet(_) | Event::DryReported | Event::LeakReported => {}
             Event::EjectRefused => self.eject_was_refused = true,
             Event::LateRequest => self.awaits_repair = true,
         }

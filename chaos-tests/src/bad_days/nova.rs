@@ -3,11 +3,11 @@
 
 use super::script::{Nodes, Script, expect};
 use crate::invariants::differences_in_nova;
-use crate::rng::Rng;
 use crate::workload::ClientRequest;
 use crate::world::World;
 use crate::world::nemesis::Nemesis;
 use crate::world::process::instance_of;
+use baton_flows::rng::Rng;
 use baton_model::node::power::{PowerRequest, PowerState};
 use baton_openstack_sim::nova::{self, Action};
 

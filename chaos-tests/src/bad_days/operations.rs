@@ -4,11 +4,11 @@
 use super::script::Script;
 use crate::invariants::unhealed;
 use crate::operations::{self, Action, Attempt, IMAGE, Interference, Operation};
-use crate::rng::Rng;
 use crate::trace::short;
 use crate::world::World;
 use crate::world::nemesis::Nemesis;
 use crate::world::net::Host;
+use baton_flows::rng::Rng;
 use baton_model::ids::NodeId;
 use baton_model::node::provision::ProvisionState::{Active, Available, Manageable};
 use baton_model::node::record::NodeRecord;

@@ -2,10 +2,10 @@
 //! retrying requests until they take effect.
 
 use crate::plan::Plan;
-use crate::rng::Rng;
 use crate::workload::ClientRequest;
 use crate::world::World;
 use crate::world::net::Host;
+use baton_flows::rng::Rng;
 use baton_model::ids::NodeId;
 use baton_model::machine::PowerReading;
 use baton_model::node::record::NodeRecord;

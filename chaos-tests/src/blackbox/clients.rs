@@ -4,7 +4,7 @@
 use super::history::{Call, ClientRequest, ClientResult, Field, INITIAL};
 use super::http::{HttpResult, NoResponse};
 use super::world::{World, pause};
-use crate::rng::Rng;
+use baton_flows::rng::Rng;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

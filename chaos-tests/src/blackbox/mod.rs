@@ -29,8 +29,8 @@ mod world;
 
 use enclosure::SKIPPED;
 
-use crate::rng::Rng;
 use anyhow::Context as _;
+use baton_flows::rng::Rng;
 use history::Ms;
 use std::io::Write as _;
 use std::path::PathBuf;

@@ -1,16 +1,17 @@
-//! One simulated machine: the power model of `baton-bmc-sim`, a list of the commands that it
-//! received (the ledger), and the login sessions of its BMC.
+//! One machine of the farm: the fake machine of `baton-flows`, and a list of the commands that it
+//! has received (the ledger).
 
 use super::{Account, ProcessId};
-use crate::rng::Rng;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
-use baton_bmc_sim::journal::{Edge, JournalEvent, Origin, Via};
-use baton_bmc_sim::machine::{self, Timing};
+use baton_flows::machine::{self, Durations, Edge, Event};
+use baton_flows::rng::Rng;
 use baton_model::env::Mono;
 use baton_model::ids::{Epoch, NodeId};
-use baton_model::machine::{Health, PowerAction, PowerReading};
-use std::collections::{BTreeMap, BTreeSet};
+use baton_model::machine::{BmcCommand, BmcSession, Call, Health, PowerAction, PowerReading};
+use baton_model::node::record::NodeRecord;
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// How long a machine takes to change its power, in milliseconds.
@@ -19,9 +20,8 @@ const CHANGE_MS: (u64, u64) = (50, 2500);
 /// The duration of a slow power change, which is one change in ten.
 const SLOW_CHANGE_MS: (u64, u64) = (2500, 5000);
 
-/// The capacity of the power model's event log (journal). Entries need to stay there only until
-/// they are copied to the simulation's trace, and one event writes at most three entries.
-const JOURNAL: u16 = 8;
+/// No machine of the farm is provisioned, so it needs no boot files from its node.
+static NO_NODE: LazyLock<NodeRecord> = LazyLock::new(NodeRecord::default);
 
 /// A command that reached a machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -67,15 +67,11 @@ pub struct Machine {
     /// The arrival time and the sending host of each power read, including reads that the BMC
     /// ignored.
     pub calls: Vec<(u64, Host)>,
-    power: machine::Machine,
-    /// The power state at the last call of `settle`.
-    reading: PowerReading,
-    /// The number of the last journal entry that was copied to the trace.
-    traced: u64,
+    hardware: machine::Machine,
+    /// The number of journal entries that were copied to the trace.
+    traced: usize,
     /// Whether the BMC ignores all requests.
     pub(super) silent: bool,
-    sessions: BTreeSet<u32>,
-    next_session: u32,
     /// When each conductor last read the machine's power state.
     reads: BTreeMap<Host, u64>,
     chance: Rng,
@@ -83,6 +79,8 @@ pub struct Machine {
 
 impl Machine {
     pub(super) fn new(node: NodeId, on: bool, chance: Rng) -> Self {
+        let mut hardware = machine::Machine::new(&NO_NODE, on, Durations::default());
+        hardware.switching.is_shown = true;
         Self {
             node,
             ledger: Vec::new(),
@@ -93,17 +91,10 @@ impl Machine {
             }],
             account: Account::default(),
             calls: Vec::new(),
-            power: machine::Machine::new(on, Timing::INSTANT, JOURNAL),
-            reading: if on {
-                PowerReading::On
-            } else {
-                PowerReading::Off
-            },
+            hardware,
             traced: 0,
             health: None,
             silent: false,
-            sessions: BTreeSet::new(),
-            next_session: 1,
             reads: BTreeMap::new(),
             chance,
         }
@@ -112,7 +103,7 @@ impl Machine {
     /// Returns the power state, including the transitional states.
     #[must_use]
     pub const fn reading(&self) -> PowerReading {
-        self.reading
+        self.hardware.reading()
     }
 
     /// Returns when the conductor on `host` last read the machine's power state.
@@ -126,33 +117,32 @@ impl Machine {
     }
 
     /// Returns `known` if that session is open, and otherwise opens a new session.
-    pub(super) fn session(&mut self, known: Option<u32>) -> u32 {
-        if let Some(known) = known.filter(|known| self.sessions.contains(known)) {
-            return known;
-        }
-        let new = self.next_session;
-        self.next_session += 1;
-        self.sessions.insert(new);
-        new
+    pub(super) fn session(&mut self, mut known: Option<u32>) -> u32 {
+        drop(self.hardware.call_bmc(&mut known, &Call::ReadPower));
+        known.unwrap_or_default()
     }
 
     pub(super) fn has_session(&self, session: u32) -> bool {
-        self.sessions.contains(&session)
+        self.hardware.has_session(session)
     }
 
     pub(super) fn end_session(&mut self, session: u32) {
-        self.sessions.remove(&session);
+        let end = Call::EndSession(BmcSession::Ipmi(session));
+        drop(self.hardware.call_bmc(&mut None, &end));
     }
 
     /// Advances the machine to `now`, and copies its power changes to the trace.
     pub(super) fn settle(&mut self, now: u64, trace: &Trace) {
-        self.reading = self.power.power(Mono(now));
-        let journal = self.power.journal(Mono(now));
-        for entry in journal.after(self.traced) {
-            if let JournalEvent::Edge(edge) = entry.event {
-                let (cause, command) = match entry.origin.via {
-                    Via::BehindTheBack => ("by its button", None),
-                    Via::Ipmi | Via::Redfish | Via::Control => ("as commanded", self.ledger.last()),
+        self.hardware.advance(Mono(now), &NO_NODE);
+        let journal = self.hardware.journal();
+        for (_, event) in &journal[std::mem::replace(&mut self.traced, journal.len())..] {
+            if let Event::Power {
+                edge, is_commanded, ..
+            } = *event
+            {
+                let (cause, command) = match is_commanded {
+                    false => ("by its button", None),
+                    true => ("as commanded", self.ledger.last()),
                 };
                 self.switches.push(Switch {
                     at: now,
@@ -165,17 +155,17 @@ impl Machine {
                 ));
             }
         }
-        self.traced = journal.written();
     }
 
     pub(super) fn press(&mut self, now: u64, trace: &Trace) {
-        let on = self.power.is_on(Mono(now));
-        self.power.force(Mono(now), !on, Origin::BEHIND_THE_BACK);
+        match self.hardware.is_on() {
+            true => self.hardware.switch_off_by_hand(),
+            false => self.hardware.switch_on_by_hand(),
+        }
         self.settle(now, trace);
     }
 
-    /// Executes a command. If the power change of an older command is still in progress, the new
-    /// command replaces that change.
+    /// Executes a command whose session is open.
     pub(super) fn command(&mut self, received: Received, trace: &Trace) {
         let Received {
             from,
@@ -197,16 +187,12 @@ impl Machine {
         } else {
             CHANGE_MS
         };
-        let delay = Duration::from_millis(self.chance.between(low, high));
-        self.power.set_timing(Timing {
-            cycle: Duration::ZERO,
-            ..Timing::each(delay)
-        });
-        let origin = Origin {
-            via: Via::Ipmi,
-            ..Origin::BEHIND_THE_BACK
-        };
-        self.power.command(Mono(arrived), action, origin);
+        self.hardware.switching.takes = Duration::from_millis(self.chance.between(low, high));
+        let (command, session) = (BmcCommand::Power(action), BmcSession::Unbound);
+        drop(
+            self.hardware
+                .call_bmc(&mut None, &Call::Send { command, session }),
+        );
         self.settle(arrived, trace);
     }
 }

@@ -17,10 +17,10 @@ pub use machine::{Machine, Received, Switch};
 pub use port::FarmPort;
 pub(crate) use port::{address, password, silent};
 
-use crate::rng::Rng;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
 use crate::world::net::Host;
+use baton_flows::rng::Rng;
 use baton_model::ids::{Epoch, NodeId};
 use baton_model::machine::{Health, PowerAction, PowerReading};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,11 +4,12 @@
 use super::{Kind, Reply, Request, Response};
 use crate::farm::{ProcessId, address, password};
 use crate::oracle::Oracle;
-use crate::rng::Rng;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
 use baton_flows::invariants::{Checker, Invariant, Violation};
+use baton_flows::judge::{Excuse, Excuses, Guarantee, Judge, Shown, Ticket};
 use baton_flows::machine::{Account, Durations, Edge, Event, INSTALL_STEPS, Machine, System};
+use baton_flows::rng::Rng;
 use baton_flows::{nodes, requests};
 use baton_model::env::Mono;
 use baton_model::hardware::{PowerDriver, bmc_target};
@@ -33,6 +34,14 @@ const DURATIONS: Durations = Durations {
     job: Duration::from_secs(7),
 };
 
+/// The time for the first command of a stop in a healthy cluster: a few commits, and the pause
+/// between two commands to one BMC.
+const AT_ONCE: Duration = Duration::from_secs(4);
+
+/// How long a command can be on its way after a response: the rest of a lease, during which its
+/// conductor may not know of that response, and the slowest packet.
+const ON_ITS_WAY: Duration = Duration::from_secs(1);
+
 /// Texts in `last_error` that give an acceptable reason for a flow to end early. The reason must be
 /// an action of the user, or a call that must not be repeated and may have been lost. The manual
 /// promises that a flow survives all other failures.
@@ -55,6 +64,18 @@ pub struct Outcome {
     pub kind: Kind,
     /// Whether the flow has reached its target without an error.
     pub is_complete: bool,
+}
+
+/// What a client has learned of its request in the end.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Ending {
+    Succeeded,
+    /// It has had no effect.
+    Refused,
+    /// It may have had an effect.
+    Failed,
+    /// It has no response, and may yet arrive.
+    Lost,
 }
 
 /// An entry of a machine's journal, with the record that its node had then.
@@ -89,8 +110,11 @@ pub struct FlowMachine {
     pub(crate) has_sent_inventory: bool,
     /// Whether somebody has tried to interfere with its fleet operation.
     pub(crate) is_interfered: bool,
-    /// When an emergency power-off has reported the machine as off.
-    pub(crate) stopped_at: Option<u64>,
+    /// The judge of the guarantees.
+    pub(crate) judge: Judge,
+    /// When the judge has found a violation.
+    pub(crate) violated_at: Option<u64>,
+    tickets: Ticket,
     pub(super) is_silent: bool,
     /// Whether the last call to its BMC has made the reads for a job.
     pub(super) is_prepared: bool,
@@ -110,7 +134,8 @@ pub struct FlowMachine {
     versions: usize,
     address: Box<str>,
     machine: Machine,
-    checker: Checker,
+    /// `None` if its user protects the machine, which the invariants of flows do not expect.
+    checker: Option<Checker>,
     /// The open BMC session of each conductor process and password. A process is identified by its
     /// host and its start count on that host.
     sessions: BTreeMap<(Host, u64, Box<str>), Option<u32>>,
@@ -161,7 +186,9 @@ impl FlowMachine {
             read_at: 0,
             has_sent_inventory: false,
             is_interfered: false,
-            stopped_at: None,
+            judge: Judge::new(is_on, Shown::from(&node), AT_ONCE),
+            violated_at: None,
+            tickets: 0,
             is_silent: false,
             is_prepared: false,
             heartbeat: None,
@@ -172,7 +199,7 @@ impl FlowMachine {
             versions: 0,
             address: target.as_ref().map_or("", address).into(),
             machine: Machine::new(&node, is_on, DURATIONS),
-            checker: Checker::new(&node, true),
+            checker: Some(Checker::new(&node, true)),
             node: Arc::new(node),
             sessions: BTreeMap::new(),
             trace: trace.clone(),
@@ -192,6 +219,49 @@ impl FlowMachine {
 
     pub(crate) const fn hardware(&self) -> &Machine {
         &self.machine
+    }
+
+    /// Leaves the machine to the judge alone, and returns its hardware for changes by hand.
+    pub(crate) fn unchecked(&mut self) -> &mut Machine {
+        self.checker = None;
+        &mut self.machine
+    }
+
+    /// Tells the judge of a request, and returns its ticket.
+    pub(crate) fn send(&mut self, request: baton_flows::judge::Request) -> Ticket {
+        self.observe();
+        self.tickets += 1;
+        self.judge.sent(self.tickets, request);
+        self.tickets
+    }
+
+    /// Tells the judge of the end of a request.
+    pub(crate) fn end(&mut self, ticket: Ticket, outcome: Ending) {
+        if matches!(outcome, Ending::Succeeded | Ending::Failed) {
+            self.judge.accepted(ticket);
+        }
+        match outcome {
+            Ending::Lost => self.judge.lost(ticket),
+            _ => self.judge.ended(ticket, outcome == Ending::Succeeded),
+        }
+        if outcome == Ending::Succeeded {
+            self.judge
+                .expect_command(Mono(self.trace.now()) + ON_ITS_WAY);
+        }
+    }
+
+    /// Returns the judge's verdict if the run ended now.
+    pub(crate) fn final_verdict(&self) -> Result<(), Guarantee> {
+        let mut judge = self.judge.clone();
+        judge.at_rest();
+        judge.verdict()
+    }
+
+    /// Returns the excuses of [`Self::final_verdict`].
+    pub(crate) fn excuses(&self) -> Excuses {
+        let mut judge = self.judge.clone();
+        judge.at_rest();
+        judge.take_excuses()
     }
 
     /// Returns each power-on and reset.
@@ -240,13 +310,16 @@ impl FlowMachine {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn at_rest(&self) -> Result<(), Violation> {
-        self.checker.clone().at_rest(&self.node, &self.machine)
+        let checker = self.checker.clone();
+        checker.map_or(Ok(()), |mut one| one.at_rest(&self.node, &self.machine))
     }
 
     /// Whether `at_rest` succeeds. If so, the `Checker` stops tolerating wrong networks because of
     /// earlier delayed requests.
     pub(super) fn settle(&mut self) -> bool {
-        self.at_rest().is_ok() && self.checker.at_rest(&self.node, &self.machine).is_ok()
+        let is_settled = self.at_rest().is_ok();
+        let checker = self.checker.as_mut().filter(|_| is_settled);
+        checker.is_some_and(|one| one.at_rest(&self.node, &self.machine).is_ok())
     }
 
     pub(super) fn runs_ramdisk(&self) -> bool {
@@ -273,15 +346,22 @@ impl FlowMachine {
 
     /// Checks the versions of the node record that were committed since the last call, and advances
     /// the machine to `now`.
-    pub(super) fn advance(&mut self, now: u64, oracle: &Oracle) {
+    pub(super) fn advance(&mut self, now: u64, oracle: &Oracle, is_disturbed: bool) {
+        self.judge.obstacle = is_disturbed.then_some(Excuse::FailedConductor);
         while let Some(record) = oracle.version(self.node.id, self.versions) {
             (self.node, self.versions) = (record, self.versions + 1);
+            self.judge.shown(Shown::from(&*self.node));
             self.observe();
             self.follow_flow();
         }
         self.heartbeat = self.machine.advance(Mono(now), &self.node);
         if self.events.len() < self.machine.journal().len() {
             self.observe();
+        }
+        self.judge.advance(Mono(now));
+        if let (Err(guarantee), None) = (self.judge.verdict(), self.violated_at) {
+            self.log(format_args!("VIOLATES {guarantee}"));
+            self.violated_at = Some(now);
         }
     }
 
@@ -349,12 +429,17 @@ impl FlowMachine {
 
     fn observe(&mut self) {
         for (at, event) in self.machine.journal().iter().skip(self.events.len()) {
-            self.log(format_args!("records {event:?}"));
+            if *event != Event::DryReported {
+                self.log(format_args!("records {event:?}"));
+            }
+            self.judge.observe(*at, event);
             let (at, event, node) = (at.0, event.clone(), self.node.clone());
             self.events.push(Observed { at, event, node });
         }
-        let result = self.checker.observe(&self.node, &self.machine);
-        self.report(result);
+        if let Some(checker) = &mut self.checker {
+            let result = checker.observe(&self.node, &self.machine);
+            self.report(result);
+        }
     }
 
     fn report(&mut self, result: Result<(), Violation>) {

@@ -9,16 +9,17 @@ mod port;
 mod user;
 
 pub use kind::Kind;
+pub(crate) use machine::Ending;
 pub use machine::{FlowMachine, Observed, Outcome};
 pub use port::FleetPort;
 pub use user::Users;
 
 use crate::farm::{Farm, ProcessId, packet_delay};
 use crate::oracle::Oracle;
-use crate::rng::Rng;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
 use crate::world::net::Host;
+use baton_flows::rng::Rng;
 use baton_model::ids::NodeId;
 use baton_model::machine::{BmcError, Call, CallResponse, ProvisionCall, ProvisionError};
 use baton_model::node::record::NodeRecord;
@@ -114,11 +115,12 @@ impl Fleet {
     /// Advances all machines to `now`, and delivers the packets that are due. Machines change only
     /// in this function, and only after each machine's invariant `Checker` has seen all committed
     /// node records. So a `Checker` sees records and machine events in their true order.
-    pub fn deliver(&self, now: u64, oracle: &Oracle, farm: &Farm) {
+    /// `is_disturbed` is whether a fault can delay commands.
+    pub fn deliver(&self, now: u64, oracle: &Oracle, farm: &Farm, is_disturbed: bool) {
         let inner = &mut *self.inner();
         inner.due.advance(now);
         for machine in &mut inner.machines {
-            machine.advance(now, oracle);
+            machine.advance(now, oracle, is_disturbed);
         }
         while let Some((conductor, packet)) = inner.due.take_due() {
             match packet {

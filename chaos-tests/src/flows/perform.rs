@@ -3,8 +3,11 @@
 
 use crate::world::process::Conductor;
 use baton_engine::work::early_end;
+use baton_flows::judge::Promised::Maintenance;
+use baton_flows::judge::Request;
 use baton_model::command::{Command, Reply};
 use baton_model::ids::{NodeId, RequestId};
+use baton_model::node::edit::NodeEdit;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 
 /// An action of a user.
@@ -18,10 +21,30 @@ pub(super) enum Action {
     BreakLock,
 }
 
+impl Action {
+    /// Returns what the manual says that it does.
+    pub(super) fn meaning(&self) -> Request {
+        match self {
+            Self::Request(request) => request.into(),
+            Self::Propose(command) => match &**command {
+                Command::NodeEdit(edit) => match edit.edits[..] {
+                    [NodeEdit::Maintenance { on: true, .. }] => Request::Protect(Maintenance),
+                    [NodeEdit::Maintenance { .. }] => Request::EndMaintenance,
+                    _ => Request::Other,
+                },
+                _ => Request::Other,
+            },
+            Self::BreakLock => Request::BreakLock,
+        }
+    }
+}
+
 /// Why an action was not done.
 pub(super) enum Failure {
-    /// The user should retry. This corresponds to HTTP 409 or 503, or to a missing response.
-    Temporary(String),
+    /// The user should retry, as after HTTP 409.
+    Conflict(String),
+    /// The same after HTTP 503 or a missing response. The attempt can still take effect.
+    Unknown(String),
     Refused(String),
 }
 
@@ -50,7 +73,8 @@ async fn request_node(
         NodeError::Refused(refused) if refused.status != 409 => {
             Failure::Refused(refused.text.into())
         }
-        other => Failure::Temporary(other.to_string()),
+        NodeError::Refused(refused) => Failure::Conflict(refused.text.into()),
+        other => Failure::Unknown(other.to_string()),
     })
 }
 
@@ -58,7 +82,7 @@ async fn propose(conductor: &Conductor, command: Command) -> Result<(), Failure>
     match conductor.cluster.propose(command).await {
         Ok(Reply::Done { .. }) => Ok(()),
         Ok(Reply::Refused(refusal)) => Err(Failure::Refused(format!("{refusal:?}"))),
-        Err(error) => Err(Failure::Temporary(error.to_string())),
+        Err(error) => Err(Failure::Unknown(error.to_string())),
     }
 }
 

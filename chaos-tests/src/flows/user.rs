@@ -6,13 +6,14 @@
 //! or RAID job that never reached the BMC.
 
 use super::perform::{Action, Failure, perform};
-use super::{Fleet, FlowMachine, Kind};
-use crate::rng::Rng;
+use super::{Ending, Fleet, FlowMachine, Kind};
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
 use crate::world::process::{Conductor, Process};
+use baton_flows::judge::Ticket;
 use baton_flows::nodes::instance_info;
 use baton_flows::requests::{power, verb};
+use baton_flows::rng::Rng;
 use baton_model::command::{Command, EditNode};
 use baton_model::ids::RequestId;
 use baton_model::json::Json;
@@ -52,7 +53,10 @@ struct Pending {
     name: &'static str,
     id: RequestId,
     action: Action,
+    ticket: Ticket,
     attempts: u32,
+    /// Whether an attempt has had no definite response.
+    is_in_doubt: bool,
     /// The response to the running attempt, and its deadline.
     response: Option<(oneshot::Receiver<Result<(), Failure>>, u64)>,
 }
@@ -123,7 +127,7 @@ impl Users {
                 continue;
             };
             user.next_at = now + user.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
-            if let Some(name) = user.take_response(now, &self.trace)
+            if let Some(name) = user.take_response(now, machine, &self.trace)
                 && Kind::ALL.iter().all(|kind| kind.name() != name)
             {
                 *self.done.entry(name).or_default() += 1;
@@ -135,8 +139,10 @@ impl Users {
                 user.pending = decision.map(|(name, action)| Pending {
                     name,
                     id,
+                    ticket: machine.send(action.meaning()),
                     action,
                     attempts: 0,
+                    is_in_doubt: false,
                     response: None,
                 });
             }
@@ -189,23 +195,38 @@ fn maintenance(name: &'static str, node: &NodeRecord, on: bool) -> Decision {
 impl User {
     /// Ends the running attempt, if it has a response or has timed out. Returns the name of the
     /// request if it has succeeded.
-    fn take_response(&mut self, now: u64, trace: &Trace) -> Option<&'static str> {
+    fn take_response(
+        &mut self,
+        now: u64,
+        machine: &mut FlowMachine,
+        trace: &Trace,
+    ) -> Option<&'static str> {
         let pending = self.pending.as_mut()?;
         let (response, deadline) = pending.response.as_mut()?;
         let result = match response.try_recv() {
             Ok(result) => result,
             Err(TryRecvError::Empty) if now < *deadline => return None,
-            Err(_) => Err(Failure::Temporary("no response".to_owned())),
+            Err(_) => Err(Failure::Unknown("no response".to_owned())),
         };
         pending.response = None;
         let (text, is_retried) = match &result {
             Ok(()) => ("accepted", false),
-            Err(Failure::Temporary(text)) => (text.as_str(), pending.attempts < ATTEMPTS_MAX),
+            Err(Failure::Conflict(text) | Failure::Unknown(text)) => {
+                (text.as_str(), pending.attempts < ATTEMPTS_MAX)
+            }
             Err(Failure::Refused(text)) => (text.as_str(), false),
         };
         let (id, name) = (&pending.id.0, pending.name);
         trace.log(format_args!("request {id} ({name}) is answered: {text}"));
-        self.pending.take_if(|_| !is_retried);
+        pending.is_in_doubt |= matches!(result, Err(Failure::Unknown(_)));
+        if let Some(ended) = self.pending.take_if(|_| !is_retried) {
+            let ending = match result {
+                Ok(()) => Ending::Succeeded,
+                Err(_) if ended.is_in_doubt => Ending::Lost,
+                Err(_) => Ending::Refused,
+            };
+            machine.end(ended.ticket, ending);
+        }
         result.is_ok().then_some(name)
     }
 

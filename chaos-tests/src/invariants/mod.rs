@@ -12,13 +12,13 @@ mod corrections;
 mod drained;
 mod flows;
 mod fresh;
+mod guarantees;
 mod healed;
 mod instance_kept;
 mod notified;
 mod nova;
 mod one_commander;
 mod one_lease;
-mod stays_stopped;
 
 pub use flows::unsettled;
 pub use healed::unhealed;
@@ -66,7 +66,7 @@ const OF_CLUSTER: &[(&str, Check)] = &[
 /// The invariants of the machines that run flows, which hold at any time.
 const OF_MACHINES: &[(&str, Check)] = &[
     ("flows", flows::check),
-    ("stays_stopped", stays_stopped::check),
+    ("guarantees", guarantees::check),
     ("instance_kept", instance_kept::check),
 ];
 

@@ -2,6 +2,7 @@
 
 use crate::farm::address;
 use crate::flows::FlowMachine;
+use baton_flows::judge::{Promised, Request, Sender};
 use baton_flows::machine::Event;
 use baton_model::compat::texts::FENCED;
 use baton_model::hardware::bmc_target;
@@ -88,6 +89,29 @@ impl Action {
     #[must_use]
     pub const fn is_rollout(self) -> bool {
         matches!(self, Self::DetachedDeploy | Self::Baseline)
+    }
+
+    /// Returns what the manual says that it does.
+    pub(crate) const fn meaning(self) -> Request {
+        match self {
+            Self::On | Self::Reboot | Self::SoftReboot => Request::Power(true, Sender::Operator),
+            Self::Off | Self::SoftOff => Request::Power(false, Sender::Operator),
+            Self::Emergency => Request::Protect(Promised::Stop),
+            Self::Lockout => Request::Protect(Promised::Lockout),
+            Self::Lift => Request::Lift(Promised::Lockout),
+            Self::Fence => Request::Protect(Promised::Fence),
+            Self::Unfence => Request::Unfence,
+            Self::SetMaintenance => Request::Protect(Promised::Maintenance),
+            Self::EndMaintenance => Request::EndMaintenance,
+            Self::Erase => Request::Protect(Promised::Erasure),
+            Self::Deploy | Self::DetachedDeploy | Self::Release => Request::Operation {
+                gives_up_system: true,
+            },
+            Self::Sync | Self::Passwords | Self::Edit | Self::Remove => Request::Other,
+            _ => Request::Operation {
+                gives_up_system: false,
+            },
+        }
     }
 
     /// Changes a new node so that the action has something to do.

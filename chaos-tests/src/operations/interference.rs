@@ -1,8 +1,10 @@
 //! What other users do to a machine while a fleet operation runs.
 
+use crate::flows::Ending;
 use crate::world::World;
 use crate::world::admin::Response;
 use crate::world::net::Host;
+use baton_flows::judge::{Promised, Request, Ticket};
 use baton_model::ids::NodeId;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -64,13 +66,23 @@ impl Interference {
     /// Prepares the requests for a node, which [`Attempt::poll`] sends to the conductor of `host`.
     #[must_use]
     pub fn attempt(self, world: &World, host: Host, node: NodeId) -> Attempt {
-        let record = world.fleet().with(node, |one| {
+        let request = match self {
+            Self::Stop | Self::StopWithoutMajority => Request::Protect(Promised::Stop),
+            Self::Maintenance => Request::Protect(Promised::Maintenance),
+            Self::Instance => Request::Provision {
+                gives_up_system: false,
+            },
+            Self::BrokenLock => Request::BreakLock,
+            Self::Protection | Self::Deletion => Request::Other,
+        };
+        let (record, ticket) = world.fleet().with(node, |one| {
             one.is_interfered = true;
-            one.node().clone()
+            (one.node().clone(), one.send(request))
         });
         Attempt {
             host,
             node,
+            ticket,
             name: super::name(&record).to_owned(),
             is_stop: matches!(self, Self::Stop | Self::StopWithoutMajority),
             requests: self.requests(&record).into(),
@@ -83,6 +95,7 @@ impl Interference {
 pub struct Attempt {
     host: Host,
     node: NodeId,
+    ticket: Ticket,
     name: String,
     is_stop: bool,
     requests: VecDeque<(String, Value)>,
@@ -92,11 +105,21 @@ pub struct Attempt {
 impl Attempt {
     /// Sends the next request if it is due. After the last one, returns whether all have succeeded.
     pub fn poll(&mut self, world: &World) -> Option<bool> {
+        let is_success = self.advance(world)?;
+        let ending = if is_success {
+            Ending::Succeeded
+        } else {
+            Ending::Failed
+        };
+        world
+            .fleet()
+            .with(self.node, |one| one.end(self.ticket, ending));
+        Some(is_success)
+    }
+
+    fn advance(&mut self, world: &World) -> Option<bool> {
         if let Some(response) = &self.response {
-            if let Some((at, true)) = response.result_of(&self.name) {
-                world
-                    .fleet()
-                    .with(self.node, |one| one.stopped_at = Some(at));
+            if let Some((_, true)) = response.result_of(&self.name) {
                 return Some(true);
             }
             if !response.has_ended() {

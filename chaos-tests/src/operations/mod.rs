@@ -132,6 +132,12 @@ impl Operation {
 
     /// Sends the request to the conductor of `host`.
     pub fn start(&mut self, world: &World, host: Host) {
+        // Nobody tells the judge of its end, so it stays a reason for whatever it asks for.
+        for node in &self.nodes {
+            world
+                .fleet()
+                .with(node.id, |one| one.send(self.action.meaning()));
+        }
         let (path, body) = self.action.request(&self.nodes);
         self.response = Some(world.http(host, &format!("POST /admin/v1/{path}"), &body));
     }

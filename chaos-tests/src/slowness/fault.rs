@@ -1,8 +1,8 @@
 //! [`Fault`]: what is slow in one run, where, and for how long.
 
-use crate::rng::Rng;
 use crate::world::World;
 use crate::world::net::Host;
+use baton_flows::rng::Rng;
 use std::time::Duration;
 
 const DELAY_MAX_MS: u64 = 30_000;

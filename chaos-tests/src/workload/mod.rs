@@ -7,10 +7,10 @@ mod perform;
 pub use history::{Call, ClientRequest, ClientResult, History};
 pub use perform::request_id;
 
-use crate::rng::Rng;
 use crate::trace::Trace;
 use crate::world::net::Host;
 use crate::world::process::Process;
+use baton_flows::rng::Rng;
 use baton_model::ids::NodeId;
 use baton_model::node::power::PowerRequest;
 use std::collections::BTreeMap;

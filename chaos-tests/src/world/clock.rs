@@ -1,7 +1,7 @@
 //! The clock and randomness of one simulated process: tokio's paused clock, and a stream of the
 //! world's random numbers.
 
-use crate::rng::Rng;
+use baton_flows::rng::Rng;
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::WallMs;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,9 +1,9 @@
 //! The simulated world: hosts with conductors, the network between them, machines, clients and a
 //! fault injector (the nemesis), all on one clock.
 //!
-//! Time advances in ticks of a millisecond. In each tick the network and the farm (the simulated
+//! Time advances in ticks of one to ten milliseconds. In each tick the network and the farm (the simulated
 //! BMCs) deliver the packets that are due, the nemesis and the clients act, and then every running
-//! process executes for one millisecond, one after another on the same thread. Nothing else runs,
+//! process executes for one tick, one after another on the same thread. Nothing else runs,
 //! so the seed determines everything.
 
 pub mod admin;
@@ -26,11 +26,12 @@ use crate::flows::{Fleet, Users};
 use crate::oracle::Oracle;
 use crate::plan::{BadDay, Plan};
 use crate::plant::Plant;
-use crate::rng::Rng;
+use crate::protections::Protections;
 use crate::settings;
 use crate::trace::Trace;
 use crate::workload::{ClientRequest, Workload};
 use baton_cluster::kv::mem::MemDisk;
+use baton_flows::rng::Rng;
 use baton_model::ids::{ConductorId, NodeId};
 use leases::Leases;
 use nemesis::Nemesis;
@@ -62,6 +63,7 @@ struct HostState {
 /// The complete state of one simulation run.
 pub struct World {
     now: u64,
+    tick_ms: u64,
     randomness: Rng,
     hosts: BTreeMap<Host, HostState>,
     processes: BTreeMap<Host, Process>,
@@ -72,6 +74,8 @@ pub struct World {
     pub users: Users,
     /// nova-compute, in the runs in which it calls the Bare Metal API.
     pub nova_compute: Option<NovaCompute>,
+    /// The users who protect their machines, in the runs that have them.
+    pub protections: Option<Protections>,
     /// The fault injector.
     pub nemesis: Nemesis,
     /// Whether clients send requests.
@@ -120,7 +124,8 @@ impl World {
             })
             .collect();
         let has_nova = plan.bad_day == Some(BadDay::Nova);
-        let has_api = matches!(plan.bad_day, Some(BadDay::Operations | BadDay::Slowness));
+        let has_api = matches!(plan.bad_day, Some(BadDay::Operations | BadDay::Slowness))
+            || plan.protected_machines > 0;
         let around = SharedParts {
             net: Net::new(chance.child("network")),
             farm,
@@ -144,11 +149,18 @@ impl World {
             plant,
             hosts: hosts.keys().copied().collect(),
         };
+        let mut nemesis = Nemesis::new(chance.child("nemesis"), trace.clone(), plan.faults);
+        // A script causes its own faults.
+        if plan.bad_day.is_some() {
+            nemesis.disturb(u64::MAX);
+        }
         Self {
             now: 0,
-            users: Users::new(chance.child("users"), trace.clone(), plan.flow_machines),
+            tick_ms: plan.tick_ms,
+            protections: None,
+            users: Users::new(chance.child("users"), trace, plan.flow_machines),
             nova_compute: has_nova.then(|| NovaCompute::new(chance.child("nova-compute"))),
-            nemesis: Nemesis::new(chance.child("nemesis"), trace),
+            nemesis,
             to_be_drained: BTreeSet::new(),
             operators: chance.child("operators"),
             restarts: BTreeMap::new(),
@@ -243,18 +255,24 @@ impl World {
         most.and_then(|(leader, _)| self.oracle().host_of(leader))
     }
 
-    /// Advances the whole world by one millisecond.
+    /// Advances the whole world by one tick.
     pub fn tick(&mut self) {
-        self.now += 1;
+        self.now += self.tick_ms;
         self.shared.trace.set_now(self.now);
         self.shared.net.deliver(self.now);
         self.shared.farm.deliver(self.now);
-        self.fleet().deliver(self.now, self.oracle(), self.farm());
+        let is_disturbed = self.nemesis.is_disturbing(self.now);
+        self.fleet()
+            .deliver(self.now, self.oracle(), self.farm(), is_disturbed);
         self.shared.nova.deliver(self.now);
         Nemesis::tick(self);
         if let Some(mut nova_compute) = self.nova_compute.take() {
             nova_compute.tick(self);
             self.nova_compute = Some(nova_compute);
+        }
+        if let Some(mut protections) = self.protections.take() {
+            protections.tick(self);
+            self.protections = Some(protections);
         }
         self.manage_services();
         if self.now.is_multiple_of(OPERATORS_POLL_MS) {
@@ -271,7 +289,7 @@ impl World {
                 .get(host)
                 .is_some_and(|state| state.paused_since.is_some());
             if !paused {
-                process.run_for(1);
+                process.run_for(self.tick_ms);
             }
         }
         let running = self.processes.iter().filter(|(host, _)| {
@@ -345,7 +363,7 @@ impl World {
             if self.now >= until {
                 return false;
             }
-            for _ in 0..every_ms {
+            for _ in 0..every_ms.div_ceil(self.tick_ms) {
                 self.tick();
             }
         }

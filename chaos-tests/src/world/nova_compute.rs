@@ -4,8 +4,8 @@
 use super::World;
 use super::admin;
 use super::process::instance_of;
-use crate::rng::Rng;
 use crate::trace::short;
+use baton_flows::rng::Rng;
 use baton_model::ids::{NodeId, RequestId};
 use baton_model::node::intent::{Intent, IntentKind};
 use baton_model::node::power::{Caller, PowerRequest};

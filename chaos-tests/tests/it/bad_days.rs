@@ -105,7 +105,7 @@ mod nightly {
     #[test]
     #[ignore = "slow"]
     fn fleet_operations_without_their_precondition_are_caught() {
-        let mut missing = vec!["stays_stopped", "instance_kept"];
+        let mut missing = vec!["guarantees", "instance_kept"];
         // Not every seed has a new instance that a deployment reaches.
         let are_found = (1..=10).any(|seed| {
             let report = run(Plan {

@@ -377,7 +377,7 @@ fn a_stop_wins_against_a_request_that_is_on_its_way() {
     assert_eq!(race_with_stops(Plant::None), []);
     let found = race_with_stops(Plant::DropGuard);
     assert!(
-        found.iter().any(|one| one.invariant == "stays_stopped"),
+        found.iter().any(|one| one.invariant == "guarantees"),
         "{found:?}"
     );
 }

@@ -2,6 +2,7 @@
 
 use baton_chaos_tests::flows::Kind;
 use baton_chaos_tests::scenario::{Plan, Report, run};
+use baton_chaos_tests::seeds::{self, Arguments};
 
 pub(crate) fn assert_clean(plan: Plan) -> Report {
     let report = run(plan);
@@ -46,8 +47,33 @@ fn flows_complete_in_a_cluster_with_faults() {
     assert!(!assert_clean(Plan::with_flows(1)).completed.is_empty());
 }
 
+fn assert_clean_seeds(arguments: &Arguments) {
+    let tally = seeds::run(arguments);
+    assert!(tally.seeds > 0 && tally.failures.is_empty(), "{tally}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn seeds_that_choose_their_own_plans_break_nothing() {
+    assert_clean_seeds(&Arguments {
+        seed: Some(1),
+        runs: Some(4),
+        ..Arguments::default()
+    });
+}
+
 mod nightly {
     use super::*;
+
+    /// Quicker: `seeds_that_choose_their_own_plans`.
+    #[test]
+    #[ignore = "slow"]
+    fn new_seeds_break_nothing() {
+        assert_clean_seeds(&Arguments {
+            minutes: Some(10),
+            ..Arguments::default()
+        });
+    }
 
     /// Quicker: `flows_complete_in_a_cluster_with_faults`.
     #[test]

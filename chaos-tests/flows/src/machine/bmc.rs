@@ -1,10 +1,10 @@
 //! The BMC of the fake machine: login sessions, reads and commands.
 
-use super::{Edge, Event, Machine, agent};
+use super::{Event, Machine, agent};
 use baton_model::json::Json;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, CallResponse, Faults, Findings,
-    FirmwareInventory, Health, PowerAction, PowerRead, PowerReading, Sensor, SensorKind,
+    FirmwareInventory, Health, PowerRead, Sensor, SensorKind,
 };
 use serde_json::{Map, json};
 
@@ -46,11 +46,6 @@ impl Machine {
                         session,
                     });
                 }
-                let power = if self.is_on {
-                    PowerReading::On
-                } else {
-                    PowerReading::Off
-                };
                 let session = if self.has_sessions {
                     BmcSession::Ipmi(id)
                 } else {
@@ -58,7 +53,7 @@ impl Machine {
                 };
                 CallResponse::Power(PowerRead {
                     uuid: self.uuid,
-                    ..PowerRead::new(power, Some(session))
+                    ..PowerRead::new(self.reading(), Some(session))
                 })
             }
             Call::EndSession(ended) => {
@@ -114,6 +109,7 @@ impl Machine {
 
     fn faults(&mut self, call: &Call) -> Vec<Sensor> {
         if !self.leaks {
+            self.record(Event::DryReported);
             return Vec::new();
         }
         if *call == Call::ReadFaults {
@@ -133,6 +129,12 @@ impl Machine {
         }
     }
 
+    /// Whether this session is open.
+    #[must_use]
+    pub fn has_session(&self, id: u32) -> bool {
+        self.sessions.contains(&id)
+    }
+
     fn open_session(&mut self) -> u32 {
         self.last_session += 1;
         self.sessions.insert(self.last_session);
@@ -140,23 +142,13 @@ impl Machine {
     }
 
     fn execute(&mut self, command: &BmcCommand) -> Result<CallResponse, BmcError> {
+        if !self.receive(command)? {
+            return Ok(CallResponse::Done);
+        }
         match command {
-            BmcCommand::Power(PowerAction::On) if self.drops_start => self.drops_start = false,
-            BmcCommand::Power(PowerAction::On) => self.switch(Edge::On, true),
-            BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff) => {
-                self.switch(Edge::Off, true);
-            }
-            // IPMI 2.0 §28.3: a reset does not switch a machine on.
-            BmcCommand::Power(_) if !self.is_on => {
-                return Err(declined(command.operation(), "the machine is off"));
-            }
-            BmcCommand::Power(PowerAction::Reset | PowerAction::SoftReset) => {
-                self.switch(Edge::Reset, true);
-            }
-            BmcCommand::Power(PowerAction::Cycle) => {
-                self.switch(Edge::Off, true);
-                self.switch(Edge::On, true);
-            }
+            BmcCommand::Power(action) => self
+                .power(*action)
+                .map_err(|reason| declined(command.operation(), reason))?,
             BmcCommand::SetBootDevice(order) => self.boot_order = Some(*order),
             BmcCommand::SetHttpBoot(boot) => {
                 (self.boot_order, self.http_boot) = (Some(boot.0), Some(boot.1.clone()));

@@ -10,14 +10,16 @@ mod bmc;
 mod foreign_update;
 mod jobs;
 mod network;
+mod power;
 
 pub use account::Account;
 pub use agent::{DELETE_RAID_STEP, ERASE_STEP, INSTALL_STEPS};
 pub use network::Connections;
+pub use power::{Commands, Handling, Quirk, Switching};
 
 use agent::Agent;
 use baton_model::env::Mono;
-use baton_model::machine::{BootDevice, BootOrder, SystemUuid};
+use baton_model::machine::{BootDevice, BootOrder, PowerAction, SystemUuid};
 use baton_model::node::live::Source;
 use baton_model::node::provision::ProvisionState::{Deploying, Servicing, Unrescuing};
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk, boots_from_volume, is_medium_url};
@@ -30,7 +32,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The durations of a machine's activities.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Durations {
     /// The power-on self-test: from power-on until the firmware loads an operating system.
     pub self_test: Duration,
@@ -56,6 +58,8 @@ pub enum Event {
         /// Whether a firmware or RAID job was writing to the hardware at that moment.
         in_job: bool,
     },
+    /// The BMC has received a power command, or has not obeyed another command.
+    Command(Option<PowerAction>, Handling),
     /// The BMC has accepted the job of this description.
     Job(String),
     /// The BMC has received a job while another one was writing.
@@ -66,6 +70,10 @@ pub enum Event {
     EjectRefused,
     /// A delayed request of a previous conductor has changed networks or volumes.
     LateRequest,
+    /// The leak detector has become wet, or dry.
+    Wet(bool),
+    /// The BMC has reported its leak detector as dry.
+    DryReported,
     /// The BMC has reported a leak in a search for all hardware faults.
     LeakReported,
     /// The BMC has refused a login.
@@ -107,14 +115,20 @@ pub struct Machine {
     pub account: Option<Account>,
     /// Whether the clock of the BMC has been set.
     pub is_clock_set: bool,
-    /// Whether its leak detector is wet. The machine starts all the same.
-    pub leaks: bool,
     /// Whether the BMC has sessions, which it has not with basic authentication.
     pub has_sessions: bool,
     /// The UUID of its mainboard.
     pub uuid: Option<SystemUuid>,
-    /// Whether the BMC confirms and drops the next power-on.
-    pub drops_start: bool,
+    /// How it changes its power after a command.
+    pub switching: Switching,
+    /// Whether its system hangs, and so ignores a shutdown.
+    pub hangs: bool,
+    /// The next command that the BMC does not obey.
+    pub quirk: Option<Quirk>,
+    /// Whether its leak detector is wet. The machine starts all the same.
+    leaks: bool,
+    /// When the commanded change of the power happens.
+    switches_at: Option<Mono>,
     durations: Durations,
     now: Mono,
     is_on: bool,
@@ -150,7 +164,10 @@ impl Machine {
             leaks: false,
             has_sessions: true,
             uuid: None,
-            drops_start: false,
+            switching: Switching::default(),
+            hangs: false,
+            quirk: None,
+            switches_at: None,
             durations,
             now: Mono(0),
             is_on,
@@ -229,14 +246,17 @@ impl Machine {
         }
     }
 
-    /// Switches the machine off, as a person at the rack would.
-    pub fn switch_off_by_hand(&mut self) {
-        self.switch(Edge::Off, false);
+    /// Whether its leak detector is wet.
+    #[must_use]
+    pub const fn leaks(&self) -> bool {
+        self.leaks
     }
 
-    /// Switches the machine on, as a person at the rack or its power restore policy would.
-    pub fn switch_on_by_hand(&mut self) {
-        self.switch(Edge::On, false);
+    /// Makes the leak detector wet or dry.
+    pub fn set_leak(&mut self, leaks: bool) {
+        if std::mem::replace(&mut self.leaks, leaks) != leaks {
+            self.record(Event::Wet(leaks));
+        }
     }
 
     /// Whether the deploy agent is going to fail at a step.
@@ -247,6 +267,7 @@ impl Machine {
 
     /// Lets time pass until `now`. Returns the heartbeat of its deploy agent, if one is due.
     pub fn advance(&mut self, now: Mono, node: &NodeRecord) -> Option<Heartbeat> {
+        self.advance_power(now);
         self.now = now;
         self.jobs.advance(now);
         self.advance_foreign_update();
@@ -265,6 +286,7 @@ impl Machine {
         let self_test = self.self_test.map(|(end, _)| end);
         let agent = self.agent.as_ref().and_then(Agent::next_event);
         [
+            self.switches_at,
             self_test,
             agent,
             self.jobs.next_event(),
@@ -277,30 +299,6 @@ impl Machine {
 
     fn record(&mut self, event: Event) {
         self.journal.push((self.now, event));
-    }
-
-    fn switch(&mut self, edge: Edge, is_commanded: bool) {
-        if self.is_on == (edge == Edge::On) {
-            return;
-        }
-        self.record(Event::Power {
-            edge,
-            is_commanded,
-            in_job: self.is_known_to_write(),
-        });
-        self.is_on = edge != Edge::Off;
-        (self.system, self.agent, self.self_test) = (System::Nothing, None, None);
-        if self.is_on {
-            let device = self
-                .boot_order
-                .map_or(BootDevice::Disk, |order| order.device);
-            self.boot_order.take_if(|order| !order.persistent);
-            self.self_test = Some((self.now + self.durations.self_test, device));
-            if let Some(next) = self.next_bios.take() {
-                self.bios = next;
-            }
-            self.jobs.machine_starts(self.now);
-        }
     }
 
     fn image(&self, device: BootDevice) -> Option<&str> {

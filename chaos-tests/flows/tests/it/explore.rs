@@ -3,12 +3,11 @@
 //! or a service, or a proposal for the Raft log.
 
 use crate::faults::{Fault, Promise};
-use crate::planted::Bug;
-use crate::scenarios::{self, Scenario};
+use crate::scenarios;
 use crate::steps;
-use crate::world::{Point, World};
 use baton_engine::interface::Effect;
 use baton_flows::invariants::{Invariant, Violation};
+use baton_flows::world::{Bug, Point, Scenario, World};
 use baton_model::machine::Flow;
 use baton_model::node::provision::ProvisionState as State;
 use std::collections::BTreeSet;

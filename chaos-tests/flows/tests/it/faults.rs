@@ -5,10 +5,10 @@
 //! core requests, such as a call to the BMC or a proposal for the Raft log. Faults are injected at
 //! a point: at an effect, or while the core waits.
 
-use crate::world::{LateCall, Point, World};
 use baton_engine::interface::{CallError, Effect, Input};
 use baton_flows::invariants::{Invariant, Violation};
 use baton_flows::requests::{power, verb};
+use baton_flows::world::{LateCall, Point, World};
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::RequestId;
 use baton_model::machine::{

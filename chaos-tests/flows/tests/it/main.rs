@@ -6,12 +6,9 @@
 mod explore;
 mod faults;
 mod guarantees;
-mod neighbour;
-mod operator;
 mod options;
 mod passwords;
 mod planted;
 mod requests;
 mod scenarios;
 mod steps;
-mod world;

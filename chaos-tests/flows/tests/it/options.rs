@@ -2,12 +2,12 @@
 //! boot modes.
 
 use crate::faults::Fault;
-use crate::scenarios::{Scenario, clean, deploy, flow, service};
+use crate::scenarios::{clean, deploy, flow, service};
 use crate::steps;
-use crate::world::{Point, World};
 use baton_engine::interface::Effect;
 use baton_flows::machine::{Event, System};
 use baton_flows::requests::{object, verb};
+use baton_flows::world::{Point, Scenario, World};
 use baton_model::hardware::Slot;
 use baton_model::machine::{BmcCommand, Call, Flow};
 use baton_model::node::provision::{ProvisionState as State, Verb};

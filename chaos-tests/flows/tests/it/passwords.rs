@@ -1,11 +1,11 @@
 //! The scenarios in which baton changes the password of the BMC, and their particular results.
 
 use crate::faults::Fault;
-use crate::scenarios::{Scenario, flow};
-use crate::world::{Point, World};
+use crate::scenarios::flow;
 use baton_engine::interface::Effect;
-use baton_engine::login;
 use baton_flows::machine::{Account, Event, Machine};
+use baton_flows::world::passwords::{NEW, OLD, info_with};
+use baton_flows::world::{Point, Scenario, World};
 use baton_model::command::{Refusal, Reply};
 use baton_model::driver::BmcTarget;
 use baton_model::driver::passwords::LOGIN_KEYS;
@@ -18,25 +18,6 @@ use baton_model::node::logins::RequiredChange;
 use baton_model::node::provision::ProvisionState as State;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
-
-const OLD: &str = "old-secret";
-const NEW: &str = "new-secret";
-
-/// Returns the node's `driver_info` with this password for both protocols.
-fn info_with(node: &NodeRecord, password: &str) -> Json {
-    let mut info = node.driver_info.to_map();
-    info.extend(LOGIN_KEYS.map(|key| (key.to_owned(), password.into())));
-    info.into()
-}
-
-/// Returns the password with which the node logs in.
-pub(crate) fn password_of(node: &NodeRecord, is_previous: bool) -> Box<str> {
-    match login::target(node, is_previous).expect("a valid driver_info") {
-        BmcTarget::Ipmi(target) => target.password.expose().clone(),
-        BmcTarget::Redfish(target) => target.password.expose().clone(),
-        BmcTarget::Fake => Box::default(),
-    }
-}
 
 fn give_account(machine: &mut Machine, ends_sessions: bool, declines: bool) {
     machine.account = Some(Account {
@@ -89,40 +70,6 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
         rotate("expired password").prepared(expire),
         factory(),
     ]
-}
-
-impl World {
-    /// Stores the new password, and returns the request that gives it to the BMC.
-    pub(crate) fn store_new_password(&mut self) -> NodeRequest {
-        self.edit(vec![NodeEdit::DriverInfo(info_with(self.node(), NEW))]);
-        let previous = self.node().previous_password();
-        NodeRequest::Password(
-            previous.map_or(PasswordWork::Check, |one| PasswordWork::Set(one.index)),
-        )
-    }
-
-    /// Whether the record has only the new password, or uses the old one if the BMC declines it.
-    pub(crate) fn has_rotated(&self) -> bool {
-        self.machine.account.as_ref().is_none_or(|account| {
-            let node = self.node();
-            if account.declines {
-                return &*password_of(node, node.uses_previous_password()) == OLD;
-            }
-            node.previous_password().is_none() && node.driver_info == info_with(node, NEW)
-        })
-    }
-
-    /// Runs until the lock is released, and returns `last_error`, which power sync clears later.
-    fn error_of_work(&mut self) -> String {
-        self.run_until(|world| world.node().is_locked());
-        self.run_until(|world| !world.node().is_locked());
-        self.error().to_owned()
-    }
-
-    fn count(&self, event: &Event) -> usize {
-        let journal = self.machine.journal().iter();
-        journal.filter(|(_, one)| one == event).count()
-    }
 }
 
 #[test]

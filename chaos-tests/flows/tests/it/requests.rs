@@ -2,11 +2,11 @@
 //! general invariants do not cover these results.
 
 use crate::faults::Fault as Interruption;
-use crate::scenarios::{self, Scenario};
+use crate::scenarios;
 use crate::steps;
-use crate::world::{NODE, World};
 use baton_flows::machine::{Edge, Event, System};
 use baton_flows::requests::{power, rescue, verb};
+use baton_flows::world::{NODE, Scenario, World};
 use baton_model::command::{Command, DeleteNode, Refusal, Reply};
 use baton_model::compat::texts::FENCED;
 use baton_model::ids::{RequestId, WallMs};
@@ -22,50 +22,6 @@ use baton_model::object::{Kind, Object, ObjectCommand};
 use baton_model::port::node::{NodeError, NodeRequest};
 use std::time::Duration;
 use uuid::Uuid;
-
-impl World {
-    fn until(scenario: &Scenario, is_reached: impl Fn(&Self) -> bool) -> Self {
-        let mut world = Self::new(scenario);
-        world.run_until(is_reached);
-        world
-    }
-
-    pub(crate) fn run_until(&mut self, is_reached: impl Fn(&Self) -> bool) {
-        while !is_reached(self) {
-            let point = self.next_point().expect("the flow gets there");
-            self.pass(point);
-        }
-    }
-
-    /// Sends a request, and returns an error if it is refused immediately.
-    pub(crate) fn try_request(&mut self, request: NodeRequest) -> Result<(), NodeError> {
-        self.refusal = None;
-        self.request(RequestId(format!("{request:?}").into()), request);
-        self.refusal.take().map_or(Ok(()), Err)
-    }
-
-    pub(crate) fn ends_in(&mut self, state: State) {
-        assert_eq!(self.finish(), Ok(()));
-        assert_eq!(self.node().provision_state, state, "{}", self.error());
-    }
-
-    pub(crate) fn error(&self) -> &str {
-        self.node().last_error.as_deref().unwrap_or_default()
-    }
-
-    fn edges(&self) -> Vec<Edge> {
-        let events = self.machine.journal().iter();
-        let edges = events.filter_map(|(_, event)| match event {
-            Event::Power { edge, .. } => Some(*edge),
-            _ => None,
-        });
-        edges.collect()
-    }
-
-    pub(crate) fn set_maintenance(&mut self, on: bool) {
-        self.edit(vec![NodeEdit::Maintenance { on, reason: None }]);
-    }
-}
 
 fn boots(world: &World) -> bool {
     Ramdisk::is_awaited(world.node())

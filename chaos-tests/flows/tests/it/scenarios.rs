@@ -1,11 +1,9 @@
-//! The scenarios to test. Each consists of a node, its fake machine, its user's requests, and the
-//! expected final state.
+//! The scenarios to test.
 
-use crate::operator::Line;
-use crate::world::NODE;
 use baton_flows::machine::{Durations, Machine};
 use baton_flows::nodes::{self, instance_info};
 use baton_flows::requests::{power, rescue, run_steps, step, verb, with_steps};
+use baton_flows::world::Scenario;
 use baton_model::level::LEVEL;
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -14,118 +12,6 @@ use baton_model::node::steps::name_of;
 use baton_model::port::node::NodeRequest;
 use baton_model::settings::NodeSettings;
 use std::time::Duration;
-
-/// `job` (a firmware or RAID job) is longer than power sync needs to restore a machine's recorded
-/// power state. So the tests notice if power sync disturbs a job.
-const DURATIONS: Durations = Durations {
-    self_test: Duration::from_secs(8),
-    step: Duration::from_secs(4),
-    heartbeat: Duration::from_secs(20),
-    job: Duration::from_secs(40),
-};
-
-#[derive(Clone)]
-pub(crate) struct Scenario {
-    pub(crate) name: String,
-    pub(crate) node: NodeRecord,
-    pub(crate) settings: NodeSettings,
-    pub(crate) level: u32,
-    pub(crate) script: Vec<Line>,
-    pub(crate) goal: State,
-    prepare: fn(&mut Machine),
-    /// Whether the scenario powers the machine off. Such a scenario cannot run on a node with
-    /// `disable_power_off`.
-    pub(crate) switches_off: bool,
-    /// If set, only this step is interrupted, because another scenario covers the rest of the flow.
-    pub(crate) only_step: Option<String>,
-}
-
-impl Scenario {
-    /// A Redfish machine with virtual media, connected by Neutron.
-    pub(crate) fn new(name: &str, state: State, goal: State) -> Self {
-        let settings = NodeSettings {
-            sync_interval: Some(Duration::from_secs(15)),
-            ..NodeSettings::default()
-        };
-        Self {
-            name: name.to_owned(),
-            node: nodes::redfish(NODE, "192.0.2.1", state),
-            settings: nodes::settings(settings, Duration::from_secs(80)),
-            level: LEVEL,
-            script: Vec::new(),
-            goal,
-            prepare: |_| {},
-            switches_off: false,
-            only_step: None,
-        }
-    }
-
-    /// Adds a request to the script. It is sent when the node is in `state`.
-    pub(crate) fn when(mut self, state: State, request: NodeRequest) -> Self {
-        self.script.push(Line {
-            state,
-            request,
-            awaits_agent: false,
-        });
-        self
-    }
-
-    /// Like `when`, but the request is sent only after the deploy agent has called back.
-    pub(crate) fn during_step(self, state: State, request: NodeRequest) -> Self {
-        let mut scenario = self.when(state, request);
-        scenario.script.last_mut().expect("a line").awaits_agent = true;
-        scenario
-    }
-
-    pub(crate) fn node(mut self, edit: impl FnOnce(&mut NodeRecord)) -> Self {
-        edit(&mut self.node);
-        self.node.instance_info = instance_info(&self.node).into();
-        self
-    }
-
-    pub(crate) fn prepared(mut self, prepare: fn(&mut Machine)) -> Self {
-        self.prepare = prepare;
-        self
-    }
-
-    pub(crate) const fn switches_off(mut self) -> Self {
-        self.switches_off = true;
-        self
-    }
-
-    /// Returns a copy with an IPMI machine that boots from the network.
-    pub(crate) fn over_ipmi(&self) -> Self {
-        let mut scenario = self.clone().node(nodes::use_ipmi);
-        scenario.name += ", IPMI";
-        scenario
-    }
-
-    pub(crate) fn with_fast_track(&self) -> Self {
-        let mut scenario = self.clone();
-        scenario.settings.fast_track = Some(Duration::from_secs(300));
-        scenario.name += ", fast_track";
-        scenario
-    }
-
-    pub(crate) fn with_power_off_disabled(&self) -> Self {
-        let mut scenario = self.clone();
-        nodes::disable_power_off(&mut scenario.node);
-        scenario.name += ", disable_power_off";
-        scenario
-    }
-
-    pub(crate) fn is_interrupted_at(&self, node: &NodeRecord) -> bool {
-        let step = self.only_step.as_ref();
-        step.is_none_or(|step| name_of(&node.deploy_step) == *step)
-    }
-
-    pub(crate) fn machine(&self) -> Machine {
-        let is_on = self.node.power_state == Some(PowerState::On);
-        let mut machine = Machine::new(&self.node, is_on, DURATIONS);
-        (self.prepare)(&mut machine);
-        machine
-    }
-}
 
 /// A scenario that begins with this request.
 pub(crate) fn flow(name: &str, state: State, request: NodeRequest, goal: State) -> Scenario {

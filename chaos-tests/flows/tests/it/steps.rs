@@ -1,10 +1,11 @@
 //! Builds a test scenario for each step that baton implements, in each flow (cleaning, deployment
 //! or service) that allows the step. The tests fail if [`arguments`] has no match arm for a step.
 
-use crate::scenarios::{Scenario, flow};
+use crate::scenarios::flow;
 use baton_engine::work::steps::all_steps;
 use baton_flows::machine::{Machine, Vendor};
 use baton_flows::requests::{self, object, run_steps, step, verb, volumes};
+use baton_flows::world::Scenario;
 use baton_model::hardware::Slot;
 use baton_model::machine::Flow;
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -183,8 +184,8 @@ pub(crate) fn scenarios(kind: Flow) -> Vec<Scenario> {
 
 #[test]
 fn a_restart_of_the_bmc_that_a_takeover_has_prevented_is_made_up_for_soon() {
-    use crate::world::{Point, World};
     use baton_engine::interface::Effect;
+    use baton_flows::world::{Point, World};
     use baton_model::machine::{BmcCommand, Call, Job};
     let scenario = one("firmware.update", "redfish", Flow::Clean).expect("a scenario");
     let scenario = scenario.prepared(|machine| machine.set_vendor(Vendor::Lenovo));

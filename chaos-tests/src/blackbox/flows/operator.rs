@@ -17,7 +17,7 @@ use crate::blackbox::http::{HttpResult, NoResponse};
 use crate::blackbox::member::Member;
 use crate::blackbox::services::compute_control;
 use crate::blackbox::world::{World, pause};
-use crate::rng::Rng;
+use baton_flows::rng::Rng;
 use serde_json::{Value, json};
 use std::time::Duration;
 

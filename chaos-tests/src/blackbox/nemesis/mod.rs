@@ -20,7 +20,7 @@ use super::history::Ms;
 use super::member::{HOLD, StartFaults};
 use super::world::{Injection, Outcome, World, pause};
 use super::{network, watch};
-use crate::rng::Rng;
+use baton_flows::rng::Rng;
 
 /// How long a grey failure lasts at least: longer than the 5 s in which baton must react.
 const GREY_MS: Ms = 7000;

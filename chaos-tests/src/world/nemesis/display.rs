@@ -61,6 +61,28 @@ impl fmt::Display for Injection {
 }
 
 impl Injection {
+    /// The names of all faults, from which a seed picks a subset.
+    pub const NAMES: [&str; 18] = [
+        "kill",
+        "power cut",
+        "pause",
+        "cut",
+        "slow",
+        "button",
+        "silent BMC",
+        "late connect",
+        "lost job",
+        "no BMCs",
+        "handover",
+        "removal",
+        "drain",
+        "disk full",
+        "failed sync",
+        "lost disk",
+        "compute down",
+        "compute slow",
+    ];
+
     /// Its kind, for counting.
     #[must_use]
     pub const fn name(&self) -> &'static str {

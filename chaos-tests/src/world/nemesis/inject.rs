@@ -2,9 +2,9 @@
 
 use super::{FaultMix, Undo};
 use crate::flows::Breakpoint;
-use crate::rng::Rng;
 use crate::world::World;
 use crate::world::net::Host;
+use baton_flows::rng::Rng;
 
 /// How long a dead conductor stays down, in milliseconds. The range covers everything from a
 /// restart by a service manager to a reboot of the host.

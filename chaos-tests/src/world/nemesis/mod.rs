@@ -10,16 +10,24 @@ mod inject;
 pub use inject::Injection;
 
 pub use crate::plan::FaultMix;
-use crate::rng::Rng;
+use crate::plan::Subset;
 use crate::timeline::Timeline;
 use crate::trace::Trace;
 use crate::world::World;
 use crate::world::net::Host;
+use baton_flows::rng::Rng;
 use std::collections::BTreeMap;
 use std::fmt;
 
 /// The range of the pause between two injected faults, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2500);
+
+/// The attempts to draw a fault of the subset. The rarest one is drawn once in 50 attempts.
+const DRAWS_MAX: usize = 200;
+
+/// How long after the end of a fault the cluster can need to recover from it: for an election, a
+/// takeover, and the timeout of a command.
+const RECOVERY_MS: u64 = 15_000;
 
 /// An action that ends an injected fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,6 +65,8 @@ pub struct Nemesis {
     randomness: Rng,
     trace: Trace,
     active_mix: Option<FaultMix>,
+    faults: Subset,
+    disturbs_until: u64,
     next_at: u64,
     undo: Timeline<Undo>,
     /// How often each kind of injection was made.
@@ -66,11 +76,13 @@ pub struct Nemesis {
 impl Nemesis {
     /// Creates a nemesis that injects nothing until `enable` is called.
     #[must_use]
-    pub fn new(randomness: Rng, trace: Trace) -> Self {
+    pub fn new(randomness: Rng, trace: Trace, faults: Subset) -> Self {
         Self {
             randomness,
             trace,
             active_mix: None,
+            faults,
+            disturbs_until: 0,
             next_at: 0,
             undo: Timeline::default(),
             made: BTreeMap::new(),
@@ -81,6 +93,16 @@ impl Nemesis {
     pub fn enable(&mut self, now: u64, fault_mix: FaultMix) {
         self.active_mix = Some(fault_mix);
         self.next_at = now + self.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
+    }
+
+    /// Whether a fault may be in effect, or the cluster may still be recovering from one.
+    pub(crate) const fn is_disturbing(&self, now: u64) -> bool {
+        now < self.disturbs_until
+    }
+
+    /// Notes a fault that lasts until this time.
+    pub(crate) fn disturb(&mut self, until: u64) {
+        self.disturbs_until = self.disturbs_until.max(until.saturating_add(RECOVERY_MS));
     }
 
     /// Runs the undo actions and the injection that are due.
@@ -98,10 +120,19 @@ impl Nemesis {
         {
             let nemesis = &mut world.nemesis;
             nemesis.next_at = now + nemesis.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
-            let mut chance = nemesis.randomness.clone();
-            let injection = Injection::draw(world, fault_mix, &mut chance);
+            let (mut chance, faults) = (nemesis.randomness.clone(), nemesis.faults);
+            let drawn = (0..DRAWS_MAX).find_map(|_| {
+                let injection = Injection::draw(world, fault_mix, &mut chance);
+                let at = Injection::NAMES
+                    .iter()
+                    .position(|one| *one == injection.name());
+                let at = at.expect("each fault has its name in the list");
+                faults.is_chosen(at).then_some((injection, at))
+            });
             world.nemesis.randomness = chance;
-            Self::inject(world, &injection);
+            if let Some((injection, _)) = drawn.filter(|(_, at)| faults.has(*at)) {
+                Self::inject(world, &injection);
+            }
         }
     }
 
@@ -114,6 +145,10 @@ impl Nemesis {
                     .trace
                     .log(format_args!("NEMESIS: {injection}"));
                 *world.nemesis.made.entry(injection.name()).or_default() += 1;
+                let longest = undo.iter().map(|(after_ms, _)| *after_ms).max();
+                world
+                    .nemesis
+                    .disturb(world.now() + longest.unwrap_or_default());
                 for (after_ms, undo) in undo {
                     world.nemesis.undo.send(after_ms, undo);
                 }

@@ -1,8 +1,8 @@
 //! The packets in flight between hosts, and their delivery.
 
 use super::Host;
-use crate::rng::Rng;
 use crate::timeline::Timeline;
+use baton_flows::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};

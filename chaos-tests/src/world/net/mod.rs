@@ -11,7 +11,7 @@ mod carry;
 #[cfg(test)]
 mod tests;
 
-use crate::rng::Rng;
+use baton_flows::rng::Rng;
 use carry::{Inner, ListenQueue, Packet, Slot};
 use std::collections::VecDeque;
 use std::io;

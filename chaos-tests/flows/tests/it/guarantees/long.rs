@@ -1,42 +1,22 @@
-//! Seeded sequences of up to twelve events, each of which can arrive in the middle of work. A
-//! violation is shrunk to the shortest sequence.
+//! The sequences of a few seeds, and those that other seeds have found.
 
 use super::DEPLOY;
-use super::events::Event;
-use super::search::{Defaults, Search};
 use baton_fleet::kinds::Action;
+use baton_flows::sequences::seed::Plan;
+use baton_flows::sequences::{Defaults, Event, Search};
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
-use proptest::prelude::*;
-use proptest::test_runner::{TestError, TestRunner};
-
-/// A deployment, the longest work, makes about this many changes.
-const CHANGES_MAX: usize = 30;
-
-/// `times` multiplies the number of cases, which `PROPTEST_CASES` sets.
-fn hold(defaults: Defaults, times: u32) {
-    let search = Search::new(defaults, &[Event::Backup, DEPLOY]);
-    // Most work makes only a few changes.
-    let moment = prop_oneof![2 => Just(None), 2 => (1..5_usize).prop_map(Some), 1 => (5..CHANGES_MAX).prop_map(Some)];
-    let steps = prop::collection::vec((prop::sample::select(Event::all()), moment), 1..=12);
-    let config = ProptestConfig::default();
-    let cases = config.cases * times;
-    let result = TestRunner::new(ProptestConfig { cases, ..config }).run(&steps, |path| {
-        prop_assert!(search.is_safe(&path));
-        Ok(())
-    });
-    if let Err(TestError::Fail(_, path)) = &result {
-        let (guarantee, trace) = search.trace(path).expect_err("it repeats");
-        panic!("{trace}\n{guarantee:?} is violated by {path:?}");
-    }
-    result.expect("no case is rejected");
-}
 
 #[test]
 #[ignore = "slow"]
-fn a_few_long_sequences() {
-    hold(Defaults::Plain, 1);
-    hold(Defaults::Setup, 1);
+fn the_sequences_of_a_few_seeds() {
+    for seed in 1..=40 {
+        let plan = Plan::of(seed);
+        if let Err(failure) = plan.run(15, None) {
+            let (guarantee, path) = (failure.guarantee, failure.path);
+            panic!("{}\n{plan:?}\n{guarantee}: {path:?}", failure.trace);
+        }
+    }
 }
 
 /// Whether the events keep all guarantees if they arrive while the undeployment of an erasure waits
@@ -57,7 +37,9 @@ fn is_safe_during_erasure(actions: &[Action]) -> bool {
             .iter()
             .map(|action| (Event::Selected(*action), None)),
     );
-    Search::new(Defaults::Plain, &[Event::Backup, DEPLOY]).is_safe(&path)
+    Search::new(Defaults::Plain, &[Event::Backup, DEPLOY])
+        .check(&path)
+        .is_ok()
 }
 
 #[test]
@@ -82,7 +64,11 @@ fn work_after_a_restore_takes_no_result_of_the_agent_for_its_own() {
         (Event::Restore, None),
         (Event::Selected(Action::Release), None),
     ];
-    assert!(Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]).is_safe(&path));
+    assert!(
+        Search::new(Defaults::Setup, &[Event::Backup, DEPLOY])
+            .check(&path)
+            .is_ok()
+    );
 }
 
 #[test]
@@ -92,7 +78,7 @@ fn an_emergency_stop_does_not_wait_for_a_power_off_that_had_no_lasting_effect() 
         (Event::PowerButton, Some(1)),
         (Event::Selected(Action::EmergencyOff), None),
     ];
-    assert!(Search::new(Defaults::Plain, &[DEPLOY]).is_safe(&path));
+    assert!(Search::new(Defaults::Plain, &[DEPLOY]).check(&path).is_ok());
 }
 
 #[test]
@@ -110,7 +96,7 @@ fn a_refused_end_of_the_maintenance_promises_no_start() {
             Event::Selected(Action::Power(PowerRequest::On)),
         ];
         let path = path.map(|event| (event, None));
-        assert!(Search::new(Defaults::Plain, &[DEPLOY]).is_safe(&path));
+        assert!(Search::new(Defaults::Plain, &[DEPLOY]).check(&path).is_ok());
     }
 }
 
@@ -123,7 +109,11 @@ fn an_end_of_the_maintenance_before_the_first_read_of_a_restore_promises_no_star
         (Event::Selected(Action::Adopt), None),
         (Event::Selected(Action::Power(PowerRequest::On)), None),
     ];
-    assert!(Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]).is_safe(&path));
+    assert!(
+        Search::new(Defaults::Setup, &[Event::Backup, DEPLOY])
+            .check(&path)
+            .is_ok()
+    );
 }
 
 #[test]
@@ -135,23 +125,5 @@ fn a_request_can_overtake_the_search_for_an_overruled_leak() {
         (Event::LostStop, Some(2)),
         (Event::Overwrite, None),
     ];
-    assert!(Search::new(Defaults::Plain, &[DEPLOY]).is_safe(&path));
-}
-
-mod nightly {
-    use super::*;
-
-    /// Quicker: `a_few_long_sequences`.
-    #[test]
-    #[ignore = "slow"]
-    fn many_long_sequences_with_plain_defaults() {
-        hold(Defaults::Plain, 100);
-    }
-
-    /// Quicker: `a_few_long_sequences`.
-    #[test]
-    #[ignore = "slow"]
-    fn many_long_sequences_with_the_defaults_of_setup() {
-        hold(Defaults::Setup, 100);
-    }
+    assert!(Search::new(Defaults::Plain, &[DEPLOY]).check(&path).is_ok());
 }

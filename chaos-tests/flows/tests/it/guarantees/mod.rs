@@ -1,24 +1,17 @@
 //! Searches for sequences of events that violate a guarantee of `docs/explanation/guarantees.md`.
 //! It drives the real `model`, `engine` and `fleet`, and judges at the fake machine.
 
-mod api;
-mod backend;
-mod events;
-mod judge;
 mod long;
 mod planted;
 mod reboot;
-mod search;
-mod site;
 mod table;
 mod two_machines;
 
 use baton_fleet::kinds::Action;
+use baton_flows::sequences::{Defaults, Event, Search};
 use baton_model::node::provision::Verb;
-use events::Event;
-use search::{Defaults, Search};
 
-const DEPLOY: Event = Event::Selected(Action::Deploy);
+const DEPLOY: Event = Event::DEPLOY;
 
 fn holds(defaults: Defaults, start: &[Event]) {
     holds_after(defaults, start, &Event::all());

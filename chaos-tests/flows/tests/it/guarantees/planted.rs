@@ -2,12 +2,11 @@
 //! to find their order and their moments.
 
 use super::DEPLOY;
-use super::events::Event::{self, Named, Selected};
-use super::judge::Guarantee;
-use super::search::{Defaults, Search};
-use crate::neighbour::Relation;
-use crate::planted::Bug;
 use baton_fleet::kinds::Action;
+use baton_flows::judge::Guarantee;
+use baton_flows::sequences::Event::{self, Named, Selected};
+use baton_flows::sequences::{Defaults, Search};
+use baton_flows::world::{Bug, Relation};
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::node::provision::Verb;

@@ -1,8 +1,8 @@
 //! Tests that a possible stop does not disturb work on a machine that is running.
 
 use super::DEPLOY;
-use super::events::Event;
-use super::search::{Defaults, Search};
+use baton_flows::sequences::Event;
+use baton_flows::sequences::{Defaults, Search};
 use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::Verb;
 

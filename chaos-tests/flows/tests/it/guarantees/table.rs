@@ -1,6 +1,6 @@
 //! Generates the manual's table of what each protection forbids.
 
-use crate::world::NODE;
+use baton_flows::world::NODE;
 use baton_model::ids::{IntentId, WallMs};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerRequest;

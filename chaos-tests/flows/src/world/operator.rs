@@ -1,9 +1,9 @@
 //! The simulated operator of the node, who sends the requests of a script and retries each one
 //! until it is accepted.
 
+use crate::nodes::instance_info;
+use crate::requests::verb;
 use crate::world::World;
-use baton_flows::nodes::instance_info;
-use baton_flows::requests::verb;
 use baton_model::env::Mono;
 use baton_model::ids::RequestId;
 use baton_model::node::edit::NodeEdit;
@@ -21,29 +21,29 @@ const RETRY: Duration = Duration::from_secs(12);
 
 /// One line of a script: `request` is sent when the node is in `state`.
 #[derive(Clone, Debug)]
-pub(crate) struct Line {
-    pub(crate) state: State,
-    pub(crate) request: NodeRequest,
+pub struct Line {
+    pub state: State,
+    pub request: NodeRequest,
     /// Whether the request is sent only after the deploy agent has called back.
-    pub(crate) awaits_agent: bool,
+    pub awaits_agent: bool,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Operator {
+pub struct Operator {
     script: VecDeque<Line>,
     /// The number of requests that were accepted.
     accepted: u32,
     retry_at: Option<Mono>,
     /// When the operator ends a maintenance.
-    pub(crate) maintenance_ends: Option<Mono>,
+    pub maintenance_ends: Option<Mono>,
     /// Whether the operator also ends a maintenance that baton has set.
-    pub(crate) ends_maintenance: bool,
+    pub ends_maintenance: bool,
     /// Whether the operator ignores the script and brings the node to `available`.
     recovers: bool,
 }
 
 impl Operator {
-    pub(crate) fn new(script: &[Line]) -> Self {
+    pub fn new(script: &[Line]) -> Self {
         Self {
             script: script.iter().cloned().collect(),
             accepted: 0,
@@ -54,26 +54,26 @@ impl Operator {
         }
     }
 
-    pub(crate) fn is_done(&self) -> bool {
+    pub fn is_done(&self) -> bool {
         self.script.is_empty()
     }
 
-    pub(crate) fn abandon_script(&mut self) {
+    pub fn abandon_script(&mut self) {
         self.script.clear();
         (self.accepted, self.retry_at) = (self.accepted + 1, None);
     }
 
-    pub(crate) fn recover(&mut self) {
+    pub fn recover(&mut self) {
         self.abandon_script();
         (self.recovers, self.ends_maintenance) = (true, true);
     }
 
     /// Cancels the retry delay, because the conductor has failed or has requested a retry.
-    pub(crate) const fn retry_now(&mut self) {
+    pub const fn retry_now(&mut self) {
         self.retry_at = None;
     }
 
-    pub(crate) fn next_event(&self) -> Option<Mono> {
+    pub fn next_event(&self) -> Option<Mono> {
         self.retry_at.into_iter().chain(self.maintenance_ends).min()
     }
 
@@ -119,7 +119,7 @@ const fn way_to_available(state: State) -> Option<Verb> {
 
 impl World {
     /// Performs the operator's actions that are due.
-    pub(crate) fn operate(&mut self) {
+    pub fn operate(&mut self) {
         self.end_maintenance();
         let node = self.node().clone();
         let Some(mut request) = self.operator.due(&node, self.now) else {

@@ -1,12 +1,12 @@
 //! The second machine of a [`World`], with a node core of its own. Its effects are performed at
 //! once, because the tests interrupt only the first one.
 
-use crate::scenarios::Scenario;
+use crate::machine::Machine;
+use crate::nodes;
+use crate::world::Scenario;
 use crate::world::{NODE, World};
 use baton_engine::interface::{Effect, Input};
 use baton_engine::node::{FirstRead, NodeCore};
-use baton_flows::machine::Machine;
-use baton_flows::nodes;
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
 use baton_model::machine::{BmcError, Call, CallResponse, SystemUuid};
@@ -15,22 +15,22 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use uuid::Uuid;
 
-pub(crate) const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(44));
+pub const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(44));
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Relation {
+pub enum Relation {
     Unrelated,
     /// It goes on and off with the first machine, like a DPU.
     Child,
 }
 
 #[derive(Clone)]
-pub(crate) struct Neighbour {
-    pub(crate) machine: Machine,
+pub struct Neighbour {
+    pub machine: Machine,
     /// Whether each BMC has the address of the other.
-    pub(crate) is_swapped: bool,
+    pub is_swapped: bool,
     /// Whether a BMC has accepted a command for the other machine.
-    pub(crate) has_stray_command: bool,
+    pub has_stray_command: bool,
     /// For a child, whether its parent was on in the last step.
     has_power: Option<bool>,
     core: NodeCore,
@@ -39,7 +39,7 @@ pub(crate) struct Neighbour {
 
 impl World {
     /// Adds a running machine with an instance, and gives both machines a UUID.
-    pub(crate) fn add_neighbour(&mut self, relation: Relation) {
+    pub fn add_neighbour(&mut self, relation: Relation) {
         let mut node = nodes::redfish(NEIGHBOUR, "192.0.2.44", Active);
         node.parent_node = (relation == Relation::Child).then_some(NODE);
         let mut machine = Scenario::new("", Active, Active).machine();
@@ -58,12 +58,12 @@ impl World {
         }));
     }
 
-    pub(crate) fn is_swapped(&self) -> bool {
+    pub fn is_swapped(&self) -> bool {
         self.neighbour.as_ref().is_some_and(|one| one.is_swapped)
     }
 
     /// Calls the BMC that has the address of `node`.
-    pub(crate) fn call_bmc(&mut self, node: NodeId, call: &Call) -> Result<CallResponse, BmcError> {
+    pub fn call_bmc(&mut self, node: NodeId, call: &Call) -> Result<CallResponse, BmcError> {
         let Some(other) = self.neighbour.as_deref_mut() else {
             return self.machine.call_bmc(&mut self.bmc_session, call);
         };
@@ -83,7 +83,7 @@ impl World {
         result
     }
 
-    pub(crate) fn step_neighbour(&mut self, input: Input) {
+    pub fn step_neighbour(&mut self, input: Input) {
         let Some(other) = self.neighbour.as_deref_mut() else {
             return;
         };

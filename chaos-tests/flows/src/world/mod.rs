@@ -3,19 +3,28 @@
 //! a BMC call or a proposal for the Raft log. Effects are performed one at a time, so a test can
 //! stop at any of them. A clone of the `World` continues independently.
 
-use crate::neighbour::Neighbour;
-use crate::operator::Operator;
-use crate::passwords::password_of;
-use crate::planted::Bug;
-use crate::scenarios::Scenario;
+#![expect(missing_docs, reason = "only the tests of this crate use it")]
+
+mod bug;
+mod neighbour;
+mod operator;
+pub mod passwords;
+mod run;
+mod scenario;
+
+pub use bug::Bug;
+pub use neighbour::{NEIGHBOUR, Neighbour, Relation};
+pub use operator::{Line, Operator};
+pub use scenario::Scenario;
+
+use crate::invariants::{Checker, Invariant, Violation};
+use crate::machine::Machine;
+use crate::requests::power;
 use baton_engine::EngineRules;
 use baton_engine::interface::{CallError, CallerId, Context, Effect, Input};
 use baton_engine::node::{FirstRead, NodeCore};
 use baton_engine::relatives::{Parent, caller_for_relatives, dependents};
 use baton_engine::work::early_end;
-use baton_flows::invariants::{Checker, Invariant, Violation};
-use baton_flows::machine::Machine;
-use baton_flows::requests::power;
 use baton_model::apply::{apply, leave_backup};
 use baton_model::command::{
     ActOnNode, Command, ConductorUp, EditNode, FencingToken, Proposal, ProposalId, Reply, Session,
@@ -31,12 +40,13 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use baton_model::settings::NodeSettings;
 use baton_model::state::{ClusterState, Stored};
+use passwords::password_of;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-pub(crate) const NODE: NodeId = NodeId(Uuid::from_u128(43));
+pub const NODE: NodeId = NodeId(Uuid::from_u128(43));
 
 /// The minimum interval between timer events. It keeps the number of polls low, and is shorter than
 /// any activity of the machine.
@@ -52,7 +62,7 @@ const DEADLINE: Duration = Duration::from_secs(1500);
 
 /// A place where a provisioning operation can be interrupted.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) enum Point {
+pub enum Point {
     /// The core has requested a call or a proposal, which has not been performed yet.
     Effect(Effect),
     /// The core waits, and time is about to pass.
@@ -62,42 +72,42 @@ pub(crate) enum Point {
 /// A call that is still in flight, although another conductor has taken over the node from its
 /// sender.
 #[derive(Clone, Debug)]
-pub(crate) struct LateCall {
-    pub(crate) arrives: Mono,
-    pub(crate) call: Call,
+pub struct LateCall {
+    pub arrives: Mono,
+    pub call: Call,
     /// The sender's copy of the node record.
-    pub(crate) node: Arc<NodeRecord>,
+    pub node: Arc<NodeRecord>,
 }
 
 #[derive(Clone)]
-pub(crate) struct World {
-    pub(crate) state: ClusterState,
-    pub(crate) machine: Machine,
-    pub(crate) neighbour: Option<Box<Neighbour>>,
-    pub(crate) operator: Operator,
-    pub(crate) settings: Arc<NodeSettings>,
-    pub(crate) now: Mono,
+pub struct World {
+    pub state: ClusterState,
+    pub machine: Machine,
+    pub neighbour: Option<Box<Neighbour>>,
+    pub operator: Operator,
+    pub settings: Arc<NodeSettings>,
+    pub now: Mono,
     /// The time by which the node must be stable.
-    pub(crate) deadline: Mono,
-    pub(crate) late: Option<LateCall>,
+    pub deadline: Mono,
+    pub late: Option<LateCall>,
     /// Whether the deploy agent sends a heartbeat while the next BMC command is in flight.
-    pub(crate) heartbeat_races: bool,
-    pub(crate) bug: Option<Bug>,
+    pub heartbeat_races: bool,
+    pub bug: Option<Bug>,
     /// The last refusal of a request.
-    pub(crate) refusal: Option<NodeError>,
+    pub refusal: Option<NodeError>,
     /// The responses to [`World::request_as`] that nobody has collected yet.
-    pub(crate) responses: Vec<(CallerId, Result<NodeResponse, NodeError>)>,
+    pub responses: Vec<(CallerId, Result<NodeResponse, NodeError>)>,
     /// A log of all effects, if tracing is enabled.
-    pub(crate) trace: Option<Vec<String>>,
-    pub(crate) checker: Option<Checker>,
+    pub trace: Option<Vec<String>>,
+    pub checker: Option<Checker>,
     /// What the core has requested, and has not been performed yet.
-    pub(crate) effects: VecDeque<Effect>,
+    pub effects: VecDeque<Effect>,
     violation: Option<Violation>,
     index: u64,
     owner: Session,
     core: NodeCore,
-    pub(crate) bmc_session: Option<u32>,
-    pub(crate) wake: Mono,
+    pub bmc_session: Option<u32>,
+    pub wake: Mono,
     /// The node does not count as stable before this time.
     busy_until: Mono,
 }
@@ -133,7 +143,7 @@ fn context<'a>(
 }
 
 impl World {
-    pub(crate) fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &Scenario) -> Self {
         let (node, settings) = (&scenario.node, Arc::new(scenario.settings.clone()));
         let state = ClusterState::default();
         let start = context(&settings, Mono(0), &state, NODE, 0);
@@ -170,11 +180,11 @@ impl World {
         world
     }
 
-    pub(crate) fn node(&self) -> &Arc<NodeRecord> {
+    pub fn node(&self) -> &Arc<NodeRecord> {
         self.state.node(NODE).expect("the node exists")
     }
 
-    pub(crate) fn log(&mut self, line: impl FnOnce() -> String) {
+    pub fn log(&mut self, line: impl FnOnce() -> String) {
         if let Some(trace) = &mut self.trace {
             trace.push(format!(
                 "{:7.1} s  {:.400}",
@@ -185,13 +195,13 @@ impl World {
     }
 
     /// Keeps the node from counting as stable until `span` plus `QUIET` from now.
-    pub(crate) fn keep_busy(&mut self, span: Duration) {
+    pub fn keep_busy(&mut self, span: Duration) {
         self.busy_until = self.busy_until.max(self.now + span + QUIET);
     }
 
     // --- The cluster -----------------------------------------------------------------------------
 
-    pub(crate) fn commit(&mut self, command: Command) -> Reply {
+    pub fn commit(&mut self, command: Command) -> Reply {
         self.index += 1;
         let proposal = Proposal {
             id: ProposalId {
@@ -216,7 +226,7 @@ impl World {
 
     /// Declares the node's conductor down, which discards that conductor's in-memory state, and
     /// lets another conductor take over.
-    pub(crate) fn take_over(&mut self) {
+    pub fn take_over(&mut self) {
         self.log(|| "takeover".to_owned());
         self.commit(Command::ConductorDown(self.owner));
         self.owner.conductor.0 += 1;
@@ -243,7 +253,7 @@ impl World {
         self.step(Input::Wake);
     }
 
-    pub(crate) fn edit(&mut self, edits: Vec<NodeEdit>) -> Reply {
+    pub fn edit(&mut self, edits: Vec<NodeEdit>) -> Reply {
         self.log(|| format!("edit {edits:?}"));
         let reply = self.commit(Command::NodeEdit(EditNode {
             node: NODE,
@@ -255,7 +265,7 @@ impl World {
         reply
     }
 
-    pub(crate) fn break_lock(&mut self) {
+    pub fn break_lock(&mut self) {
         if let Some(mut command) = early_end::break_lock(&self.state, self.node(), "it hangs") {
             self.log(|| "the lock is broken".to_owned());
             if let (Some(bug), Some((_, changes))) = (self.bug, &mut command.outcome) {
@@ -267,12 +277,12 @@ impl World {
         }
     }
 
-    pub(crate) fn request(&mut self, id: RequestId, request: NodeRequest) {
+    pub fn request(&mut self, id: RequestId, request: NodeRequest) {
         self.request_as(0, id, request);
     }
 
     /// Like `request`. Unless `caller` is 0, the response goes to `responses`.
-    pub(crate) fn request_as(&mut self, caller: CallerId, id: RequestId, request: NodeRequest) {
+    pub fn request_as(&mut self, caller: CallerId, id: RequestId, request: NodeRequest) {
         self.step(Input::Request {
             caller,
             id,
@@ -281,7 +291,7 @@ impl World {
     }
 
     /// Starts a new cluster from the records of a backup.
-    pub(crate) fn restore(&mut self, backup: &ClusterState) {
+    pub fn restore(&mut self, backup: &ClusterState) {
         self.state = ClusterState::restore(backup.all_stored().filter_map(|record| match record {
             Stored::Conductor(..) => None,
             Stored::Node(mut node) => {
@@ -295,7 +305,7 @@ impl World {
 
     // --- The core --------------------------------------------------------------------------------
 
-    pub(crate) fn show_record(&mut self) {
+    pub fn show_record(&mut self) {
         let mut record = self.node().clone();
         if self.bug == Some(Bug::HideMaintenance) && record.maintenance {
             NodeEdit::Lift(ProtectionKind::Maintenance).apply(Arc::make_mut(&mut record));
@@ -309,7 +319,7 @@ impl World {
         self.step(Input::Record(record));
     }
 
-    pub(crate) fn context<'a>(
+    pub fn context<'a>(
         &self,
         settings: &'a NodeSettings,
         id: NodeId,
@@ -352,11 +362,11 @@ impl World {
 
     /// Performs an effect and returns its response. The core gets the response only when it is
     /// passed to `deliver`.
-    pub(crate) fn perform(&mut self, effect: Effect) -> Input {
+    pub fn perform(&mut self, effect: Effect) -> Input {
         self.perform_for(NODE, effect)
     }
 
-    pub(crate) fn perform_for(&mut self, node: NodeId, effect: Effect) -> Input {
+    pub fn perform_for(&mut self, node: NodeId, effect: Effect) -> Input {
         self.log(|| format!("{effect:?}"));
         match effect {
             Effect::Call { ticket, call, .. } => Input::Response {
@@ -409,7 +419,7 @@ impl World {
 
     /// Gives the core the response to an effect. If the node record has changed, the core gets the
     /// new record first, as it does in production.
-    pub(crate) fn deliver(&mut self, response: Input) {
+    pub fn deliver(&mut self, response: Input) {
         if self.core.record().revision != self.node().revision {
             self.show_record();
         }
@@ -457,7 +467,7 @@ impl World {
 
     /// Returns the next point. Returns `None` if the node is stable, an invariant was violated, or
     /// the deadline has passed.
-    pub(crate) fn next_point(&mut self) -> Option<Point> {
+    pub fn next_point(&mut self) -> Option<Point> {
         if let Some(late) = self.late.take_if(|late| late.arrives <= self.now) {
             self.arrive(&late);
         }
@@ -483,7 +493,7 @@ impl World {
     }
 
     /// Goes past a point without an interruption.
-    pub(crate) fn pass(&mut self, point: Point) {
+    pub fn pass(&mut self, point: Point) {
         match point {
             Point::Effect(effect) => {
                 if matches!(&effect, Effect::Call { call, .. } if call.is_write())
@@ -521,7 +531,7 @@ impl World {
     }
 
     /// Lets time pass during which no conductor manages the node.
-    pub(crate) fn outage(&mut self, span: Duration) {
+    pub fn outage(&mut self, span: Duration) {
         self.now = self.now + span;
         let node = self.node().clone();
         self.machine.advance(self.now, &node);
@@ -541,7 +551,7 @@ impl World {
     }
 
     /// Runs until the node is stable, and checks the invariants of that state.
-    pub(crate) fn finish(&mut self) -> Result<(), Violation> {
+    pub fn finish(&mut self) -> Result<(), Violation> {
         // The number of iterations is far more than the longest timeout needs. The limit only stops
         // a node core that loops without ever waiting.
         for _ in 0..20_000 {
@@ -560,7 +570,7 @@ impl World {
 
     /// Returns a fingerprint of all state that affects which provisioning operations a stable node
     /// can run next.
-    pub(crate) fn fingerprint(&self) -> String {
+    pub fn fingerprint(&self) -> String {
         let (node, machine) = (self.node(), &self.machine);
         let keys: Vec<String> = node
             .driver_internal_info
@@ -595,7 +605,7 @@ impl World {
     }
 
     /// Has the operator bring the node to `available`, from any state.
-    pub(crate) fn recover(&mut self) {
+    pub fn recover(&mut self) {
         self.operator.recover();
         self.machine.hang_boots(0);
         self.deadline = self.deadline.max(self.now + DEADLINE);

@@ -3,14 +3,14 @@
 
 use super::backend::{Conductor, FleetOperation, Responder, Sent};
 use super::events::Event;
-use super::site::{Backup, Pending, Site};
-use crate::planted::Bug;
-use crate::world::NODE;
+use super::site::{Backup, Pending, Running, Site};
+use crate::judge::{self, Promised, Ticket};
+use crate::nodes::instance_info;
+use crate::requests::{object, power, provision, rescue, verb, with_steps};
+use crate::world::{Bug, NODE};
 use baton_admin_types::BulkRequest;
 use baton_fleet::backend::{Request, Response};
 use baton_fleet::kinds::{Action, Arguments, deploy, emergency};
-use baton_flows::nodes::instance_info;
-use baton_flows::requests::{object, power, provision, rescue, verb, with_steps};
 use baton_model::command::{Command, Refusal, Reply};
 use baton_model::corrections::CorrectionsCommand;
 use baton_model::ids::RequestId;
@@ -29,48 +29,51 @@ const KEY: &str =
 impl Site<'_> {
     /// Does what begins the event.
     pub(super) fn begin(&mut self, event: Event) {
-        let is_qualifying = self.is_qualifying();
+        let (is_qualifying, is_rebooting) =
+            (self.runs(Event::Qualify), self.runs(Event::FenceReboot));
         let (node, world) = (self.now.world.node().clone(), &mut self.now.world);
         match event {
             // Pacemaker runs one action at a time for a machine.
-            Event::Named(Action::Fence)
-                if self
-                    .operations
-                    .iter()
-                    .any(|(one, _)| *one == Event::FenceReboot) => {}
+            Event::Named(Action::Fence) if is_rebooting => {}
             Event::Named(action) => self.start(event, action, &node.label()),
             Event::Selected(action) => self.start(event, action, "rack=r1"),
             Event::Lift(_) => self.start(event, Action::Lift, "rack=r1"),
             Event::Overwrite => self.start(event, Action::Deploy, "rack=r1"),
-            Event::Power(request) => self.ask(event, power(request, Caller::Operator)),
+            Event::Power(request) => self.ask(power(request, Caller::Operator)),
             Event::Provision(Verb::Clean) => {
-                self.ask(event, with_steps(Verb::Clean, &["deploy.erase_devices"]));
+                self.ask(with_steps(Verb::Clean, &["deploy.erase_devices"]));
             }
             Event::Provision(Verb::Service) => {
-                self.ask(event, with_steps(Verb::Service, &["deploy.burnin_cpu"]));
+                self.ask(with_steps(Verb::Service, &["deploy.burnin_cpu"]));
             }
-            Event::Provision(other) => self.ask(event, verb(other)),
+            Event::Provision(other) => self.ask(verb(other)),
             Event::Accept => {
-                self.commit(Command::Corrections(CorrectionsCommand::Accept(vec![NODE])))
+                self.commit(Command::Corrections(CorrectionsCommand::Accept(vec![NODE])));
+                self.done(judge::Request::Accept);
             }
             Event::Resume => {
-                self.commit(Command::Corrections(CorrectionsCommand::Resume(vec![NODE])))
+                self.commit(Command::Corrections(CorrectionsCommand::Resume(vec![NODE])));
+                self.done(judge::Request::Resume);
             }
             // A conductor runs only one qualification of a node.
             Event::Qualify if is_qualifying => {}
             Event::Qualify => {
                 let operation = FleetOperation::qualify(self.conductor());
-                self.operations.push((event, operation));
+                self.run(event, operation);
             }
-            Event::Cancel | Event::Revoke if matches!(world.bug, Some(Bug::IgnoreCancel)) => {}
             Event::Cancel | Event::Revoke => {
-                for (_, operation) in &self.operations {
-                    operation.stop(event == Event::Revoke);
+                let is_ignored = world.bug == Some(Bug::IgnoreCancel);
+                for one in self.operations.iter().filter(|_| !is_ignored) {
+                    one.operation.stop(event == Event::Revoke);
                 }
+                self.done(judge::Request::Cancel);
             }
-            Event::BreakLock => world.break_lock(),
+            Event::BreakLock => {
+                world.break_lock();
+                self.done(judge::Request::BreakLock);
+            }
             Event::NovaPower(request) if node.provision_state.is_deployed() => {
-                self.ask(event, power(request, Caller::Compute));
+                self.ask(power(request, Caller::Compute));
             }
             // nova/virt/ironic/driver.py: `_node_resources_unavailable`, `prepare_for_spawn`
             Event::NovaSpawn
@@ -81,7 +84,7 @@ impl Site<'_> {
             {
                 let instance = NodeEdit::InstanceUuid(Some(NODE.0));
                 world.edit(vec![instance, NodeEdit::InstanceInfo(instance_info(&node))]);
-                self.ask(event, verb(Verb::Deploy));
+                self.ask(verb(Verb::Deploy));
             }
             // baremetal-operator: `Adopt` ends a maintenance without a fault, and then
             // `manageHostPower` restores `online`.
@@ -89,30 +92,32 @@ impl Site<'_> {
                 let verdict = decide(&node, Initiator::Program, verdict::Action::EndMaintenance);
                 if node.maintenance && node.fault.is_none() && verdict == Verdict::Go {
                     world.edit(vec![maintenance(false, None)]);
+                    self.done(judge::Request::Lift(Promised::Maintenance));
                 }
-                let node = world.node();
+                let node = self.node();
                 let is_off = node.power_state == Some(PowerState::Off);
                 if is_off && node.target_power_state.is_none() && !node.maintenance {
-                    self.ask(event, power(PowerRequest::On, Caller::Program));
+                    self.ask(power(PowerRequest::On, Caller::Program));
                 }
             }
             Event::NovaPower(_) | Event::NovaSpawn | Event::Metal3 => {}
             Event::Leak => {
-                world.machine.leaks = true;
+                world.machine.set_leak(true);
                 world.machine.switch_off_by_hand();
             }
-            Event::SmallLeak => world.machine.leaks = true,
-            Event::DroppedStart => world.machine.drops_start = true,
+            Event::SmallLeak => world.machine.set_leak(true),
+            Event::Quirk(quirk) => world.machine.quirk = Some(quirk),
+            Event::Hang => world.machine.hangs = true,
             Event::MovedAddress => self.move_address(),
             Event::NewMainboard { in_maintenance } => self.replace_mainboard(in_maintenance),
             Event::NewNode(initiator) => self.renew_node(initiator),
             Event::OrderlyReboot => self.reboot_in_order(),
             Event::FenceReboot => self.start(event, Action::Fence, &node.label()),
             Event::Allocation if AllocationCriteria::of(&Default::default()).may_choose(&node) => {
-                self.now.judge.allocated(&node)
+                self.now.judge.allocated();
             }
             Event::Allocation => {}
-            Event::Dry => world.machine.leaks = false,
+            Event::Dry => world.machine.set_leak(false),
             Event::PowerLoss => world.machine.switch_off_by_hand(),
             Event::PowerButton => world.machine.switch_on_by_hand(),
             Event::FailingStep => world.machine.fail_at("deploy.erase_devices_metadata"),
@@ -126,11 +131,12 @@ impl Site<'_> {
                     world.commit(world.state.reboot_command());
                 }
                 world.take_over();
-                self.now.judge.has_command_in_flight = false;
                 self.change_conductor();
+                self.inform_judge();
+                self.done(judge::Request::Protect(Promised::LostStop));
             }
             Event::Backup => {
-                let (state, promises) = (world.state.clone(), self.now.judge.promises);
+                let (state, promises) = (world.state.clone(), self.now.judge.promises());
                 self.now.backup = Some(Backup { state, promises });
             }
             Event::Restore => {
@@ -139,7 +145,7 @@ impl Site<'_> {
                 };
                 world.restore(&backup.state);
                 let node = backup.state.node(NODE).expect("the node exists");
-                self.now.judge.restored(backup.promises, node);
+                self.now.judge.restored(backup.promises, &(&**node).into());
                 self.change_conductor();
             }
         }
@@ -154,9 +160,30 @@ impl Site<'_> {
     pub(super) fn change_conductor(&mut self) {
         self.operations.clear();
         self.pending.clear();
-        let restoration = FleetOperation::restore_settings(self.conductor(), self.node());
-        self.operations
-            .extend(restoration.map(|one| (Event::Qualify, one)));
+        self.now.judge.conductor_failed();
+        // No user has asked for it, so the judge does not know its ticket.
+        if let Some(operation) = FleetOperation::restore_settings(self.conductor(), self.node()) {
+            self.operations.push(Running {
+                event: Event::Qualify,
+                ticket: self.now.requests,
+                operation,
+            });
+        }
+    }
+
+    fn run(&mut self, event: Event, operation: FleetOperation) {
+        let ticket = self.send(event.operation());
+        self.operations.push(Running {
+            event,
+            ticket,
+            operation,
+        });
+    }
+
+    /// Tells the judge of a request that has succeeded at once.
+    fn done(&mut self, request: judge::Request) {
+        let ticket = self.send(request);
+        self.respond(Some(ticket), None, Ok(Response::Done));
     }
 
     fn start(&mut self, event: Event, action: Action, selector: &str) {
@@ -187,17 +214,18 @@ impl Site<'_> {
                 is_for_reboot: event == Event::FenceReboot,
             },
         );
-        self.operations.push((event, operation));
+        self.run(event, operation);
     }
 
-    fn ask(&mut self, event: Event, request: NodeRequest) {
-        let id = RequestId(format!("api-{}", self.now.requests).into());
-        self.forward(event, id, request, None);
+    fn ask(&mut self, request: NodeRequest) {
+        let ticket = self.send(judge::Request::from(&request));
+        let id = RequestId(format!("api-{ticket}").into());
+        self.forward(Some(ticket), id, request, None);
     }
 
     fn forward(
         &mut self,
-        event: Event,
+        ticket: Option<Ticket>,
         id: RequestId,
         request: NodeRequest,
         responder: Option<Responder>,
@@ -206,7 +234,7 @@ impl Site<'_> {
         let caller = self.now.requests;
         self.pending.push(Pending {
             caller,
-            event,
+            ticket,
             responder,
         });
         if let Some(kind) = self.now.world.bug.and_then(|bug| bug.lifts(&request)) {
@@ -222,10 +250,17 @@ impl Site<'_> {
 
     /// Serves a request of a fleet operation. A new kind of request does not compile until it is
     /// listed here.
-    pub(super) fn serve(&mut self, event: Event, sent: Sent) {
-        if matches!(sent.request, Request::Provision(..) | Request::Power(..)) {
-            self.now.judge.note_request_of(event);
+    pub(super) fn serve(&mut self, event: Event, ticket: Ticket, sent: Sent) {
+        let is_work = matches!(sent.request, Request::Provision(..) | Request::Power(..));
+        if is_work {
+            self.now.judge.continued(ticket, event.finishes_machine());
         }
+        // Such an operation counts as accepted only with its work, and not with an edit before it.
+        let needs_work = matches!(
+            event.operation(),
+            judge::Request::Operation { .. } | judge::Request::Qualify
+        );
+        let ticket = Some(ticket).filter(|_| is_work || !needs_work);
         let responder = Some(sent.responder);
         let bug = self.now.world.bug;
         let edits = |site: &mut Self, edits| match site.now.world.edit(edits) {
@@ -309,8 +344,8 @@ impl Site<'_> {
             | Request::Compare { .. } => unreachable!("{event:?} does not send this request"),
         };
         match work {
-            Ok(work) => self.forward(event, sent.id, work.guarded(sent.guard), responder),
-            Err(result) => self.respond(event, responder, result.map(|()| Response::Done)),
+            Ok(work) => self.forward(ticket, sent.id, work.guarded(sent.guard), responder),
+            Err(result) => self.respond(ticket, responder, result.map(|()| Response::Done)),
         }
     }
 }

@@ -55,6 +55,22 @@ impl Rng {
         self.below(100) < percent
     }
 
+    /// Returns one of these values.
+    pub fn one_of<T: Copy, const N: usize>(&mut self, values: [T; N]) -> T {
+        *self.pick(&values).expect("at least one value")
+    }
+
+    /// Returns a random subset of at least `min` elements. Small ones are more likely.
+    pub fn subset<T>(&mut self, mut all: Vec<T>, min: u64) -> Vec<T> {
+        let max = self.between(min, all.len() as u64);
+        let size = self.between(min, max);
+        while all.len() as u64 > size {
+            let at = self.below(all.len() as u64);
+            all.remove(usize::try_from(at).unwrap_or_default());
+        }
+        all
+    }
+
     /// Returns a random element, or `None` if the slice is empty.
     pub fn pick<'a, T>(&mut self, from: &'a [T]) -> Option<&'a T> {
         let index = self.below(from.len() as u64);

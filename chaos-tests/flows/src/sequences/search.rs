@@ -2,26 +2,26 @@
 //! Sequences that lead to the same state are continued only once.
 
 use super::events::Event;
-use super::judge::Guarantee;
 use super::site::{Site, Snapshot};
-use crate::neighbour::Relation;
-use crate::planted::Bug;
-use crate::scenarios::Scenario;
+use crate::judge::{Excuses, Guarantee};
+use crate::world::{Bug, Relation, Scenario};
 use baton_model::node::provision::{ProvisionState, Verb};
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
 use std::rc::Rc;
 use tokio::runtime::Runtime;
 
+/// The options of the site.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Defaults {
+pub enum Defaults {
+    /// The built-in ones.
     Plain,
     /// Those of `baton setup`: a cleaned machine stays on, and cleaning does not overwrite disks.
     Setup,
 }
 
 /// An event, and when the next one arrives: after this many changes, or else at rest.
-pub(super) type Step = (Event, Option<usize>);
+pub type Step = (Event, Option<usize>);
 
 /// A state to continue from.
 struct State {
@@ -31,24 +31,22 @@ struct State {
     played: usize,
 }
 
-pub(super) struct Search {
+/// Plays sequences from one state of a site.
+pub struct Search {
     runtime: Runtime,
     start: Rc<Snapshot>,
     /// The sequences that violate each guarantee, the shortest first.
-    pub(super) violations: BTreeMap<Guarantee, Vec<Vec<Step>>>,
+    pub violations: BTreeMap<Guarantee, Vec<Vec<Step>>>,
 }
 
 impl Search {
     /// Begins with a cleaned, available machine to which the events of `start` have happened.
-    pub(super) fn new(defaults: Defaults, start: &[Event]) -> Self {
+    pub fn new(defaults: Defaults, start: &[Event]) -> Self {
         Self::with_neighbour(defaults, None, start)
     }
 
-    pub(super) fn with_neighbour(
-        defaults: Defaults,
-        relation: Option<Relation>,
-        start: &[Event],
-    ) -> Self {
+    /// Like [`Self::new`], with a second machine.
+    pub fn with_neighbour(defaults: Defaults, relation: Option<Relation>, start: &[Event]) -> Self {
         let mut scenario = Scenario::new("", ProvisionState::Manageable, ProvisionState::Available);
         scenario.node.interfaces.network = "noop".into();
         if let Defaults::Setup = defaults {
@@ -65,7 +63,7 @@ impl Search {
         for event in [&[Event::Provision(Verb::Provide)], start].concat() {
             assert_eq!(play(&mut site, (event, None)), Ok(()), "{event:?}");
         }
-        site.now.judge.is_disturbed = relation.is_none();
+        site.now.is_disturbed = relation.is_none();
         let start = Rc::new(site.snapshot().expect("nothing runs"));
         drop(site);
         Self {
@@ -75,18 +73,23 @@ impl Search {
         }
     }
 
-    pub(super) fn plant(&mut self, bug: Bug) {
-        Rc::make_mut(&mut self.start).world.bug = Some(bug);
+    pub(super) fn start(&mut self) -> &mut Snapshot {
+        Rc::make_mut(&mut self.start)
+    }
+
+    /// Adds a deliberate bug.
+    pub fn plant(&mut self, bug: Bug) {
+        self.start().world.bug = Some(bug);
     }
 
     /// Makes the BMC one without sessions, whose commands a new lock holder cannot fence.
-    pub(super) fn use_basic_authentication(&mut self) {
-        Rc::make_mut(&mut self.start).world.machine.has_sessions = false;
+    pub fn use_basic_authentication(&mut self) {
+        self.start().world.machine.has_sessions = false;
     }
 
     /// Tries every sequence with one event of each list. The second arrives after each change that
     /// the first one causes, and at rest. The third arrives at rest.
-    pub(super) fn run(&mut self, lists: [&[Event]; 3]) {
+    pub fn run(&mut self, lists: [&[Event]; 3]) {
         let mut states = vec![State {
             path: Vec::new(),
             snapshot: self.start.clone(),
@@ -128,7 +131,7 @@ impl Search {
     }
 
     /// Plays a sequence that keeps all guarantees.
-    pub(super) fn site_after(&self, path: &[Step]) -> Site<'_> {
+    pub fn site_after(&self, path: &[Step]) -> Site<'_> {
         let state = State {
             path: path.to_vec(),
             snapshot: self.start.clone(),
@@ -137,10 +140,14 @@ impl Search {
         state.site(&self.runtime)
     }
 
-    /// Whether a sequence keeps all guarantees.
-    pub(super) fn is_safe(&self, path: &[Step]) -> bool {
+    /// Plays a sequence, and returns the excuses that it has needed.
+    ///
+    /// # Errors
+    /// The guarantee that it violates.
+    pub fn check(&self, path: &[Step]) -> Result<Excuses, Guarantee> {
         let mut site = Site::new(Snapshot::clone(&self.start), &self.runtime);
-        path.iter().all(|step| play(&mut site, *step).is_ok())
+        path.iter().try_for_each(|step| play(&mut site, *step))?;
+        Ok(site.now.judge.take_excuses())
     }
 
     /// Plays a sequence. If it violates a guarantee, returns that with a log of all effects.
@@ -152,7 +159,8 @@ impl Search {
         result.map_err(|guarantee| (guarantee, trace.join("\n")))
     }
 
-    pub(super) fn report(&self) -> String {
+    /// Describes the violations, each guarantee with the trace of its shortest one.
+    pub fn report(&self) -> String {
         let mut report = String::new();
         for (guarantee, paths) in &self.violations {
             let (_, trace) = self.trace(&paths[0]).expect_err("it repeats");

@@ -2,10 +2,9 @@
 
 use super::backend::{FleetOperation, Responder};
 use super::events::Event;
-use super::judge::{Guarantee, Judge, Progress, Promises, ensure};
-use crate::neighbour::NEIGHBOUR;
-use crate::scenarios::Scenario;
-use crate::world::{NODE, Point, World};
+use crate::judge::{Excuse, Guarantee, Judge, Promised, Promises, Request, Shown, Ticket};
+use crate::machine::Event as Seen;
+use crate::world::{NEIGHBOUR, NODE, Point, Scenario, World};
 use baton_engine::interface::{CallerId, Effect};
 use baton_fleet::backend::Response;
 use baton_fleet::kinds::Action;
@@ -13,20 +12,22 @@ use baton_model::command::{Command, DiscoveredNode};
 use baton_model::ids::WallMs;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
-use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
-use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use baton_model::port::node::NodeError;
 use baton_model::state::ClusterState;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
 /// The site is at rest when nothing has changed for this long: enough for power sync to read the
 /// machine and correct it.
 const QUIET: Duration = Duration::from_secs(36);
+
+/// The first command of a stop may take one step of the clock, which is the pause before a retry.
+const AT_ONCE: Duration = Duration::from_secs(2);
 
 /// Far more than the longest fleet operation needs. It only stops a loop.
 const STEPS_MAX: u32 = 5000;
@@ -39,16 +40,20 @@ pub(super) struct Backup {
 
 /// All of a site that can be copied.
 #[derive(Clone)]
-pub(super) struct Snapshot {
-    pub(super) world: World,
+pub struct Snapshot {
+    /// The node and its machine.
+    pub world: World,
     pub(super) judge: Judge,
     pub(super) backup: Option<Backup>,
     /// The number of requests so far.
     pub(super) requests: CallerId,
+    /// Whether anything but ordinary events has happened.
+    pub(super) is_disturbed: bool,
     is_at_rest: bool,
     /// The number of entries of the machine's journal that are judged.
     judged: usize,
-    provision_state: ProvisionState,
+    /// The record that the judge was shown last.
+    shown: Arc<NodeRecord>,
 }
 
 impl Snapshot {
@@ -60,12 +65,13 @@ impl Snapshot {
         world.commit(Command::RaiseLevel(scenario.level));
         let mut snapshot = Self {
             world,
-            judge: Judge::default(),
+            judge: Judge::new(false, Shown::default(), AT_ONCE),
             backup: None,
             requests: 0,
+            is_disturbed: false,
             is_at_rest: true,
             judged: 0,
-            provision_state: scenario.node.provision_state,
+            shown: Arc::default(),
         };
         snapshot.enroll(scenario.node.clone());
         snapshot
@@ -86,13 +92,24 @@ impl Snapshot {
 /// A request that the node's conductor has not responded to yet.
 pub(super) struct Pending {
     pub(super) caller: CallerId,
-    pub(super) event: Event,
+    /// The user's request that is accepted with this one.
+    pub(super) ticket: Option<Ticket>,
+    /// `None` unless a fleet operation has sent it.
     pub(super) responder: Option<Responder>,
 }
 
-pub(super) struct Site<'a> {
-    pub(super) now: Snapshot,
-    pub(super) operations: Vec<(Event, FleetOperation)>,
+/// A fleet operation that runs.
+pub(super) struct Running {
+    pub(super) event: Event,
+    pub(super) ticket: Ticket,
+    pub(super) operation: FleetOperation,
+}
+
+/// A site to which events can happen.
+pub struct Site<'a> {
+    /// Its present state.
+    pub now: Snapshot,
+    pub(super) operations: Vec<Running>,
     pub(super) pending: Vec<Pending>,
     /// Has the paused clock of the fleet operations.
     runtime: &'a Runtime,
@@ -113,14 +130,14 @@ impl<'a> Site<'a> {
         (self.operations.is_empty() && self.pending.is_empty()).then(|| self.now.clone())
     }
 
-    pub(super) fn node(&self) -> &NodeRecord {
+    /// Returns the committed record.
+    #[must_use]
+    pub fn node(&self) -> &NodeRecord {
         self.now.world.node()
     }
 
-    pub(super) fn is_qualifying(&self) -> bool {
-        self.operations
-            .iter()
-            .any(|(event, _)| *event == Event::Qualify)
+    pub(super) fn runs(&self, event: Event) -> bool {
+        self.operations.iter().any(|one| one.event == event)
     }
 
     const fn wall(&self) -> WallMs {
@@ -129,80 +146,88 @@ impl<'a> Site<'a> {
 
     /// Lets the event happen, and runs until the site is at rest. After each change of the record
     /// or the machine, `interrupts` can stop the run in the middle of work.
-    pub(super) fn play(
+    ///
+    /// # Errors
+    /// The guarantee that is violated.
+    pub fn play(
         &mut self,
         event: Event,
         mut interrupts: impl FnMut(&Self) -> bool,
     ) -> Result<(), Guarantee> {
         let _clock = self.runtime.enter();
         self.now.world.log(|| format!("######## {event:?}"));
-        self.note(event, Progress::Sent);
-        let may_interrupt = matches!(event, Event::OrderlyReboot | Event::DroppedStart);
-        self.now.judge.is_disturbed |=
-            !Event::ORDINARY.contains(&event) || !self.now.is_at_rest && !may_interrupt;
-        if std::mem::take(&mut self.now.is_at_rest) && !self.now.world.is_swapped() {
-            let Snapshot { world, judge, .. } = &mut self.now;
-            judge.expect_obedience(event, world.node(), &world.machine);
-        }
+        let may_interrupt = [Event::OrderlyReboot, Event::DROPPED_START].contains(&event);
+        let was_at_rest = std::mem::take(&mut self.now.is_at_rest);
+        self.now.is_disturbed |=
+            !Event::ORDINARY.contains(&event) || !was_at_rest && !may_interrupt;
         let (mut last, mut changed_at) = (self.changes(), self.now.world.now);
         self.begin(event);
         for _ in 0..STEPS_MAX {
-            self.judge_deployment()?;
             self.run_operations();
-            self.judge()?;
+            self.now.judge.verdict()?;
             if std::mem::replace(&mut last, self.changes()) != last {
                 changed_at = self.now.world.now;
                 if interrupts(self) {
                     return Ok(());
                 }
             }
-            let is_qualifying = self.is_qualifying();
-            let Snapshot { world, judge, .. } = &mut self.now;
+            let world = &mut self.now.world;
             if let Some(effect) = world.effects.pop_front() {
-                if matches!(&effect, Effect::Call { call, .. } if call.reads_faults()) {
-                    let is_recorded_on = world.node().power_state == Some(PowerState::On);
-                    let is_reboot = world.machine.is_on() || is_recorded_on;
-                    judge.has_judged_reboot = is_reboot && !world.machine.leaks;
-                }
                 world.pass(Point::Effect(effect));
-                continue;
-            }
-            judge.has_command_in_flight = false;
-            judge.before_wait()?;
-            if world.now.since(changed_at) >= QUIET && world.node().target_power_state.is_none() {
+            } else if world.now.since(changed_at) < QUIET
+                || world.node().target_power_state.is_some()
+            {
+                self.wait();
+            } else {
                 self.now.is_at_rest = true;
-                self.judge_ordinary_work()?;
-                return self
-                    .now
-                    .judge
-                    .at_rest(self.now.world.node(), &self.now.world.machine);
-            }
-            let before = world.now;
-            if is_qualifying {
-                // It makes short pauses of its own.
-                world.wake = world.now;
-            }
-            world.pass(Point::Wait);
-            if !self.operations.is_empty() {
-                let passed = world.now.since(before);
-                self.runtime.block_on(tokio::time::advance(passed));
+                self.now.judge.at_rest();
+                return self.judge_ordinary_work().and(self.now.judge.verdict());
             }
         }
         panic!("{event:?} never ends");
     }
 
+    fn wait(&mut self) {
+        use Promised::{Fence, Lockout, Stop};
+        let world = &mut self.now.world;
+        let before = world.now;
+        // These make short pauses of their own.
+        let mut requests = self.operations.iter().map(|one| one.event.operation());
+        if requests.any(|one| {
+            matches!(
+                one,
+                Request::Qualify | Request::Protect(Fence | Lockout | Stop)
+            )
+        }) {
+            world.wake = world.now;
+        }
+        world.pass(Point::Wait);
+        if !self.operations.is_empty() {
+            let passed = world.now.since(before);
+            self.runtime.block_on(tokio::time::advance(passed));
+        }
+    }
+
     fn changes(&self) -> (u64, usize) {
         let journal = self.now.world.machine.journal();
-        let is_change = |(_, seen): &&_| *seen != baton_flows::machine::Event::LeakReported;
+        let is_change = |(_, seen): &&_| !matches!(seen, Seen::LeakReported | Seen::DryReported);
         (
             self.node().revision.0,
             journal.iter().filter(is_change).count(),
         )
     }
 
-    pub(super) fn note(&mut self, event: Event, progress: Progress) {
+    /// Tells the judge of a request, and returns its ticket.
+    pub(super) fn send(&mut self, request: Request) -> Ticket {
+        self.now.requests += 1;
+        self.now.judge.sent(self.now.requests, request);
+        self.now.requests
+    }
+
+    /// Tells the judge of the last response to a request.
+    pub(super) fn end(&mut self, ticket: Ticket, is_success: bool) {
         let Snapshot { world, judge, .. } = &mut self.now;
-        judge.note(event, progress, world.node());
+        judge.ended(ticket, is_success);
         let is_command = |effect: &Effect| {
             matches!(
                 effect,
@@ -212,13 +237,16 @@ impl<'a> Site<'a> {
                 }
             )
         };
-        judge.has_command_in_flight |= world.effects.iter().any(is_command);
+        if world.effects.iter().any(is_command) {
+            judge.expect_command(world.now);
+        }
     }
 
     /// Delivers the responses of the node's conductor, and serves the fleet operations until all
     /// of them wait.
     fn run_operations(&mut self) {
         loop {
+            self.inform_judge();
             for (caller, response) in std::mem::take(&mut self.now.world.responses) {
                 let at = self.pending.iter().position(|one| one.caller == caller);
                 let pending = self.pending.remove(at.expect("a request"));
@@ -226,68 +254,66 @@ impl<'a> Site<'a> {
                     NodeError::Refused(refused) => refused,
                     other => Refused::new(503, other.to_string()),
                 });
-                self.respond(pending.event, pending.responder, result);
+                self.respond(pending.ticket, pending.responder, result);
             }
-            let mut requests = Vec::new();
-            for (event, mut operation) in std::mem::take(&mut self.operations) {
-                let Some(result) = operation.poll(&self.now.world.state, self.wall()) else {
-                    requests.extend(
-                        operation
-                            .take_requests()
-                            .into_iter()
-                            .map(|one| (event, one)),
-                    );
-                    self.operations.push((event, operation));
+            let (mut requests, mut has_ended) = (Vec::new(), false);
+            for mut one in std::mem::take(&mut self.operations) {
+                let (event, ticket) = (one.event, one.ticket);
+                let Some(result) = one.operation.poll(&self.now.world.state, self.wall()) else {
+                    let sent = one.operation.take_requests().into_iter();
+                    requests.extend(sent.map(|sent| (event, ticket, sent)));
+                    self.operations.push(one);
                     continue;
                 };
                 self.now.world.log(|| format!("{event:?}: {result:?}"));
                 if result.is_ok() {
-                    self.note(event, Progress::Succeeded);
                     self.on_success(event);
                 }
+                self.end(ticket, result.is_ok());
+                has_ended = true;
             }
-            if requests.is_empty() {
+            if requests.is_empty() && !has_ended {
                 return;
             }
-            for (event, request) in requests {
-                self.serve(event, request);
+            for (event, ticket, request) in requests {
+                self.serve(event, ticket, request);
             }
         }
     }
 
     fn on_success(&mut self, event: Event) {
         let Snapshot { world, judge, .. } = &mut self.now;
-        if matches!(event, Event::FenceReboot | Event::Named(Action::Fence))
-            && world.is_swapped()
-            && world.machine.is_on()
-        {
-            judge.violation = Some(Guarantee::OtherMachineIsLeftAlone);
-        }
+        let is_fence = matches!(event, Event::FenceReboot | Event::Named(Action::Fence));
+        let is_wrong = is_fence && world.is_swapped() && world.machine.is_on();
+        judge.require(!is_wrong, Guarantee::OtherMachineIsLeftAlone);
         if event == Event::FenceReboot {
-            self.note(Event::Named(Action::Unfence), Progress::Sent);
             self.begin(Event::Named(Action::Unfence));
         }
     }
 
     pub(super) fn respond(
         &mut self,
-        event: Event,
+        ticket: Option<Ticket>,
         responder: Option<Responder>,
         result: Result<Response, Refused>,
     ) {
-        if matches!(result, Ok(Response::Done)) {
-            self.note(event, Progress::Accepted);
+        if let Some(ticket) = ticket.filter(|_| matches!(result, Ok(Response::Done))) {
+            self.now.judge.accepted(ticket);
         }
-        if let Some(responder) = responder {
-            drop(responder.send(result));
+        match (responder, ticket) {
+            (Some(responder), _) => drop(responder.send(result)),
+            (None, Some(ticket)) => self.end(ticket, result.is_ok()),
+            (None, None) => {}
         }
     }
 
-    fn judge(&mut self) -> Result<(), Guarantee> {
+    /// Gives the judge the new entries of the journal, and the node if it has changed.
+    pub(super) fn inform_judge(&mut self) {
         let Snapshot {
             world,
             judge,
             judged,
+            shown,
             ..
         } = &mut self.now;
         let (node, journal) = (world.node(), world.machine.journal());
@@ -295,25 +321,18 @@ impl<'a> Site<'a> {
             .neighbour
             .as_ref()
             .is_some_and(|one| one.has_stray_command);
-        ensure(!is_stray, Guarantee::OtherMachineIsLeftAlone)?;
-        judge.is_out_of_reach = world.is_swapped()
-            || node.identity != world.machine.uuid && node.is_protected_by(ProtectionKind::Fence);
-        judge.check_assumptions(node, &world.machine);
-        judge.check_requests()?;
-        for (_, seen) in &journal[std::mem::replace(judged, journal.len())..] {
-            judge.judge(seen)?;
+        judge.require(!is_stray, Guarantee::OtherMachineIsLeftAlone);
+        let has_new_board = node.identity != world.machine.uuid;
+        let is_in_doubt = has_new_board && node.is_protected_by(ProtectionKind::Fence);
+        judge.obstacle = (world.is_swapped() || is_in_doubt).then_some(Excuse::OutOfReach);
+        for (at, seen) in &journal[std::mem::replace(judged, journal.len())..] {
+            judge.observe(*at, seen);
         }
-        Ok(())
-    }
-
-    /// Must run before a fleet operation can react to the end of a deployment.
-    fn judge_deployment(&mut self) -> Result<(), Guarantee> {
-        let state = self.node().provision_state;
-        let before = std::mem::replace(&mut self.now.provision_state, state);
-        if before == ProvisionState::Deploying && state == ProvisionState::Active {
-            self.now.judge.deployed()?;
+        judge.advance(world.now);
+        if !Arc::ptr_eq(shown, node) {
+            judge.shown(Shown::from(&**node));
+            shown.clone_from(node);
         }
-        Ok(())
     }
 
     /// Hashes what decides how the site reacts to events. It leaves out times, counters and tokens.
@@ -323,6 +342,7 @@ impl<'a> Site<'a> {
             judge,
             backup,
             is_at_rest,
+            is_disturbed,
             ..
         } = &self.now;
         let (machine, mut hasher) = (&world.machine, DefaultHasher::new());
@@ -330,9 +350,9 @@ impl<'a> Site<'a> {
             machine.is_on(),
             machine.system(self.node()) as u8,
             machine.agent_serves(),
-            machine.leaks,
+            machine.leaks(),
             machine.will_fail(),
-            machine.drops_start,
+            machine.quirk,
             self.node().identity == machine.uuid,
             world
                 .neighbour
@@ -345,7 +365,7 @@ impl<'a> Site<'a> {
         let running = Vec::from_iter(
             self.operations
                 .iter()
-                .map(|(event, one)| (event, one.is_stopped())),
+                .map(|one| (one.event, one.operation.is_stopped())),
         );
         let running = format!("{running:?} {}", self.pending.len());
         (
@@ -353,7 +373,7 @@ impl<'a> Site<'a> {
             inside,
             judge,
             backup,
-            is_at_rest,
+            (is_at_rest, is_disturbed),
             running,
         )
             .hash(&mut hasher);

@@ -1,13 +1,16 @@
 //! The events of the search: what users, other programs and the world can do to one machine.
 
+use crate::judge::{Promised, Request, Sender};
+use crate::machine::{Commands, Handling, Quirk};
 use baton_fleet::kinds::Action;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::node::verdict::Initiator;
 
+/// Something that happens to the machine or its node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Event {
+pub enum Event {
     /// A command of `baton`, or of Pacemaker's fence agent, that names the machine.
     Named(Action),
     /// A command of `baton` whose selector matches the machine, such as `rack=r1`.
@@ -40,7 +43,9 @@ pub(super) enum Event {
     Metal3,
     /// The detector gets wet, and the BMC cuts the power.
     Leak,
+    /// The detector dries.
     Dry,
+    /// The machine goes off without a command.
     PowerLoss,
     /// The machine starts without a command.
     PowerButton,
@@ -50,18 +55,23 @@ pub(super) enum Event {
     Takeover,
     /// An emergency power-off without a majority that no disk takes, and a reboot of its conductor.
     LostStop,
+    /// `baton cluster backup`
     Backup,
+    /// A new cluster begins with that backup.
     Restore,
     /// The two BMCs exchange their addresses, or get them back.
     MovedAddress,
     /// A technician replaces the mainboard of an idle machine, in maintenance or not.
     NewMainboard {
+        /// Whether maintenance is set for the repair.
         in_maintenance: bool,
     },
     /// The detector gets wet, and the power stays as it is.
     SmallLeak,
-    /// The BMC confirms and drops the next power-on.
-    DroppedStart,
+    /// The BMC does not obey a coming command.
+    Quirk(Quirk),
+    /// The running system hangs, and so ignores a shutdown.
+    Hang,
     /// An allocation looks for a node.
     Allocation,
     /// The node is deleted, and created again.
@@ -73,6 +83,11 @@ pub(super) enum Event {
 }
 
 impl Event {
+    /// `baton deploy`
+    pub const DEPLOY: Self = Self::Selected(Action::Deploy);
+
+    pub(super) const DROPPED_START: Self = Self::Quirk(Quirk(Handling::Dropped, Commands::Start));
+
     /// The events after which all work succeeds, and nothing needs an operator.
     pub(super) const ORDINARY: [Self; 10] = [
         Self::Selected(Action::Deploy),
@@ -83,14 +98,15 @@ impl Event {
             in_maintenance: true,
         },
         Self::PowerLoss,
-        Self::DroppedStart,
+        Self::DROPPED_START,
         Self::Allocation,
         Self::OrderlyReboot,
         Self::FenceReboot,
     ];
 
     /// The events of a search with two machines. With [`Self::all`], it would take ten minutes.
-    pub(super) fn for_two_machines() -> Vec<Self> {
+    #[must_use]
+    pub fn for_two_machines() -> Vec<Self> {
         let others = [
             Self::MovedAddress,
             Self::NewMainboard {
@@ -110,7 +126,9 @@ impl Event {
         [&Self::ORDINARY[..], &others].concat()
     }
 
-    pub(super) fn all() -> Vec<Self> {
+    /// The events of an exhaustive search with one machine.
+    #[must_use]
+    pub fn all() -> Vec<Self> {
         let actions = baton_fleet::kinds::ACTIONS.into_iter();
         let mut events = Vec::from_iter(actions.flat_map(|(_, action)| Self::of_action(action)));
         let verbs = Verb::ALL.into_iter().filter(|verb| is_request(*verb));
@@ -162,7 +180,7 @@ impl Event {
             | Action::Adopt
             | Action::Retire
             | Action::Unretire => vec![Self::Selected(action)],
-            // The fake machine treats these like their hard forms.
+            // Only a system that hangs tells these from their hard forms, and only seeds have one.
             Action::Power(PowerRequest::SoftOff | PowerRequest::SoftReboot)
             // An edit has no effect on the machine, and `NewNode` stands for a removal.
             | Action::Edit
@@ -170,43 +188,45 @@ impl Event {
         }
     }
 
-    pub(super) const fn action(self) -> Option<Action> {
-        match self {
-            Self::Named(action) | Self::Selected(action) => Some(action),
-            Self::Lift(_) => Some(Action::Lift),
-            Self::Overwrite => Some(Action::Deploy),
-            _ => None,
+    /// Returns what the manual says that the fleet operation of this event does.
+    pub(super) fn operation(self) -> Request {
+        let work = |gives_up_system| Request::Operation { gives_up_system };
+        let (action, sender) = match self {
+            Self::Named(action) => (action, Sender::Operator),
+            Self::Selected(action) => (action, Sender::Selector),
+            Self::Overwrite => return work(true),
+            Self::Qualify => return Request::Qualify,
+            Self::Lift(ProtectionKind::Lockout) => return Request::Lift(Promised::Lockout),
+            Self::Lift(ProtectionKind::EmergencyStop) => return Request::Lift(Promised::Stop),
+            Self::Lift(ProtectionKind::Leak) => return Request::Lift(Promised::Leak),
+            Self::Lift(ProtectionKind::Erasure) => return Request::Lift(Promised::Erasure),
+            _ => return Request::Other,
+        };
+        match action {
+            Action::Power(request) => Request::power(request, sender),
+            Action::Fence => Request::Protect(Promised::Fence),
+            Action::Lockout => Request::Protect(Promised::Lockout),
+            Action::EmergencyOff => Request::Protect(Promised::Stop),
+            Action::SetMaintenance => Request::Protect(Promised::Maintenance),
+            Action::Erase => Request::Protect(Promised::Erasure),
+            Action::EndMaintenance if sender == Sender::Operator => Request::EndMaintenance,
+            Action::EndMaintenance => Request::Lift(Promised::Maintenance),
+            Action::Unfence => Request::Unfence,
+            Action::Release => work(true),
+            Action::Deploy
+            | Action::Abort
+            | Action::Adopt
+            | Action::Rescue
+            | Action::Unrescue
+            | Action::Retire
+            | Action::Unretire => work(false),
+            Action::Lift | Action::Sync | Action::Edit | Action::Remove => Request::Other,
         }
     }
 
-    /// Returns the power change that the event asks for.
-    pub(super) const fn power_request(self) -> Option<PowerRequest> {
-        match (self, self.action()) {
-            (Self::Power(request) | Self::NovaPower(request), _)
-            | (_, Some(Action::Power(request))) => Some(request),
-            (Self::Metal3 | Self::Resume, _) | (_, Some(Action::Unfence)) => Some(PowerRequest::On),
-            _ => None,
-        }
-    }
-
-    /// Whether the event asks for provision work, which can start the machine.
-    pub(super) const fn asks_for_work(self) -> bool {
-        use Action::{Abort, Adopt, Deploy, Erase, Release, Rescue, Retire, Unrescue, Unretire};
-        matches!(self, Self::Provision(_) | Self::NovaSpawn | Self::Qualify)
-            || matches!(
-                self.action(),
-                Some(
-                    Abort
-                        | Adopt
-                        | Deploy
-                        | Release
-                        | Erase
-                        | Rescue
-                        | Unrescue
-                        | Retire
-                        | Unretire
-                )
-            )
+    /// Whether its fleet operation takes a machine to the end, even after a cancellation.
+    pub(super) const fn finishes_machine(self) -> bool {
+        matches!(self, Self::Selected(Action::Release | Action::Erase))
     }
 }
 

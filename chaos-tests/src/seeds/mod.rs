@@ -1,0 +1,183 @@
+//! Runs new seeds on all cores for a given time. Each seed chooses sequences of events for one
+//! node, and one run of the cluster.
+
+pub mod cluster;
+
+use crate::scenario;
+use baton_flows::judge::{Excuse, Excuses};
+use baton_flows::sequences::seed as sequences;
+use std::fmt;
+use std::panic::catch_unwind;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+/// The sequences of one seed. They take about half as long as its run of the cluster.
+const SEQUENCES: u32 = 150;
+
+/// A run ends after this many failures: one bug is in all of them, and shrinking is slow.
+const FAILURES_MAX: usize = 20;
+
+/// One half of a seed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+pub enum Part {
+    /// The sequences of events.
+    Sequences,
+    /// The run of the cluster.
+    Cluster,
+}
+
+/// The options of `cargo chaos seeds`.
+#[derive(clap::Args, Debug, Default)]
+pub struct Arguments {
+    /// Begin new seeds for this many minutes.
+    #[arg(long)]
+    pub minutes: Option<u64>,
+    /// The most seeds to run; one if `--minutes` is missing too.
+    #[arg(long)]
+    pub runs: Option<u64>,
+    /// The first seed; by default one that no earlier run has had.
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// Run only this half of each seed.
+    #[arg(long, value_enum)]
+    pub only: Option<Part>,
+    /// Show the trace of each failure.
+    #[arg(long)]
+    pub trace: bool,
+}
+
+/// A seed that has failed.
+#[derive(Debug)]
+pub struct Failure {
+    seed: u64,
+    part: Part,
+    /// The violation, and what is left of the subset after shrinking.
+    summary: String,
+    trace: String,
+}
+
+/// The result of all seeds.
+#[derive(Debug, Default)]
+pub struct Tally {
+    first: u64,
+    /// The number of seeds.
+    pub seeds: u64,
+    took: Duration,
+    excuses: Excuses,
+    /// The seeds that have failed.
+    pub failures: Vec<Failure>,
+    shows_traces: bool,
+}
+
+/// Returns the excuses, or the summary and the trace of a violation.
+fn run_part(seed: u64, part: Part) -> Result<Excuses, (String, String)> {
+    if part == Part::Sequences {
+        let plan = sequences::Plan::of(seed);
+        return plan.run(SEQUENCES, None).map_err(|failure| {
+            let summary = format!("{}: {:?}", failure.guarantee, failure.path);
+            (summary, format!("{plan:?}\n{}", failure.trace))
+        });
+    }
+    let report = cluster::shrink(scenario::run(cluster::plan(seed)));
+    let Some(violation) = report.violations.first() else {
+        return Ok(report.excuses);
+    };
+    let summary = format!("{violation}\n    {}", cluster::describe(&report.plan));
+    Err((summary, report.trace.join("\n")))
+}
+
+/// Runs the seeds.
+#[must_use]
+pub fn run(arguments: &Arguments) -> Tally {
+    // No run tries a thousand seeds in a second.
+    let clock = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let first = arguments.seed.unwrap_or(clock.as_secs() * 1000);
+    let runs = arguments
+        .runs
+        .unwrap_or(arguments.minutes.map_or(1, |_| u64::MAX));
+    let limit = arguments.minutes.map_or(Duration::MAX, |minutes| {
+        Duration::from_secs(minutes.saturating_mul(60))
+    });
+    let (began, next) = (Instant::now(), AtomicU64::new(0));
+    let tally = Mutex::new(Tally::default());
+    let lock = || tally.lock().unwrap_or_else(PoisonError::into_inner);
+    let work = || {
+        while began.elapsed() < limit && lock().failures.len() < FAILURES_MAX {
+            let number = next.fetch_add(1, Relaxed);
+            if number >= runs {
+                return;
+            }
+            let seed = first.wrapping_add(number);
+            let parts = [Part::Sequences, Part::Cluster].into_iter();
+            for part in parts.filter(|part| arguments.only.is_none_or(|only| only == *part)) {
+                let result = catch_unwind(|| run_part(seed, part));
+                let panicked = || Err(("a panic".to_owned(), String::new()));
+                lock().add(seed, part, result.unwrap_or_else(|_| panicked()));
+            }
+            lock().seeds += 1;
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(work);
+        }
+    });
+    let mut tally = std::mem::take(&mut *lock());
+    (tally.first, tally.took, tally.shows_traces) = (first, began.elapsed(), arguments.trace);
+    tally.failures.sort_by_key(|failure| failure.seed);
+    tally
+}
+
+impl Tally {
+    fn add(&mut self, seed: u64, part: Part, result: Result<Excuses, (String, String)>) {
+        match result {
+            Ok(excuses) => {
+                for (excuse, times) in excuses {
+                    *self.excuses.entry(excuse).or_default() += times;
+                }
+            }
+            Err((summary, trace)) => self.failures.push(Failure {
+                seed,
+                part,
+                summary,
+                trace,
+            }),
+        }
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for failure in self.failures.iter().filter(|_| self.shows_traces) {
+            writeln!(f, "{}", failure.trace)?;
+        }
+        writeln!(f, "excuses:")?;
+        for excuse in Excuse::ALL {
+            let times = self.excuses.get(excuse).copied().unwrap_or_default();
+            writeln!(f, "{times:9}  {}", excuse.sentence())?;
+        }
+        for Failure {
+            seed,
+            part,
+            summary,
+            ..
+        } in &self.failures
+        {
+            let part = format!("{part:?}").to_lowercase();
+            writeln!(f, "seed {seed}: {summary}")?;
+            writeln!(
+                f,
+                "    cargo chaos seeds --seed {seed} --only {part} --trace"
+            )?;
+        }
+        writeln!(
+            f,
+            "{} seeds from {} in {} s, {} failed",
+            self.seeds,
+            self.first,
+            self.took.as_secs(),
+            self.failures.len()
+        )
+    }
+}
