@@ -199,3 +199,5 @@ nav:
           - docs/adr/0072-one-plan-for-each-machine.md
           - docs/adr/0073-ask-nova-who-stops.md
           - docs/adr/0074-count-the-disks-of-an-erasure.md
+          - docs/adr/0075-order-by-log-position.md
+          - docs/adr/0076-one-judge-and-seeds-that-choose.md

@@ -215,15 +215,8 @@ fn report(world: &World, plan: Plan, violations: Vec<Violation>) -> Report {
         *counts.entry(outcome.kind.name()).or_default() += 1;
     }
     let machines = world.farm().machines();
-    let mut excuses = Excuses::new();
-    for (excuse, times) in world
-        .fleet()
-        .each(FlowMachine::excuses)
-        .into_iter()
-        .flatten()
-    {
-        *excuses.entry(excuse).or_default() += times;
-    }
+    let mut excuses = Excuses::default();
+    world.fleet().each(|one| excuses.extend(one.excuses()));
     Report {
         plan,
         violations,

@@ -11,26 +11,26 @@ use baton_flows::rng::Rng;
 #[must_use]
 pub fn plan(seed: u64) -> Plan {
     let random = &mut Rng::seeded(seed).child("plan");
-    let tick_ms = if random.chance(3) {
+    let tick_ms = if random.chance(2) {
         1
     } else {
         random.one_of([5, 10, 10])
     };
     let faults = subset(random, Injection::NAMES.len(), 0);
     let base = match random.below(100) {
-        0..3 => Plan::with_operations(seed),
-        3..6 => Plan::with_nova(seed),
-        6..8 => Plan::on(
+        0..2 => Plan::with_operations(seed),
+        2..4 => Plan::with_nova(seed),
+        4..5 => Plan::on(
             random.one_of([BadDay::SwitchedOff, BadDay::ShortOutage, BadDay::Restore]),
             seed,
         ),
         _ => Plan {
-            conductors: random.one_of([1, 2, 3, 3, 3, 3, 3, 5]),
+            conductors: random.one_of([1, 1, 2, 3, 3, 3, 3, 3, 3, 5]),
             machines: random.one_of([1, 1, 3, 6]),
-            flow_machines: random.one_of([0, 0, 2, 2, 6, 6, 12, 24]),
+            flow_machines: random.one_of([0, 0, 0, 0, 2, 2, 2, 4, 6, 6, 12, 24]),
             protected_machines: random.one_of([0, 2, 4, 8]),
             events: subset(random, protections::names().len(), 3),
-            faults_ms: 1000 * random.one_of([10, 15, 20, 20, 30, 60]),
+            faults_ms: 1000 * random.one_of([5, 10, 10, 10, 15, 15, 20, 20, 30, 60]),
             fault_mix: random.one_of([FaultMix::Mixed, FaultMix::Mixed, FaultMix::Isolating]),
             ..Plan::of(seed)
         },

@@ -4,7 +4,7 @@
 pub mod cluster;
 
 use crate::scenario;
-use baton_flows::judge::{Excuse, Excuses};
+use baton_flows::judge::Excuses;
 use baton_flows::sequences::seed as sequences;
 use std::fmt;
 use std::panic::catch_unwind;
@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-/// The sequences of one seed. They take about half as long as its run of the cluster.
+/// The sequences of one seed. They take less time than its run of the cluster.
 const SEQUENCES: u32 = 150;
 
 /// A run ends after this many failures: one bug is in all of them, and shrinking is slow.
@@ -70,21 +70,23 @@ pub struct Tally {
     shows_traces: bool,
 }
 
-/// Returns the excuses, or the summary and the trace of a violation.
-fn run_part(seed: u64, part: Part) -> Result<Excuses, (String, String)> {
+/// Returns the excuses, and the summary and the trace of each violation.
+fn run_part(seed: u64, part: Part) -> (Excuses, Vec<(String, String)>) {
     if part == Part::Sequences {
         let plan = sequences::Plan::of(seed);
-        return plan.run(SEQUENCES, None).map_err(|failure| {
+        let (excuses, failures) = plan.run(SEQUENCES, None);
+        let describe = |failure: sequences::Failure| {
             let summary = format!("{}: {:?}", failure.guarantee, failure.path);
             (summary, format!("{plan:?}\n{}", failure.trace))
-        });
+        };
+        return (excuses, failures.into_iter().map(describe).collect());
     }
     let report = cluster::shrink(scenario::run(cluster::plan(seed)));
-    let Some(violation) = report.violations.first() else {
-        return Ok(report.excuses);
-    };
-    let summary = format!("{violation}\n    {}", cluster::describe(&report.plan));
-    Err((summary, report.trace.join("\n")))
+    let failure = report.violations.first().map(|violation| {
+        let summary = format!("{violation}\n    {}", cluster::describe(&report.plan));
+        (summary, report.trace.join("\n"))
+    });
+    (report.excuses, failure.into_iter().collect())
 }
 
 /// Runs the seeds.
@@ -112,8 +114,18 @@ pub fn run(arguments: &Arguments) -> Tally {
             let parts = [Part::Sequences, Part::Cluster].into_iter();
             for part in parts.filter(|part| arguments.only.is_none_or(|only| only == *part)) {
                 let result = catch_unwind(|| run_part(seed, part));
-                let panicked = || Err(("a panic".to_owned(), String::new()));
-                lock().add(seed, part, result.unwrap_or_else(|_| panicked()));
+                let panic = || vec![("a panic".to_owned(), String::new())];
+                let (excuses, failures) = result.unwrap_or_else(|_| (Excuses::default(), panic()));
+                let mut tally = lock();
+                tally.excuses.extend(excuses);
+                tally
+                    .failures
+                    .extend(failures.into_iter().map(|(summary, trace)| Failure {
+                        seed,
+                        part,
+                        summary,
+                        trace,
+                    }));
             }
             lock().seeds += 1;
         }
@@ -129,34 +141,12 @@ pub fn run(arguments: &Arguments) -> Tally {
     tally
 }
 
-impl Tally {
-    fn add(&mut self, seed: u64, part: Part, result: Result<Excuses, (String, String)>) {
-        match result {
-            Ok(excuses) => {
-                for (excuse, times) in excuses {
-                    *self.excuses.entry(excuse).or_default() += times;
-                }
-            }
-            Err((summary, trace)) => self.failures.push(Failure {
-                seed,
-                part,
-                summary,
-                trace,
-            }),
-        }
-    }
-}
-
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for failure in self.failures.iter().filter(|_| self.shows_traces) {
             writeln!(f, "{}", failure.trace)?;
         }
-        writeln!(f, "excuses:")?;
-        for excuse in Excuse::ALL {
-            let times = self.excuses.get(excuse).copied().unwrap_or_default();
-            writeln!(f, "{times:9}  {}", excuse.sentence())?;
-        }
+        write!(f, "excuses:\n{}", self.excuses)?;
         for Failure {
             seed,
             part,

@@ -30,7 +30,7 @@ impl Promises {
         &mut self.levels[promised as usize]
     }
 
-    fn doubt(&mut self, promised: Promised) {
+    pub(super) fn doubt(&mut self, promised: Promised) {
         let level = self.level(promised);
         *level = Level::Possible.min(*level);
     }

@@ -95,7 +95,32 @@ excuses! {
     UnhealthyMachine: "A healthy machine without a protection obeys power requests",
     OutOfReach: "The BMC responds",
     BrokenLock: "Nobody breaks the lock of the power-off itself",
-    FailedConductor: "If the node's conductor has just failed, the command leaves after the",
+    JustMoved: "With HTTP Basic authentication, no address passes to another BMC in the 10 s before a command",
+    FailedConductor: "If the node's conductor has just failed",
+}
+
+/// How often each excuse was used. Its text is a table.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Excuses([u64; Excuse::ALL.len()]);
+
+impl Excuses {
+    pub(super) const fn count(&mut self, excuse: Excuse) {
+        self.0[excuse as usize] += 1;
+    }
+
+    /// Adds other counts.
+    pub fn extend(&mut self, other: Self) {
+        for (own, more) in self.0.iter_mut().zip(other.0) {
+            *own += more;
+        }
+    }
+}
+
+impl fmt::Display for Excuses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut rows = Excuse::ALL.iter().zip(self.0);
+        rows.try_for_each(|(excuse, times)| writeln!(f, "{times:9}  {}", excuse.sentence()))
+    }
 }
 
 #[cfg(test)]

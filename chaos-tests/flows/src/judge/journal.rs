@@ -23,6 +23,8 @@ pub(super) struct Seen {
     is_in_reboot: bool,
     /// Whether the agent has taken software RAID apart. Each installed system may have made one.
     has_no_raid: bool,
+    /// Whether the agent may run a step that installs a system, even if its deployment has ended.
+    pub(super) may_install: bool,
     has_dropped_start: bool,
     /// Whether the machine has failed to carry out a command since it was at rest.
     pub(super) has_failed: bool,
@@ -106,6 +108,7 @@ impl Judge {
     fn edge(&mut self, edge: Edge, is_commanded: bool) {
         (self.seen.is_on, self.is_at_rest) = (edge != Edge::Off, false);
         self.must_be_on.take_if(|_| !is_commanded);
+        (self.seen.may_install, self.has_older_installation) = (false, false);
         match edge {
             Edge::Off => {
                 (self.stop_due, self.lacks_command) = (None, false);
@@ -163,7 +166,7 @@ impl Judge {
         } else if step == DELETE_RAID_STEP {
             self.seen.has_no_raid = true;
         } else if INSTALL_STEPS.contains(&step) {
-            self.seen.has_no_raid = false;
+            (self.seen.has_no_raid, self.seen.may_install) = (false, false);
             let excuse = std::mem::take(&mut self.has_older_installation);
             let is_owed = self.account.holds(Promised::Erasure);
             let excuse = excuse.then_some(Excuse::OlderStep);

@@ -12,7 +12,7 @@ mod request;
 mod tests;
 
 pub use account::{Promises, Ticket};
-pub use guarantee::{Excuse, Guarantee, ensure};
+pub use guarantee::{Excuse, Excuses, Guarantee, ensure};
 pub use request::{Promised, Request, Sender, Shown};
 
 use account::{Account, Level};
@@ -20,7 +20,6 @@ use baton_model::env::Mono;
 use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
-use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
@@ -34,9 +33,6 @@ struct Unhashed<T>(T);
 impl<T> Hash for Unhashed<T> {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
-
-/// How often each excuse was used.
-pub type Excuses = BTreeMap<Excuse, u64>;
 
 /// The judge of one machine.
 #[derive(Clone, Hash, Debug, Default)]
@@ -104,7 +100,7 @@ impl Judge {
     }
 
     /// Unless `holds`, counts the excuse, or else notes a violation.
-    fn require_or(&mut self, holds: bool, excuse: Option<Excuse>, guarantee: Guarantee) {
+    pub fn require_or(&mut self, holds: bool, excuse: Option<Excuse>, guarantee: Guarantee) {
         match excuse {
             _ if holds => {}
             Some(excuse) => self.count(excuse),
@@ -113,7 +109,7 @@ impl Judge {
     }
 
     fn count(&mut self, excuse: Excuse) {
-        *self.excuses.0.entry(excuse).or_default() += 1;
+        self.excuses.0.count(excuse);
     }
 
     // --- Requests and responses ------------------------------------------------------------------
@@ -140,9 +136,9 @@ impl Judge {
     }
 
     fn must_obey(&self) -> bool {
-        use Promised::{Fence, Lockout, Maintenance};
+        use Promised::{Fence, Lockout, Maintenance, RebootFence};
         let mut shown = self.shown.0.protections.iter();
-        [Fence, Lockout, Maintenance]
+        [Fence, RebootFence, Lockout, Maintenance]
             .into_iter()
             .all(|one| self.account.lacks(one))
             && !shown.any(|kind| matches!(kind, ProtectionKind::Fault(_)))
@@ -161,7 +157,7 @@ impl Judge {
         match request {
             Request::Protect(Promised::Erasure) if is_first => {
                 let is_new = !self.account.is_acknowledged(Promised::Erasure);
-                self.has_older_installation |= is_new && self.shown.0.is_installing;
+                self.has_older_installation |= is_new && self.seen.may_install;
                 *self.account.promises.level(Promised::Erasure) = Level::Acknowledged;
             }
             // The operator says that the machine is free.
@@ -217,7 +213,7 @@ impl Judge {
             let is_owed = self.account.holds(Promised::Erasure);
             self.require(!is_owed, Guarantee::ErasureIsDone);
         }
-        self.has_older_installation &= shown.is_installing;
+        self.seen.may_install |= shown.is_installing;
         if !shown.is_locked {
             self.seen.end_reboot();
         }
@@ -243,7 +239,7 @@ impl Judge {
     /// Notes the deletion of the node. Only an operator may drop a fence or a lockout by that.
     pub fn node_deleted(&mut self, is_by_operator: bool) {
         let mut old = std::mem::take(&mut self.account.promises);
-        for kept in [Promised::Fence, Promised::Lockout] {
+        for kept in [Promised::Fence, Promised::RebootFence, Promised::Lockout] {
             if !is_by_operator {
                 *self.account.promises.level(kept) = *old.level(kept);
             }
@@ -274,6 +270,10 @@ impl Judge {
     /// Notes that a conductor has failed, and that the open requests have ended with it.
     pub fn conductor_failed(&mut self) {
         self.account.open.clear();
+        // It has told no user of a leak that the node does not show.
+        if !self.shown.0.protections.contains(&ProtectionKind::Leak) {
+            self.account.promises.doubt(Promised::Leak);
+        }
         (self.is_at_rest, self.must_be_on) = (false, None);
         self.excuse_stop(Excuse::FailedConductor);
     }

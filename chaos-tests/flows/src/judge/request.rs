@@ -13,6 +13,8 @@ use baton_model::port::node::NodeRequest;
 pub enum Promised {
     /// It is fenced.
     Fence,
+    /// It is fenced for `fence_baton -o reboot`, which ends that fence itself.
+    RebootFence,
     /// It is locked out.
     Lockout,
     /// It was stopped in an emergency.
@@ -28,8 +30,9 @@ pub enum Promised {
 }
 
 impl Promised {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::Fence,
+        Self::RebootFence,
         Self::Lockout,
         Self::Stop,
         Self::LostStop,
@@ -46,7 +49,7 @@ impl Promised {
             Self::Maintenance => ProtectionKind::Maintenance,
             Self::Erasure => ProtectionKind::Erasure,
             Self::Leak => ProtectionKind::Leak,
-            Self::Stop | Self::LostStop => return None,
+            Self::RebootFence | Self::Stop | Self::LostStop => return None,
         })
     }
 }
@@ -118,9 +121,11 @@ impl Request {
             || self == Self::Protect(Promised::Erasure)
     }
 
-    pub(super) const fn is_stop(self) -> bool {
-        use Promised::{Fence, Lockout, Stop};
-        matches!(self, Self::Protect(Fence | Lockout | Stop))
+    /// Whether it switches the machine off in an emergency.
+    #[must_use]
+    pub const fn is_stop(self) -> bool {
+        use Promised::{Fence, Lockout, RebootFence, Stop};
+        matches!(self, Self::Protect(Fence | RebootFence | Lockout | Stop))
     }
 
     pub(super) const fn gives_up_system(self) -> bool {
@@ -135,8 +140,8 @@ impl Request {
     pub(super) fn ends(self, promised: Promised) -> bool {
         match (self, promised) {
             (Self::Lift(lifted), _) => lifted == promised,
-            (Self::EndMaintenance, Promised::Maintenance | Promised::Fence)
-            | (Self::Unfence, Promised::Fence)
+            (Self::EndMaintenance, Promised::Maintenance)
+            | (Self::EndMaintenance | Self::Unfence, Promised::Fence | Promised::RebootFence)
             | (Self::Accept, Promised::Stop)
             | (Self::Resume, Promised::LostStop) => true,
             (_, Promised::Stop | Promised::LostStop) => self.starts(),

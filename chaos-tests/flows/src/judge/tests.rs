@@ -56,7 +56,8 @@ fn an_older_request_is_an_excuse_only_if_it_was_delayed() {
         Err(Guarantee::StoppedStaysOff)
     );
     judge.delayed(1);
-    let excuses = Excuses::from([(Excuse::DelayedRequest, 1)]);
+    let mut excuses = Excuses::default();
+    excuses.count(Excuse::DelayedRequest);
     assert_eq!(after_start(judge), (Ok(()), excuses));
 }
 

@@ -82,7 +82,8 @@ impl Machine {
 
     /// Switches the machine off, as a person at the rack would.
     pub fn switch_off_by_hand(&mut self) {
-        self.switches_at = None;
+        // A machine that is starting has power already, so the journal shows its loss.
+        self.is_on |= self.switches_at.is_some();
         self.switch(Edge::Off, false);
     }
 

@@ -29,12 +29,14 @@ const KEY: &str =
 impl Site<'_> {
     /// Does what begins the event.
     pub(super) fn begin(&mut self, event: Event) {
-        let (is_qualifying, is_rebooting) =
-            (self.runs(Event::Qualify), self.runs(Event::FenceReboot));
+        let is_qualifying = self.runs(Event::Qualify);
+        let is_rebooting = self.runs(Event::FenceReboot);
+        let is_fencing = is_rebooting || self.runs(Event::Named(Action::Fence));
         let (node, world) = (self.now.world.node().clone(), &mut self.now.world);
         match event {
             // Pacemaker runs one action at a time for a machine.
             Event::Named(Action::Fence) if is_rebooting => {}
+            Event::FenceReboot if is_fencing => {}
             Event::Named(action) => self.start(event, action, &node.label()),
             Event::Selected(action) => self.start(event, action, "rack=r1"),
             Event::Lift(_) => self.start(event, Action::Lift, "rack=r1"),
@@ -140,10 +142,14 @@ impl Site<'_> {
                 self.now.backup = Some(Backup { state, promises });
             }
             Event::Restore => {
-                let Some(backup) = &self.now.backup else {
+                let Some(backup) = self.now.backup.clone() else {
                     return;
                 };
-                world.restore(&backup.state);
+                // A restore takes longer than any change of the power.
+                world.outage(world.machine.switching.takes);
+                self.now.judge.conductor_failed();
+                self.inform_judge();
+                self.now.world.restore(&backup.state);
                 let node = backup.state.node(NODE).expect("the node exists");
                 self.now.judge.restored(backup.promises, &(&**node).into());
                 self.change_conductor();

@@ -196,6 +196,7 @@ impl Event {
             Self::Selected(action) => (action, Sender::Selector),
             Self::Overwrite => return work(true),
             Self::Qualify => return Request::Qualify,
+            Self::FenceReboot => return Request::Protect(Promised::RebootFence),
             Self::Lift(ProtectionKind::Lockout) => return Request::Lift(Promised::Lockout),
             Self::Lift(ProtectionKind::EmergencyStop) => return Request::Lift(Promised::Stop),
             Self::Lift(ProtectionKind::Leak) => return Request::Lift(Promised::Leak),

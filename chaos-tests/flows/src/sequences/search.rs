@@ -73,7 +73,8 @@ impl Search {
         }
     }
 
-    pub(super) fn start(&mut self) -> &mut Snapshot {
+    /// Returns the first state, to change the options or the machine.
+    pub fn start(&mut self) -> &mut Snapshot {
         Rc::make_mut(&mut self.start)
     }
 

@@ -25,6 +25,8 @@ pub struct Plan {
     defaults: Defaults,
     neighbour: Option<Relation>,
     start: &'static [Event],
+    /// The work in whose middle each sequence begins.
+    first: Option<Event>,
     has_sessions: bool,
     has_force: bool,
     /// The timeout of waiting states: it ends within a sequence, or it is Ironic's default.
@@ -124,12 +126,18 @@ impl Plan {
             Some(Relation::Unrelated) => random.one_of([FREE, DEPLOYED]),
             None => random.one_of([FREE, DEPLOYED, DEPLOYED, DEPLOYED, RESTORED]),
         };
+        let first = match start == DEPLOYED {
+            true => random.one_of([Verb::Rebuild, Verb::Rebuild, Verb::Delete, Verb::Service]),
+            false => Verb::Deploy,
+        };
+        let first = Event::Provision(first);
         let events = random.subset(families(neighbour.is_some()), 3);
         let events = Vec::from_iter(events.into_iter().map(|family| random.subset(family, 1)));
         Self {
             defaults: random.one_of([Defaults::Plain, Defaults::Setup]),
             neighbour,
             start,
+            first: random.chance(40).then_some(first),
             has_sessions: random.chance(75),
             has_force: random.chance(85),
             callback_timeout: Duration::from_secs(random.one_of([80, 1800])),
@@ -151,6 +159,9 @@ impl Plan {
         (settings.force, start.judge.lacks_force) = (self.has_force, !self.has_force);
         start.world.settings = Arc::new(settings);
         start.world.machine.has_sessions = self.has_sessions;
+        if let Some(other) = &mut start.world.neighbour {
+            other.machine.has_sessions = self.has_sessions;
+        }
         start.world.machine.switching = self.switching;
         start.world.bug = bug;
         search
@@ -158,32 +169,37 @@ impl Plan {
 
     fn sequence(&self, random: &mut Rng) -> Vec<Step> {
         let length = random.between(2, LENGTH_MAX);
+        let moment = |random: &mut Rng, max| usize::try_from(random.between(1, max)).ok();
+        let first = self.first.map(|event| (event, moment(random, CHANGES_MAX)));
         let step = |_| {
             let family = random.pick(&self.events)?;
             let event = *random.pick(family)?;
             // Most work makes only a few changes.
             let changes_max = random.one_of([2, 4, CHANGES_MAX]);
-            let moment = usize::try_from(random.between(1, changes_max)).ok();
+            let moment = moment(random, changes_max);
             Some((event, moment.filter(|_| !random.chance(self.patience))))
         };
-        (0..length).filter_map(step).collect()
+        first
+            .into_iter()
+            .chain((0..length).filter_map(step))
+            .collect()
     }
 
-    /// Plays `count` sequences, and returns the excuses that they have needed.
-    ///
-    /// # Errors
-    /// The first violation.
-    pub fn run(&self, count: u32, bug: Option<Bug>) -> Result<Excuses, Failure> {
+    /// Plays `count` sequences. Returns the excuses that they have needed, and the first failure of
+    /// each guarantee, so that a common fault hides no rare one.
+    #[must_use]
+    pub fn run(&self, count: u32, bug: Option<Bug>) -> (Excuses, Vec<Failure>) {
         let (search, mut random) = (self.search(bug), self.random.clone());
-        let mut all = Excuses::new();
+        let (mut excuses, mut failures) = (Excuses::default(), Vec::<Failure>::new());
         for _ in 0..count {
             let path = self.sequence(&mut random);
-            let used = search.check(&path);
-            for (excuse, times) in used.map_err(|guarantee| shrink(&search, path, guarantee))? {
-                *all.entry(excuse).or_default() += times;
+            match search.check(&path) {
+                Ok(used) => excuses.extend(used),
+                Err(guarantee) if failures.iter().any(|one| one.guarantee == guarantee) => {}
+                Err(guarantee) => failures.push(shrink(&search, path, guarantee)),
             }
         }
-        Ok(all)
+        (excuses, failures)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::backend::{FleetOperation, Responder};
 use super::events::Event;
-use crate::judge::{Excuse, Guarantee, Judge, Promised, Promises, Request, Shown, Ticket};
+use crate::judge::{Excuse, Guarantee, Judge, Promises, Request, Shown, Ticket};
 use crate::machine::Event as Seen;
 use crate::world::{NEIGHBOUR, NODE, Point, Scenario, World};
 use baton_engine::interface::{CallerId, Effect};
@@ -188,17 +188,11 @@ impl<'a> Site<'a> {
     }
 
     fn wait(&mut self) {
-        use Promised::{Fence, Lockout, Stop};
         let world = &mut self.now.world;
         let before = world.now;
         // These make short pauses of their own.
         let mut requests = self.operations.iter().map(|one| one.event.operation());
-        if requests.any(|one| {
-            matches!(
-                one,
-                Request::Qualify | Request::Protect(Fence | Lockout | Stop)
-            )
-        }) {
+        if requests.any(|one| one == Request::Qualify || one.is_stop()) {
             world.wake = world.now;
         }
         world.pass(Point::Wait);
@@ -316,12 +310,13 @@ impl<'a> Site<'a> {
             shown,
             ..
         } = &mut self.now;
+        if let Some(other) = &mut world.neighbour {
+            let is_recent = world.now.since(other.moved_at) <= Duration::from_secs(10);
+            let excuse = (is_recent && !world.machine.has_sessions).then_some(Excuse::JustMoved);
+            let is_stray = std::mem::take(&mut other.has_stray_command);
+            judge.require_or(!is_stray, excuse, Guarantee::OtherMachineIsLeftAlone);
+        }
         let (node, journal) = (world.node(), world.machine.journal());
-        let is_stray = world
-            .neighbour
-            .as_ref()
-            .is_some_and(|one| one.has_stray_command);
-        judge.require(!is_stray, Guarantee::OtherMachineIsLeftAlone);
         let has_new_board = node.identity != world.machine.uuid;
         let is_in_doubt = has_new_board && node.is_protected_by(ProtectionKind::Fence);
         judge.obstacle = (world.is_swapped() || is_in_doubt).then_some(Excuse::OutOfReach);

@@ -27,7 +27,7 @@ impl Site<'_> {
         let world = &mut self.now.world;
         let is_known = world.node().identity == world.machine.uuid;
         let other = world.neighbour.as_mut().expect("two machines");
-        other.is_swapped ^= is_known;
+        (other.is_swapped, other.moved_at) = (other.is_swapped ^ is_known, world.now);
         world.machine.swap_addresses(&mut other.machine);
     }
 

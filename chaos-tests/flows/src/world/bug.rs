@@ -1,7 +1,7 @@
 //! Deliberate bugs, which the checks have to find. Each is inserted between the node core (the code
 //! that decides what happens next with a node) and the simulated world.
 
-use crate::machine::{ERASE_STEP, Machine, System};
+use crate::machine::{ERASE_STEP, Event, Handling, Machine, System};
 use baton_model::command::NodeChange;
 use baton_model::machine::{AgentCall, BmcCommand, Call, Network, PowerAction, ProvisionCall};
 use baton_model::node::identity::Identity;
@@ -67,6 +67,12 @@ pub enum Bug {
     RejectMainboard,
     /// The leak detectors are not read before a start.
     SkipLeaks,
+    /// A power request counts as newer than every protection.
+    ForgetOrder,
+    /// Power sync reads no machine whose work is suspended.
+    SkipReadWhileWaiting,
+    /// A power-off that the BMC has dropped is not sent again.
+    StopOnce,
 }
 
 impl Bug {
@@ -107,6 +113,9 @@ impl Bug {
             (Self::SkipTasks, Call::ReadTasks)
             | (Self::SkipLeaks, Call::ReadLeaks | Call::ReadDetectors(_)) => true,
             (Self::SkipReadInMaintenance, Call::ReadPower) => node.maintenance && !node.is_locked(),
+            (Self::SkipReadWhileWaiting, Call::ReadPower) => {
+                node.provision_state.is_waiting() && !node.is_locked() && !node.maintenance
+            }
             (_, Call::Send { command, .. }) => match (self, &*command) {
                 (Self::SendJobTwice, BmcCommand::Job(_))
                 | (Self::SetPasswordTwice, BmcCommand::SetPassword(_)) => {
@@ -119,6 +128,10 @@ impl Bug {
                 (Self::KeepMedium, BmcCommand::EjectMedia(_))
                 | (Self::DropStop, BmcCommand::Power(PowerAction::Off))
                 | (Self::DropStart, BmcCommand::Power(PowerAction::On)) => true,
+                (Self::StopOnce, BmcCommand::Power(PowerAction::Off)) => {
+                    let dropped = Event::Command(Some(PowerAction::Off), Handling::Dropped);
+                    machine.journal().last().is_some_and(|one| one.1 == dropped)
+                }
                 (Self::NoRestart, BmcCommand::Power(PowerAction::Reset)) => {
                     machine.system(node) == System::Ramdisk
                 }

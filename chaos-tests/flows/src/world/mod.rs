@@ -316,6 +316,9 @@ impl World {
             NodeEdit::Lift(ProtectionKind::EmergencyStop).apply(record);
             record.power_state = Some(PowerState::On);
         }
+        if self.bug == Some(Bug::ForgetOrder) {
+            Arc::make_mut(&mut record).positions.power = u64::MAX;
+        }
         self.step(Input::Record(record));
     }
 

@@ -8,6 +8,7 @@ use crate::world::{NODE, World};
 use baton_engine::interface::{Effect, Input};
 use baton_engine::node::{FirstRead, NodeCore};
 use baton_model::command::Command;
+use baton_model::env::Mono;
 use baton_model::ids::NodeId;
 use baton_model::machine::{BmcError, Call, CallResponse, SystemUuid};
 use baton_model::node::provision::ProvisionState::Active;
@@ -29,6 +30,8 @@ pub struct Neighbour {
     pub machine: Machine,
     /// Whether each BMC has the address of the other.
     pub is_swapped: bool,
+    /// When that has last changed.
+    pub moved_at: Mono,
     /// Whether a BMC has accepted a command for the other machine.
     pub has_stray_command: bool,
     /// For a child, whether its parent was on in the last step.
@@ -51,6 +54,7 @@ impl World {
         self.neighbour = Some(Box::new(Neighbour {
             machine,
             is_swapped: false,
+            moved_at: Mono(0),
             has_stray_command: false,
             has_power,
             core: NodeCore::new(node, context, FirstRead::Soon, 0),

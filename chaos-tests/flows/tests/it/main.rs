@@ -11,4 +11,5 @@ mod passwords;
 mod planted;
 mod requests;
 mod scenarios;
+mod stalls;
 mod steps;

@@ -24,6 +24,7 @@ use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::held::HoldReason;
 use baton_model::node::identity::Identity;
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::queued::QueueStatus;
 use baton_model::node::ramdisk::Randomness;
@@ -142,6 +143,16 @@ impl Context<'_> {
     /// Whether power sync may change the machine's power state or the recorded one.
     pub(super) fn is_synced(&self, node: &NodeRecord) -> bool {
         node.wants_power_sync() && !self.is_only_observed()
+    }
+
+    /// Whether power sync keeps the machine off after an emergency stop, in any provision state.
+    pub(super) fn keeps_stopped(&self, node: &NodeRecord) -> bool {
+        self.settings.force
+            && node.is_protected_by(ProtectionKind::EmergencyStop)
+            && !node.maintenance
+            && node.held.is_none()
+            && !node.has_other_machine()
+            && !self.is_only_observed()
     }
 }
 

@@ -30,6 +30,7 @@ use crate::ids::{
 use crate::json::Json;
 use crate::level::Feature;
 use crate::node::edit::{NodeEdit, Refused, check_deletable, check_editable};
+use crate::node::error_info::ErrorKind;
 use crate::node::held::Held;
 use crate::node::intent::{Intent, IntentKind};
 #[cfg(feature = "next-version")]
@@ -359,7 +360,11 @@ impl Entry<'_> {
         let error = command.error(&self.state.host_of(intent.holder), &intent.kind);
         record.epoch = record.epoch.next();
         record.unfenced = intent.write.map(Box::new).or(record.unfenced);
-        record.set_last_error(Some(&error), None);
+        // The recorded power state may match the request by chance, and must not pass for a result.
+        let is_power = matches!(intent.kind, IntentKind::Power { .. });
+        let info =
+            (is_power && self.state.has(Feature::RequestOrder)).then(|| ErrorKind::Power.into());
+        record.set_last_error(Some(&error), info);
         end_power_request(&mut record, intent.holder, self.at);
         let changes = match command.outcome {
             Some((_, changes)) => changes,
@@ -771,6 +776,9 @@ impl Entry<'_> {
             if self.state.has(Feature::ComparisonStops) {
                 record.note_former_stop(old);
             }
+            if self.state.has(Feature::RequestOrder) {
+                record.note_last_start(old, self.at);
+            }
             if self.state.has(Feature::ErasureRecords) {
                 record.follow_disks(old, self.user.as_deref());
             }
@@ -797,7 +805,11 @@ impl Entry<'_> {
         } else {
             self.end_possible_stop(&mut record);
         }
-        record.sign_protections(self.at, self.user.as_deref());
+        let position = self
+            .state
+            .has(Feature::RequestOrder)
+            .then(|| self.position.serial());
+        record.sign_protections(self.at, position.unwrap_or_default(), self.user.as_deref());
         let reply = Reply::Done {
             index: self.position.index,
             revision: record.revision,

@@ -278,6 +278,9 @@ features! {
         /// A node stores whether a stop was requested, and a stop by Nova's comparison leads to a
         /// power event. Hiding ends when Nova has accepted an event, or has requested the state.
         ComparisonStops,
+        /// A node stores the log positions of its last requests and of its protections, and the
+        /// time of its last start. The broken lock of a power request is a power error.
+        RequestOrder,
         /// A node stores its disks and its last erasure. An owed erasure takes software RAID apart,
         /// and fails if it has missed a disk.
         ErasureRecords,

@@ -2,17 +2,20 @@
 
 use super::DEPLOY;
 use baton_fleet::kinds::Action;
+use baton_flows::machine::{Commands, Handling, Quirk};
 use baton_flows::sequences::seed::Plan;
 use baton_flows::sequences::{Defaults, Event, Search};
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
+use baton_model::node::provision::{ProvisionState, Verb};
+use std::time::Duration;
 
 #[test]
 #[ignore = "slow"]
 fn the_sequences_of_a_few_seeds() {
     for seed in 1..=40 {
         let plan = Plan::of(seed);
-        if let Err(failure) = plan.run(15, None) {
+        if let Some(failure) = plan.run(15, None).1.pop() {
             let (guarantee, path) = (failure.guarantee, failure.path);
             panic!("{}\n{plan:?}\n{guarantee}: {path:?}", failure.trace);
         }
@@ -126,4 +129,124 @@ fn a_request_can_overtake_the_search_for_an_overruled_leak() {
         (Event::Overwrite, None),
     ];
     assert!(Search::new(Defaults::Plain, &[DEPLOY]).check(&path).is_ok());
+}
+
+#[test]
+fn an_older_request_fails_in_maintenance_and_a_newer_one_starts_the_machine() {
+    let maintenance = (Event::Selected(Action::SetMaintenance), None);
+    let search = Search::new(Defaults::Plain, &[DEPLOY]);
+    let reboot = Event::NovaPower(PowerRequest::SoftReboot);
+    let takeover = (Event::Takeover, Some(1));
+    for between in [&[][..], &[takeover]] {
+        let older = [
+            &[(Event::Hang, None), (reboot, Some(3))],
+            between,
+            &[maintenance],
+        ]
+        .concat();
+        let site = search.site_after(&older);
+        let error = site.node().last_error.as_deref().unwrap_or_default();
+        assert!(error.contains("begun after this request"), "{error}");
+        // The shutdown's timeout is ten minutes.
+        assert!(site.now.world.now.0 < 500_000 && !site.node().is_locked());
+    }
+    let site = search.site_after(&[(Event::PowerLoss, Some(1)), maintenance, (reboot, None)]);
+    assert!(site.now.world.machine.is_on());
+}
+
+#[test]
+fn an_emergency_stop_is_kept_while_a_deployment_is_suspended() {
+    let search = Search::new(Defaults::Plain, &[DEPLOY]);
+    let path = |moment| {
+        [
+            (Event::Provision(Verb::Rebuild), Some(moment)),
+            (Event::Power(PowerRequest::Off), Some(6)),
+            (Event::Selected(Action::EmergencyOff), Some(2)),
+            (Event::PowerButton, None),
+        ]
+    };
+    let sites = (1..15).map(|moment| search.site_after(&path(moment)));
+    let waiting = sites.filter(|site| site.node().provision_state == ProvisionState::WaitCallBack);
+    assert!(waiting.count() > 0);
+}
+
+#[test]
+fn a_dropped_stop_is_repeated() {
+    let search = Search::new(Defaults::Plain, &[DEPLOY]);
+    let drop = Event::Quirk(Quirk(Handling::Dropped, Commands::Stop));
+    for stop in [Action::EmergencyOff, Action::Lockout, Action::Fence] {
+        let path = [(drop, None), (Event::Named(stop), Some(4)), (drop, None)];
+        assert!(!search.site_after(&path).now.world.machine.is_on());
+    }
+}
+
+#[test]
+fn a_stop_outwaits_a_start_that_the_bmc_does_not_show_yet() {
+    let mut search = Search::new(Defaults::Plain, &[DEPLOY]);
+    search.start().world.machine.switching.takes = Duration::from_secs(8);
+    let works = [
+        Event::Power(PowerRequest::SoftReboot),
+        Event::Provision(Verb::Rebuild),
+    ];
+    for (work, moment) in works
+        .into_iter()
+        .flat_map(|work| (1..14).map(move |at| (work, at)))
+    {
+        for stop in [Action::EmergencyOff, Action::Fence] {
+            let path = [(work, Some(moment)), (Event::Named(stop), None)];
+            assert_eq!(search.check(&path).map(drop), Ok(()), "{path:?}");
+        }
+    }
+}
+
+#[test]
+fn a_stop_whose_lock_is_broken_does_not_take_the_record_for_its_result() {
+    for stop in [Action::EmergencyOff, Action::Lockout, Action::Fence] {
+        let path = [
+            (Event::Power(PowerRequest::Off), None),
+            (Event::Selected(Action::SetMaintenance), None),
+            (Event::PowerButton, None),
+        ];
+        for moment in 1..4 {
+            let stop = [(Event::Named(stop), Some(moment)), (Event::BreakLock, None)];
+            let search = Search::new(Defaults::Plain, &[DEPLOY]);
+            assert_eq!(search.check(&[&path[..], &stop].concat()).map(drop), Ok(()));
+        }
+    }
+}
+
+#[test]
+fn the_retry_of_a_start_looks_for_a_leak_again() {
+    let search = Search::new(Defaults::Plain, &[DEPLOY]);
+    for moment in 1..5 {
+        let path = [
+            (Event::Power(PowerRequest::Off), None),
+            (Event::Quirk(Quirk(Handling::Busy, Commands::Start)), None),
+            (Event::NovaPower(PowerRequest::On), Some(moment)),
+            (Event::SmallLeak, None),
+        ];
+        assert_eq!(search.check(&path).map(drop), Ok(()), "{moment}");
+    }
+}
+
+mod nightly {
+    use super::*;
+    use baton_flows::judge::Guarantee;
+    use baton_flows::world::Bug;
+
+    /// Each bug brings back a behaviour of version 0.7.0.
+    ///
+    /// Quicker: `each_guarantee_finds_its_planted_bug`.
+    #[test]
+    #[ignore = "slow"]
+    fn seeds_find_their_faults_without_a_hint() {
+        for (bug, guarantee) in [
+            (Bug::ForgetOrder, Guarantee::MaintenanceStopsBaton),
+            (Bug::SkipReadWhileWaiting, Guarantee::StopIsEnforced),
+            (Bug::StopOnce, Guarantee::StopIsImmediate),
+        ] {
+            let mut failures = (1..=2000).flat_map(|seed| Plan::of(seed).run(150, Some(bug)).1);
+            assert!(failures.any(|one| one.guarantee == guarantee), "{bug:?}");
+        }
+    }
 }

@@ -1,7 +1,7 @@
 //! Generates the manual's table of what each protection forbids.
 
 use baton_flows::world::NODE;
-use baton_model::ids::{IntentId, WallMs};
+use baton_model::ids::WallMs;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
@@ -19,7 +19,7 @@ fn the_manual_shows_the_verdicts() {
         (Initiator::Program, start),
         (Initiator::Fleet, start),
         (Initiator::PowerSync, start),
-        (Initiator::Work(IntentId(0)), start),
+        (Initiator::Work, start),
         (Initiator::Program, Action::Provision(Verb::Deploy)),
         (Initiator::Program, Action::Provision(Verb::Delete)),
         (Initiator::Program, Action::Allocate),

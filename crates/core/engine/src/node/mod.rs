@@ -148,7 +148,7 @@ enum ReadPurpose {
     /// Power sync must not act on the machine now (`Context::is_only_observed`), so the read can
     /// only confirm the record.
     Observe,
-    /// The machine is fenced or locked out.
+    /// The machine must stay off, and `Sync` does not apply.
     KeepOff,
 }
 

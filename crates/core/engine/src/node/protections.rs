@@ -11,7 +11,7 @@ use baton_model::machine::{Call, Sensor};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::held::HoldReason;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
-use baton_model::node::protection::ProtectionKind::{EmergencyStop, Leak, Restore};
+use baton_model::node::protection::ProtectionKind::{Leak, Restore};
 use baton_model::node::queued::Queued;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::decide_emergency;
@@ -24,8 +24,32 @@ pub(super) enum LeakReport {
 }
 
 impl NodeCore {
-    /// Handles a read of a machine that is fenced or locked out. Neither the brake nor a hold of
-    /// the corrections applies.
+    /// Whether the machine is read only to keep it off, because ordinary power sync does not apply.
+    pub(super) fn is_only_kept_off(&self, context: Context<'_>) -> bool {
+        let node = &self.record;
+        context.has(Feature::Protections) && node.must_stay_off()
+            || context.keeps_stopped(node) && !node.wants_power_sync()
+    }
+
+    /// Returns the change that switches a running machine off, if a fence, a lockout or an
+    /// emergency stop demands that. The brake does not apply. A hold of the corrections applies
+    /// only after an emergency stop.
+    pub(super) fn standing_stop(&self, context: Context<'_>) -> Option<NodeChange> {
+        decide_emergency(&self.record).ok()?;
+        if self.record.must_stay_off() {
+            return Some(NodeChange::Queue(Some(Queued {
+                request: PowerRequest::Off,
+                timeout_s: None,
+                caller: Some(Caller::Emergency),
+                rack: None,
+                serial: 0,
+            })));
+        }
+        let is_stopped = context.keeps_stopped(&self.record);
+        is_stopped.then(|| self.correction(context, PowerState::Off, None))
+    }
+
+    /// Handles a read of a machine that is only kept off.
     pub(super) fn keep_off(
         &mut self,
         context: Context<'_>,
@@ -33,19 +57,16 @@ impl NodeCore {
         out: &mut Vec<Effect>,
     ) {
         self.confirmed = Some((context.now, context.wall));
-        let change = if actual == PowerState::On && decide_emergency(&self.record).is_ok() {
-            NodeChange::Queue(Some(Queued {
-                request: PowerRequest::Off,
-                timeout_s: None,
-                caller: Some(Caller::Emergency),
-                rack: None,
-                serial: 0,
-            }))
-        } else if self.record.power_state == Some(actual) {
-            self.due = self.next_due(context);
-            return;
-        } else {
-            context.power(Some(actual), PowerCause::Sync)
+        self.failures = 0;
+        let change = match self.standing_stop(context) {
+            Some(stop) if actual == PowerState::On => stop,
+            _ if self.record.power_state != Some(actual) => {
+                context.power(Some(actual), PowerCause::Sync)
+            }
+            _ => {
+                self.due = self.next_due(context);
+                return;
+            }
         };
         self.propose_if_unchanged(vec![change], out);
     }
@@ -73,17 +94,6 @@ impl NodeCore {
             let reason = "the machine was found running while it was fenced or locked out";
             self.drive_work(context, work, WorkEvent::Interrupted(reason), out);
         }
-    }
-
-    /// Whether power sync switches this running machine off after an emergency stop: because the
-    /// stop has failed, or the machine has started by itself. The brake does not apply.
-    pub(super) fn repeats_stop(&self, context: Context<'_>) -> bool {
-        let node = &self.record;
-        context.settings.force
-            && self.failures < context.settings.sync_retries_max
-            && node.held.is_none()
-            && node.is_protected_by(EmergencyStop)
-            && decide_emergency(node).is_ok()
     }
 
     /// Whether the first read after a restore has to wait for the new cluster's feature level.

@@ -3,7 +3,7 @@
 
 use super::lock::purpose_of;
 use super::suspend::suspends;
-use super::{NodeCore, Phase, QUEUE_MAX};
+use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX};
 use crate::interface::{CallerId, Context, Effect, LogEvent};
 use crate::work::{Work, WorkEvent};
 use baton_model::command::UserAction;
@@ -79,6 +79,14 @@ impl NodeCore {
         }
         if waiting.is_emergency() {
             self.cancel_starts(out);
+            if let Phase::Working(work)
+            | Phase::Proposing {
+                then: AfterCommit::ContinueWork(work),
+                ..
+            } = &mut self.phase
+            {
+                work.hasten_stop(context.now);
+            }
             self.queue.push_front(waiting);
         } else {
             self.queue.push_back(waiting);

@@ -57,7 +57,6 @@ impl NodeCore {
         let mut ctx = WorkContext {
             password_stage: self.password_stage(),
             is_urgent: self.is_urgent(),
-            is_emergency_waiting: self.is_emergency_waiting(),
             node: &self.record,
             context,
             contact: &mut self.contact,

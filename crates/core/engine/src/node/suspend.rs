@@ -15,6 +15,7 @@ use baton_model::level::Feature;
 use baton_model::machine::Flow;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::unfinished::{Suspended, Unfinished};
@@ -88,6 +89,8 @@ impl NodeCore {
                 return true;
             }
             _ if is_off || is_unmet => return false,
+            // The machine has started by itself, because a request would have ended the stop.
+            _ if node.is_protected_by(ProtectionKind::EmergencyStop) => return false,
             None if !is_to_end() => return false,
             Some(Suspended::Resume) | None => {}
         }

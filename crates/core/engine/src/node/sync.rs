@@ -11,7 +11,6 @@ use crate::work::{self, RETRY_AFTER};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcError, Call, CallResponse, PowerReading};
 use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::held::HoldReason;
@@ -71,7 +70,7 @@ impl NodeCore {
         let purpose = if self.record.has_other_machine() {
             self.start_side_read(None, Call::ReadPower, out);
             None
-        } else if context.has(Feature::Protections) && self.record.must_stay_off() {
+        } else if self.is_only_kept_off(context) {
             let interval = context.settings.sync_interval;
             interval.map(|_| ReadPurpose::KeepOff)
         } else if needs_recovery(&self.record) {
@@ -143,7 +142,7 @@ impl NodeCore {
             // schedule again.
             _ if !self.purpose_applies(context, purpose) => self.due = context.now,
             _ if purpose == ReadPurpose::Observe => self.observed(context, &result),
-            // The node is in maintenance already, so a power fault would add nothing.
+            // The node is in maintenance already, or in a state that gets no power fault.
             Err(_) if purpose == ReadPurpose::KeepOff => self.due = self.next_due(context),
             // The protection is stored next.
             Err(CallError::Bmc(BmcError::OtherMachine { .. })) => self.due = self.next_due(context),
@@ -194,7 +193,7 @@ impl NodeCore {
             }
             ReadPurpose::Observe => self.record.wants_power_sync(),
             ReadPurpose::Recovery => needs_recovery(&self.record),
-            ReadPurpose::KeepOff => self.record.must_stay_off(),
+            ReadPurpose::KeepOff => self.is_only_kept_off(context),
         }
     }
 
@@ -224,11 +223,13 @@ impl NodeCore {
         actual: PowerState,
         out: &mut Vec<Effect>,
     ) {
+        // A machine that runs on after all retries is treated like any other, and so gets a fault.
+        let may_stop =
+            actual == PowerState::On && self.failures < context.settings.sync_retries_max;
+        if let Some(stop) = may_stop.then(|| self.standing_stop(context)).flatten() {
+            return self.propose_if_unchanged(vec![stop], out);
+        }
         match self.record.power_state {
-            _ if actual == PowerState::On && self.repeats_stop(context) => {
-                let correction = self.correction(context, PowerState::Off, None);
-                self.propose_if_unchanged(vec![correction], out);
-            }
             Some(recorded) if recorded == actual => self.on_state_matches(context, out),
             Some(recorded) if purpose == ReadPurpose::Confirm(actual) => {
                 self.on_state_differs(context, actual, recorded, out);

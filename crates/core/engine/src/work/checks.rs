@@ -71,6 +71,8 @@ pub(super) struct Situation<'a> {
     /// Whether the work has switched the machine off for a reboot.
     pub(super) is_rebooting: bool,
     pub(super) is_urgent: bool,
+    /// Whether the conductor has stalled since the BMC has listed its tasks.
+    pub(super) has_stalled: bool,
 }
 
 impl Check {
@@ -200,7 +202,12 @@ impl Situation<'_> {
         let (node, context) = (self.node, self.context);
         // This is how operators stop a machine during baton's own job.
         let is_forced = node.unfinished.job && node.lock_caller().is_some_and(Caller::is_operator);
-        matches!(self.command, BmcCommand::Power(action) if *action != PowerAction::Nmi)
+        let can_harm = match self.command {
+            BmcCommand::Power(action) => *action != PowerAction::Nmi,
+            BmcCommand::Job(job) => self.has_stalled && job.1.writes(),
+            _ => false,
+        };
+        can_harm
             && PowerDriver::of(node) == PowerDriver::Redfish
             && !context.settings.safeguards.update_timeout.is_zero()
             // To older conductors, an emergency power-off looks like any other request.

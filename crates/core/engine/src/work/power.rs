@@ -11,6 +11,7 @@ use super::{
 use crate::relatives::Relatives;
 use baton_model::command::NodeChange;
 use baton_model::hardware::{PowerDriver, Slot, fake, supported_power_requests};
+use baton_model::ids::WallMs;
 use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Call, CallResponse, Flow, PowerAction};
 use baton_model::node::boot;
@@ -26,8 +27,8 @@ use baton_model::node::verdict::{self, Facts};
 use baton_model::planted::planted;
 use std::time::Duration;
 
-/// How long to wait for a command of a previous holder to take effect. This is longer than the off
-/// phase of a power cycle.
+/// How long to wait for a command of a previous holder or of older work to take effect. This is
+/// longer than the off phase of a power cycle.
 const LATE_EFFECT: Duration = Duration::from_secs(15);
 
 /// A fence whose BMC fails ends this long after it has taken the lock. Pacemaker ends its agent
@@ -259,7 +260,8 @@ impl WorkKind for Power {
         let node = view.node;
         // Power sync is no longer allowed to act on the node, for example because the node is in
         // maintenance by now.
-        if self.is_by_sync() && !view.context.is_synced(node) {
+        let is_stop = self.request == PowerRequest::Off && view.context.keeps_stopped(node);
+        if self.is_by_sync() && !view.context.is_synced(node) && !is_stop {
             return Next::Done(vec![NodeChange::TargetPower(None)]);
         }
         if let Some(error) = fake::failure(node, Slot::Power, "power") {
@@ -291,6 +293,16 @@ impl WorkKind for Power {
             return Err(
                 "a command of the former conductor may still change the power state".into(),
             );
+        }
+        // A stop must not report success while the machine has yet to follow an older start.
+        let is_recent = |at: WallMs| {
+            Duration::from_millis(view.context.wall.0.saturating_sub(at.0)).max(read.waited)
+                < LATE_EFFECT
+        };
+        if self.caller.is_some_and(Caller::is_emergency)
+            && view.node.last_start.is_some_and(is_recent)
+        {
+            return Err("an older start may still switch the machine on".into());
         }
         Ok(self.done(view, seen))
     }
@@ -353,7 +365,7 @@ mod tests {
     use super::*;
     use crate::interface::Context;
     use baton_model::env::Mono;
-    use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, NodeId, WallMs};
+    use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, NodeId};
     use baton_model::machine::{BmcSession, PowerRead, PowerReading};
     use baton_model::node::intent::{Intent, IntentKind};
     use baton_model::settings::NodeSettings;

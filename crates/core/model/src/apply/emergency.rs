@@ -28,6 +28,9 @@ impl Entry<'_> {
             if self.state.has(Feature::ComparisonStops) {
                 record.note_stop_request(work);
             }
+            if self.state.has(Feature::RequestOrder) {
+                record.positions.note(work, self.position.serial());
+            }
             if work.asks_for_start() && self.is_after_reboot(record, work, changes) {
                 self.end_possible_stop(record);
                 if matches!(work, IntentKind::Provision { .. }) {

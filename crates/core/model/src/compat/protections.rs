@@ -1,11 +1,13 @@
 //! Protections as versions up to 0.4.0 store them, and as all versions do until feature level 5:
-//! in the maintenance fields and the hold, which have room for only one.
+//! in the maintenance fields and the hold, which have room for only one. Also their order against
+//! work below feature level 8, where neither has a log position.
 
 use super::texts;
 use crate::ids::{IntentId, WallMs};
 use crate::node::edit::{NodeEdit, clip};
 use crate::node::held::HoldReason;
 use crate::node::protection::{Protection, ProtectionKind};
+use crate::node::provision::ProvisionState::{InspectWait, Inspecting, RescueWait, Rescuing};
 use crate::node::record::{Fault, NodeRecord};
 use crate::qualification::Saved;
 
@@ -18,6 +20,7 @@ pub(crate) fn of_former_fields(node: &NodeRecord) -> Vec<Protection> {
         reason: reason.map(Into::into),
         first_work: IntentId(0),
         is_for_reboot: false,
+        position: 0,
     };
     let reason = node.maintenance_reason.as_deref();
     let is_restored = node.is_held_for(HoldReason::Restore);
@@ -42,6 +45,24 @@ pub(crate) fn of_former_fields(node: &NodeRecord) -> Vec<Protection> {
         all.push(protection(ProtectionKind::Qualification, None));
     }
     all
+}
+
+/// Whether the provision work began before this maintenance. The lock of an inspection or a rescue
+/// does not tell, because suspended work takes a new one. Work with steps pauses in any
+/// maintenance.
+pub(crate) fn has_older_work(node: &NodeRecord, maintenance: &Protection) -> bool {
+    let lock = node.intent.as_ref().map_or(IntentId(0), |lock| lock.id);
+    match node.provision_state {
+        _ if lock < maintenance.first_work => true,
+        // It was set below feature level 5, so its time is not known.
+        _ if maintenance.first_work == IntentId(0) => false,
+        Inspecting | InspectWait => node
+            .inspection_started_at
+            .is_some_and(|at| at < maintenance.since),
+        // A request for a rescue is refused during maintenance.
+        Rescuing | RescueWait => true,
+        _ => false,
+    }
 }
 
 pub(crate) fn enter_maintenance(node: &mut NodeRecord, fault: Fault, reason: &str) {

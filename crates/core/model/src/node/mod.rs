@@ -24,6 +24,7 @@ pub mod live;
 pub mod login_purpose;
 pub mod logins;
 mod onsets;
+pub mod order;
 pub mod possible_stop;
 pub mod power;
 pub mod protection;

@@ -176,9 +176,12 @@ pub struct Protection {
     pub since: WallMs,
     /// The text of its holder.
     pub reason: Option<Box<str>>,
-    /// Work whose lock has this id or a higher one began after the protection.
+    /// The id of the first lock after it, which stands for `position` below feature level 8.
     pub first_work: IntentId,
     /// For a fence: whether it is the first half of `fence_baton -o reboot`.
     #[serde(default, with = "Since::<6>")]
     pub is_for_reboot: bool,
+    /// The log position at which it began; 0 below feature level 8. See [`super::order`].
+    #[serde(default, with = "Since::<8>")]
+    pub position: u64,
 }

@@ -78,6 +78,7 @@ impl NodeRecord {
             reason: reason.map(clip),
             first_work: self.next_intent,
             is_for_reboot: false,
+            position: 0,
         });
         all.sort_by_key(|one| one.kind);
         self.store_protections(all);
@@ -103,11 +104,12 @@ impl NodeRecord {
         self.store_protections(kept);
     }
 
-    /// Gives the protections that the current log entry has added their time and their holder.
-    pub(crate) fn sign_protections(&mut self, at: WallMs, user: Option<&str>) {
+    /// Gives the protections that the current log entry has added their time, their log position
+    /// and their holder.
+    pub(crate) fn sign_protections(&mut self, at: WallMs, position: u64, user: Option<&str>) {
         let all = self.protections.iter_mut().flatten();
         for added in all.filter(|one| one.since == WallMs(0)) {
-            (added.since, added.holder) = (at, user.map(Into::into));
+            (added.since, added.position, added.holder) = (at, position, user.map(Into::into));
         }
     }
 

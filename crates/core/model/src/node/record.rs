@@ -252,6 +252,13 @@ pub struct NodeRecord {
     /// Whether the last accepted request for the machine's power was a stop, even a failed one.
     #[serde(default, with = "Since::<8>")]
     pub is_stop_requested: bool,
+    /// When work has ended whose last power command was a start. A BMC can report "off" for some
+    /// seconds after that.
+    #[serde(default, with = "Since::<8>")]
+    pub last_start: Option<WallMs>,
+    /// See [`super::order`].
+    #[serde(default, with = "Since::<8>")]
+    pub positions: super::order::RequestPositions,
     /// The disks that an erasure has to find, and the last erasure.
     #[serde(default, with = "Since::<8>")]
     pub disks: Option<Arc<crate::disks::DiskRecord>>,

@@ -9,7 +9,7 @@ use super::intent::IntentKind;
 use super::power::{Caller, PowerRequest, PowerState};
 use super::provision::Verb;
 use super::record::NodeRecord;
-use crate::ids::{IntentId, NodeId};
+use crate::ids::NodeId;
 use crate::machine::{BmcCommand, PowerAction};
 
 /// Who wants an action.
@@ -32,8 +32,8 @@ pub enum Initiator {
     PowerSync,
     /// The clean-up after work that has ended early.
     CleanUp,
-    /// The provision work whose lock has this id.
-    Work(IntentId),
+    /// The provision work that holds the lock.
+    Work,
 }
 
 impl From<Option<Caller>> for Initiator {
@@ -55,9 +55,7 @@ impl Initiator {
     #[must_use]
     pub fn of_lock(node: &NodeRecord) -> Self {
         match &node.intent {
-            Some(intent) if matches!(intent.kind, IntentKind::Provision { .. }) => {
-                Self::Work(intent.id)
-            }
+            Some(intent) if matches!(intent.kind, IntentKind::Provision { .. }) => Self::Work,
             Some(intent) if matches!(intent.kind, IntentKind::Connect(_)) => Self::CleanUp,
             _ => node.lock_caller().into(),
         }

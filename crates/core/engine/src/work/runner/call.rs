@@ -1,7 +1,7 @@
 //! Makes the calls of a piece of work (an operation that holds a node's lock), polls the power
 //! state, and handles the responses.
 
-use super::send::{START, START_SHOWS_WITHIN};
+use super::send::{START, START_SHOWS_WITHIN, STOP};
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::CallError;
 use crate::work::{Action, ActionResponse};
@@ -11,6 +11,7 @@ use baton_model::machine::{
     AgentCall, BmcCommand, Call, CallResponse, ErrorClass, PowerReading, ProvisionCall,
 };
 use baton_model::node::power::PowerState;
+use baton_model::node::protection::ProtectionKind::EmergencyStop;
 use std::time::Duration;
 
 /// The delay before the first poll while waiting for a power state.
@@ -188,6 +189,7 @@ impl Work {
             WorkState::AwaitingPower { poll, .. } => (Call::ReadPower, poll),
             _ => return Transition::Wait,
         };
+        self.stall.note_call(&call);
         poll.next = PollNext::InFlight(ctx.call(call), now);
         Transition::Wait
     }
@@ -294,9 +296,16 @@ impl Work {
             // A leak can have cut the power again, so the repeated start of a reboot is checked.
             self.is_rebooting = false;
             let limit = poll.deadline.since(now).max(START_SHOWS_WITHIN);
-            self.actions.push_front(Action::AwaitPower { state, limit });
-            self.actions.push_front(Action::TrySend(START));
-            return self.advance(ctx);
+            return self.repeat(START, state, limit, ctx);
+        }
+        let is_running = reading.is_some_and(|reading| !state.is_reached(reading));
+        if self.repeat_stop_at.is_some_and(|at| at <= now)
+            && state == PowerState::Off
+            && is_running
+            && (ctx.is_urgent || ctx.node.is_protected_by(EmergencyStop))
+        {
+            self.repeat_stop_at = None;
+            return self.repeat(STOP, state, poll.deadline.since(now), ctx);
         }
         match result {
             Ok(_) if reading.is_some_and(|reading| state.is_reached(reading)) => {
@@ -334,6 +343,19 @@ impl Work {
             last: reading,
         };
         Transition::Wait
+    }
+
+    /// Sends a power command again, and goes on waiting for `state`.
+    fn repeat(
+        &mut self,
+        command: BmcCommand,
+        state: PowerState,
+        limit: Duration,
+        ctx: &mut WorkContext<'_>,
+    ) -> Transition {
+        self.actions.push_front(Action::AwaitPower { state, limit });
+        self.actions.push_front(Action::TrySend(command));
+        self.advance(ctx)
     }
 
     /// Ends the wait for a power state at its deadline. `last` is the last reading.

@@ -42,6 +42,7 @@ impl Work {
             start_follows: self.actions.iter().any(Action::starts),
             is_rebooting: self.is_rebooting,
             is_urgent: ctx.is_urgent,
+            has_stalled: false,
         }
     }
 
@@ -51,7 +52,10 @@ impl Work {
         pending: &PendingCommand,
         ctx: &WorkContext<'_>,
     ) -> Option<(Check, Row)> {
-        let situation = self.situation(&pending.command, ctx);
+        let situation = Situation {
+            has_stalled: pending.checks.has_stalled,
+            ..self.situation(&pending.command, ctx)
+        };
         let mut all = Check::ALL.into_iter();
         all.find_map(|check| {
             let is_due = pending.checks.valid_until[check as usize] <= ctx.now();
@@ -70,6 +74,7 @@ impl Work {
         if time_left.is_some() {
             self.deadline = ctx.now() + Action::RESPONSE_TIMEOUT;
         }
+        self.stall.note_call(&row.call);
         self.state = WorkState::Checking {
             ticket: ctx.call_within(row.call, row.limit),
             check,
@@ -208,6 +213,11 @@ impl Work {
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
         let (now, progress, intent) = (ctx.now(), &mut pending.checks, ctx.node.intent.as_ref());
+        let until = match pending.command {
+            // Its reads can take longer than that, and a slow BMC is no reason to repeat a check.
+            BmcCommand::Job(_) => Mono(u64::MAX),
+            _ => now + NO_UPDATE_FOR,
+        };
         match result {
             Ok(_) => progress.failures = 0,
             Err(error) => ctx.log(LogEvent::TasksUnreadable {
@@ -232,12 +242,12 @@ impl Work {
                 return self.fail(&error, false, ctx);
             }
         } else if progress.waits_since.is_none() {
-            return self.pass(Check::Updates, now + NO_UPDATE_FOR, pending, ctx);
+            return self.pass(Check::Updates, until, pending, ctx);
         } else if !intent.is_some_and(|intent| must_pause(ctx.node, &intent.kind)) {
             // The other checks are out of date.
             *progress = Progress::default();
             ctx.contact.forget();
-            return self.pass(Check::Updates, now + NO_UPDATE_FOR, pending, ctx);
+            return self.pass(Check::Updates, until, pending, ctx);
         }
         // An operator who has set maintenance during the wait expects no power change either.
         self.retry = None;

@@ -13,6 +13,7 @@ mod former_session;
 mod pending;
 mod retry;
 mod send;
+mod stall;
 
 use super::checks::{Check, OnFailure};
 use super::early_end::Cause;
@@ -26,7 +27,7 @@ use crate::timeline::NodeTimeline;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::{IntentId, RequestId, Ticket};
-use baton_model::machine::{BmcCommand, Call, CallResponse, Flow, PowerAction, PowerReading};
+use baton_model::machine::{Call, CallResponse, Flow, PowerReading};
 use baton_model::node::intent::IntentKind;
 use baton_model::node::logins::Stage;
 use baton_model::node::power::PowerState;
@@ -37,6 +38,7 @@ use call::{POLL_FIRST, Poll};
 use former_session::{EarlyStop, Fencing};
 use pending::PendingCommand;
 use retry::RetryWindow;
+use stall::Stall;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -204,8 +206,9 @@ pub(crate) struct Work {
     awaits_lease: bool,
     /// When an accepted power-on is sent once more, unless the machine has reacted by then.
     repeat_start_at: Option<Mono>,
-    /// Whether the last command was sent while no emergency power-off waited for the lock.
-    was_sent_before_emergency: bool,
+    /// When the last command, a power-off, is sent again if the machine must stop and still runs.
+    repeat_stop_at: Option<Mono>,
+    stall: Stall,
     /// Set while the current action is retried after a transient error.
     retry: Option<RetryWindow>,
     /// The last response to a call, or to a command that starts a job on the BMC.
@@ -231,8 +234,6 @@ pub(crate) struct WorkContext<'a> {
     pub(crate) password_stage: Option<Stage>,
     /// Whether the work is an emergency power-off, or a hard power-off for which one waits.
     pub(crate) is_urgent: bool,
-    /// Whether an emergency power-off waits for the lock.
-    pub(crate) is_emergency_waiting: bool,
 }
 
 impl WorkContext<'_> {
@@ -286,7 +287,8 @@ impl Work {
             is_rebooting: false,
             awaits_lease: false,
             repeat_start_at: None,
-            was_sent_before_emergency: false,
+            repeat_stop_at: None,
+            stall: Stall::default(),
             retry: None,
             last_response: None,
             warnings: Vec::new(),
@@ -299,7 +301,19 @@ impl Work {
 
     /// Handles one event.
     pub(crate) fn handle(&mut self, event: WorkEvent, ctx: &mut WorkContext<'_>) -> Transition {
-        self.last_event = ctx.now();
+        let now = ctx.now();
+        self.last_event = now;
+        self.stall.measure(now);
+        let transition = self.dispatch(event, ctx);
+        // A wait for the cluster is as much a stall as a pause of the process.
+        self.stall.expect_event(match transition {
+            Transition::Wait if !self.awaits_lease => self.wake_at(now),
+            _ => now,
+        });
+        transition
+    }
+
+    fn dispatch(&mut self, event: WorkEvent, ctx: &mut WorkContext<'_>) -> Transition {
         match event {
             WorkEvent::Begin if ctx.contact.needs_fencing(ctx.node) => self.start_fencing(ctx),
             WorkEvent::Begin => self.start(ctx),
@@ -532,7 +546,9 @@ impl Work {
             | WorkState::SavingAcceptance
             | WorkState::AwaitingRelatives(_) => self.deadline,
         };
-        at.min(self.fails_at()).max(now)
+        at.min(self.fails_at())
+            .min(self.next_stall_probe(now))
+            .max(now)
     }
 
     fn wake(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
@@ -566,6 +582,9 @@ impl Work {
             };
             return self.fail(&error, false, ctx);
         }
+        if let Some(refused) = self.refused_restart(ctx) {
+            return self.refuse(&refused, ctx);
+        }
         if let WorkState::AwaitingAgent { deadline, .. } = &mut self.state
             && let Some(boot) = &mut ctx.contact.boot
         {
@@ -588,17 +607,6 @@ impl Work {
             // It has sent no command yet, and the emergency power-off does not wait for children.
             WorkState::AwaitingRelatives(_) if ctx.is_urgent && !ctx.node.has_emergency_lock() => {
                 self.fail("an emergency power-off has replaced it", false, ctx)
-            }
-            // The BMC may have dropped the power-off, and the emergency would wait for its timeout.
-            WorkState::AwaitingPower { state, poll, .. }
-                if ctx.is_urgent && ctx.is_emergency_waiting && self.was_sent_before_emergency =>
-            {
-                let (state, limit) = (*state, poll.limit());
-                self.was_sent_before_emergency = false;
-                self.actions.push_front(Action::AwaitPower { state, limit });
-                let stop = BmcCommand::Power(PowerAction::Off);
-                self.actions.push_front(Action::TrySend(stop));
-                self.advance(ctx)
             }
             WorkState::Fencing(fencing) => self.advance_fencing(*fencing, ctx),
             WorkState::AwaitingPower { state, poll, last } if poll.is_expired(now) => {

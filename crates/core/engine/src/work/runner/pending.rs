@@ -27,6 +27,8 @@ pub(super) struct Progress {
     pub(super) failures: u8,
     /// Since when the command waits for an update.
     pub(super) waits_since: Option<Mono>,
+    /// Whether a stall of the conductor has outdated the list of the BMC's tasks.
+    pub(super) has_stalled: bool,
 }
 
 impl PendingCommand {
@@ -38,6 +40,16 @@ impl PendingCommand {
             emulates_persistence: false,
             lost_sessions: 0,
             checks: Progress::default(),
+        }
+    }
+
+    /// Has the tasks read again after a stall. That happens once, so that a conductor that stalls
+    /// all the time still sends its command. A job's own step has read them before this command.
+    pub(super) fn expire_updates(&mut self, now: Mono) {
+        let (is_job, checks) = (matches!(self.command, BmcCommand::Job(_)), &mut self.checks);
+        let valid_until = &mut checks.valid_until[Check::Updates as usize];
+        if !checks.has_stalled && (is_job || *valid_until > now) {
+            (*valid_until, checks.has_stalled) = (Mono(0), true);
         }
     }
 }

@@ -10,12 +10,13 @@ use super::{
 use crate::interface::{CallError, LogEvent};
 use crate::work::checks::Check;
 use crate::work::early_end::Cause;
-use crate::work::{CommandFailure, Next, Remedy, safety};
+use crate::work::{Action, CommandFailure, Next, Remedy, safety};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{BmcCommand, BmcError, Call, Delivery, PowerAction};
 use baton_model::node::boot;
+use baton_model::node::edit::Refused;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::possible_stop;
 use baton_model::node::ramdisk::Ramdisk;
@@ -30,7 +31,14 @@ const SESSIONS_MAX: u8 = 3;
 /// machine that does start shows that much sooner.
 pub(super) const START_SHOWS_WITHIN: Duration = Duration::from_secs(15);
 
+/// The power-off of an emergency or a fence is repeated after this time while the machine runs.
+/// That leaves 5 s of the promised 15 s for a poll and for the pause between commands.
+const STOP_SHOWS_WITHIN: Duration = Duration::from_secs(10);
+
 pub(super) const START: BmcCommand = BmcCommand::Power(PowerAction::On);
+
+/// No BMC client sends this as a press of the power button, so a repetition cannot start a machine.
+pub(super) const STOP: BmcCommand = BmcCommand::Power(PowerAction::Off);
 
 impl Work {
     /// Whether the call with this ticket is a command that changes the BMC's password.
@@ -49,6 +57,26 @@ impl Work {
             _ => false,
         };
         is_login && self.awaits(ticket)
+    }
+
+    /// Lets a power-off that was sent before an emergency be repeated after the next poll.
+    pub(crate) fn hasten_stop(&mut self, now: Mono) {
+        self.repeat_stop_at = self.repeat_stop_at.map(|_| now);
+    }
+
+    /// Returns why a reboot that waits for its power-off may no longer start the machine. A
+    /// shutdown can take ten minutes, for which the request must not keep the lock in vain.
+    pub(super) fn refused_restart(&self, ctx: &WorkContext<'_>) -> Option<Refused> {
+        let is_reboot = self.awaits_power()
+            && ctx.node.lock_caller().is_some()
+            && self.actions.iter().any(Action::starts);
+        let verdict = is_reboot.then(|| Facts::default().decide_command(ctx.node, &START))?;
+        verdict.into_result().err()
+    }
+
+    pub(super) fn refuse(&mut self, refused: &Refused, ctx: &mut WorkContext<'_>) -> Transition {
+        self.status = refused.status;
+        self.fail(refused.text.trim_end_matches('.'), false, ctx)
     }
 
     pub(super) fn send_now(
@@ -94,8 +122,7 @@ impl Work {
             return Transition::Wait;
         }
         if let Err(refused) = verdict.into_result() {
-            self.status = refused.status;
-            return self.fail(refused.text.trim_end_matches('.'), false, ctx);
+            return self.refuse(&refused, ctx);
         }
         if !has_lease {
             self.exclude_wait(LEASE_POLL);
@@ -110,6 +137,9 @@ impl Work {
                 return self.fail(possible_stop::NOT_STARTED, false, ctx);
             }
             Some(false) | None => {}
+        }
+        if self.stall.is_long() {
+            pending.expire_updates(ctx.now());
         }
         if let Some(check) = self.next_check(&pending, ctx) {
             return self.begin_check(check, pending, ctx);
@@ -152,9 +182,11 @@ impl Work {
         }
         ctx.contact.invalidate();
         self.is_rebooting |= begins_reboot;
-        self.was_sent_before_emergency = !ctx.is_emergency_waiting;
-        // If the command fails, an update may be the reason, so a retry needs a new check.
-        pending.checks.valid_until[Check::Updates as usize] = Mono(0);
+        self.repeat_stop_at = (pending.command == STOP).then(|| ctx.now() + STOP_SHOWS_WITHIN);
+        // If the command fails, an update or a leak may be the reason, so a retry needs new checks.
+        for check in [Check::Updates, Check::Leaks] {
+            pending.checks.valid_until[check as usize] = Mono(0);
+        }
         let ticket = ctx.call(Call::Send { command, session });
         self.state = WorkState::Sent { ticket, pending };
         Transition::Wait
@@ -240,7 +272,9 @@ impl Work {
             error,
             tries: pending.tries,
         };
-        if error.is_transient() && !failure.is_in_doubt() {
+        // A BMC can be busy with the first power-off, so after a repetition the polls go on.
+        let is_repetition = pending.is_optional && pending.command == STOP;
+        if error.is_transient() && !failure.is_in_doubt() && !is_repetition {
             let min_delay = kind.min_retry_delay(ctx.view(self.taken_over), failure);
             let pause = min_delay.and_then(|delay| Some(delay.max(self.retry_delay(error, ctx)?)));
             if let Some(pause) = pause {

@@ -4,7 +4,6 @@ use super::Initiator::{
     CleanUp, Compute, Emergency, Fleet, Operator, PowerSync, Program, Relative, Work,
 };
 use super::{Action, Facts, Initiator, Verdict};
-use crate::ids::IntentId;
 use crate::machine::PowerAction;
 use crate::node::edit::{Refused, check_unprotected};
 use crate::node::flash_guard::may_write_firmware;
@@ -29,7 +28,7 @@ pub(super) fn protections(node: &NodeRecord, initiator: Initiator, action: Actio
     };
     let refused = refusal(node, action, found.kind, found.reason.as_deref());
     // Work would wait for ever for a leak to end: its lock keeps power sync from reading.
-    if matches!(initiator, Work(_) | CleanUp) && found.kind.is_maintenance() {
+    if matches!(initiator, Work | CleanUp) && found.kind.is_maintenance() {
         Verdict::Wait(refused)
     } else {
         Verdict::Refuse(refused)
@@ -46,7 +45,7 @@ fn forbids(
     let kind = protection.kind;
     match action {
         Action::Power(_) | Action::Command(_) => {
-            action.starts() && forbids_start(protection, node, initiator)
+            action.starts() && forbids_start(protection, node, initiator, action)
         }
         Action::Provision(verb) => match kind {
             // An undeployment switches the machine off, and its cleaning then waits or fails.
@@ -71,35 +70,27 @@ fn forbids(
     }
 }
 
-fn forbids_start(protection: &Protection, node: &NodeRecord, initiator: Initiator) -> bool {
+fn forbids_start(
+    protection: &Protection,
+    node: &NodeRecord,
+    initiator: Initiator,
+    action: Action,
+) -> bool {
     match protection.kind {
         Kind::Lockout | Kind::Fence => true,
         Kind::Leak => initiator != Operator,
         // Ironic accepts some provision requests during maintenance, such as an inspection.
         Kind::Maintenance => match initiator {
             Fleet | PowerSync | CleanUp => true,
-            Work(lock) => lock < protection.first_work || has_older_work(node, protection),
-            Operator | Emergency | Compute | Program | Relative => false,
+            Work => protection.is_newer_than_provision_request(node),
+            // A request that arrives now is the newest.
+            Operator | Emergency | Compute | Program | Relative => {
+                matches!(action, Action::Command(_)) && protection.is_newer_than_power_request(node)
+            }
         },
         Kind::EmergencyStop | Kind::Identity => matches!(initiator, PowerSync | CleanUp),
         Kind::Restore | Kind::Fault(_) => initiator == PowerSync,
         Kind::Erasure | Kind::Qualification => false,
-    }
-}
-
-/// Whether an inspection or a rescue began before this maintenance. Their lock does not tell,
-/// because suspended work takes a new one. Work with steps pauses in every maintenance.
-fn has_older_work(node: &NodeRecord, maintenance: &Protection) -> bool {
-    use ProvisionState::{InspectWait, Inspecting, RescueWait, Rescuing};
-    match node.provision_state {
-        // It was set below feature level 5, so its time is not known.
-        _ if maintenance.first_work == IntentId(0) => false,
-        Inspecting | InspectWait => node
-            .inspection_started_at
-            .is_some_and(|at| at < maintenance.since),
-        // A request for a rescue is refused during maintenance.
-        Rescuing | RescueWait => true,
-        _ => false,
     }
 }
 
@@ -116,7 +107,9 @@ fn refusal(node: &NodeRecord, action: Action, kind: Kind, reason: Option<&str>) 
             _ => Refused::new(409, format!("it is in maintenance: {reason}")),
         };
     }
+    let is_accepted = matches!(action, Action::Command(_)) && node.lock_caller().is_some();
     let state = match kind {
+        Kind::Maintenance if is_accepted => "is in maintenance, which has begun after this request",
         Kind::Maintenance | Kind::Fault(_) => "is in maintenance",
         Kind::Lockout => "is locked out",
         Kind::Fence => "is fenced",
@@ -197,7 +190,7 @@ fn damage(facts: Facts, node: &NodeRecord, initiator: Initiator) -> Result<(), R
         _ if facts.relative_flashes && initiator != Relative => {
             "its parent or a child has a firmware update"
         }
-        Compute | Program | Relative | PowerSync | CleanUp | Work(_) => return Ok(()),
+        Compute | Program | Relative | PowerSync | CleanUp | Work => return Ok(()),
     };
     Err(match initiator {
         // Its output names the machine already.
